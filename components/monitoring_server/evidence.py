@@ -2,6 +2,7 @@
 
 from collections import deque
 from collections.abc import Sequence
+from operator import attrgetter
 from statistics import median
 from typing import Final
 
@@ -15,19 +16,24 @@ SHORTEST_SPAN_S: Final = 0.001
 
 _SHARES: Final = ("cpu_throttled_percent", "cpu_pressure_percent", "memory_pressure_percent")
 _COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "oom_kills")
+_strain_of: Final = attrgetter(*_SHARES, *_COUNTS)
+
+Sample = tuple[float, float, int, tuple[float | None, ...]]
+"""When it came, how long after the one before, CPU used, strain. The whole message takes ten times the memory."""
 
 
 class Recent:
     """The last samples of one container."""
 
     def __init__(self) -> None:
-        self._samples: deque[tuple[float, float, ContainerUse]] = deque(maxlen=SAMPLES_MAX)
-        """When each came and how long after the one before, monotonic seconds."""
+        self._samples: deque[Sample] = deque(maxlen=SAMPLES_MAX)
+        self._memory = 0
 
     def add(self, use: ContainerUse, now: float) -> None:
         """Take a sample."""
         span = now - self._samples[-1][0] if self._samples else 1.0
-        self._samples.append((now, max(span, SHORTEST_SPAN_S), use))
+        self._samples.append((now, max(span, SHORTEST_SPAN_S), use.usage.cpu, _strain_of(use)))
+        self._memory = use.usage.memory
 
     def begin_anew(self) -> None:
         """Forget what was before a change of limits."""
@@ -35,7 +41,7 @@ class Recent:
 
     def seen(self, moment: float) -> int:
         """How many samples came since a moment."""
-        return sum(at >= moment for at, _, _ in self._samples)
+        return sum(at >= moment for at, *_ in self._samples)
 
     def since(self, moment: float) -> tuple[Amount, Strain] | None:
         """What was used and suffered since a moment, by the newest sample at least; None: there is none.
@@ -47,16 +53,16 @@ class Recent:
             return None
         newest = self._samples[-1]
         judged = [sample for sample in self._samples if sample[0] >= moment] or [newest]
-        mean = sum(span * use.usage.cpu for _, span, use in judged) / sum(span for _, span, _ in judged)
-        cpu = round(max(mean, median(use.usage.cpu for _, _, use in judged)))
-        return Amount(cpu=cpu, memory=newest[2].usage.memory), _strain(judged)
+        mean = sum(span * cpu for _, span, cpu, _ in judged) / sum(span for _, span, _, _ in judged)
+        cpu = round(max(mean, median(cpu for _, _, cpu, _ in judged)))
+        return Amount(cpu=cpu, memory=self._memory), _strain(judged)
 
 
-def _strain(samples: Sequence[tuple[float, float, ContainerUse]]) -> Strain:
+def _strain(samples: Sequence[Sample]) -> Strain:
     """Shares as means over time, counts as sums; what no sample tells stays absent."""
     told: dict[str, float] = {}
-    for name in (*_SHARES, *_COUNTS):
-        known = [(span, value) for _, span, use in samples if (value := getattr(use, name)) is not None]
+    for index, name in enumerate((*_SHARES, *_COUNTS)):
+        known = [(span, value) for _, span, _, strain in samples if (value := strain[index]) is not None]
         if known and name in _COUNTS:
             told[name] = sum(value for _, value in known)
         elif known:
