@@ -9,6 +9,7 @@ import math
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from itertools import chain
 from typing import Any, Final, NoReturn
 
@@ -168,6 +169,10 @@ def decode(address: str, payload: bytes) -> Decoded:
         return topic.message.model_validate(body)
     except ValidationError as error:
         return _refused(topic, address, payload, body, error)
+
+
+decode_once: Final = lru_cache(maxsize=48)(decode)
+"""Components of one process hear the same messages, one soon after the other: each is parsed once."""
 
 
 def _refused(

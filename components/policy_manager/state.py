@@ -30,6 +30,8 @@ BORROWED_AFTER_S: Final = 10.0
 DECISIONS: Final = ("SCALE", "NONE", "PART", "REST", "UNDO", "RESTORE", "LEND", "RETURN", "MODE", "STARTUP_BOOST")
 """Kinds of decisions, besides the reasons why nothing is done."""
 
+_NO_HISTORY = History()
+
 
 @dataclass
 class OpenAction:
@@ -90,7 +92,7 @@ class State:
 
     def history(self, key: Key) -> History:
         """What is remembered of a workload."""
-        return self.histories.get(key, History())
+        return self.histories.get(key) or _NO_HISTORY
 
     def limits(self, key: Key) -> Limits | None:
         """Its present limits; None: not known."""

@@ -83,7 +83,7 @@ def test_what_is_retained_is_enough_for_nodes_workloads_use_and_components() -> 
         assert seen.hear(message, 7, retained=True) is None
 
     assert seen.nodes["hpc-1"] == capacity()
-    assert seen.measures.uses[CAM].amount.cpu == 200
+    assert seen.measures.uses[CAM].usage.cpu == 200
     assert {name: len(part) for name, part in seen.document().items()} == {
         "nodes": 1,
         "workloads": 1,
@@ -103,7 +103,7 @@ def test_measures_that_come_are_the_use_shown_and_no_old_snapshot_replaces_them(
     report = ContainerReport(workload_id="cam", usage=Amount(cpu=5, memory=5))
     seen.hear(NodeSnapshot(node="hpc-1", boot_id=1, seq=1, trigger="PERIODIC", containers=(report,)), 2)
 
-    assert (seen.measures.uses[CAM].amount.cpu, seen.measures.uses[CAM].at_ms) == (300, 1)
+    assert seen.measures.uses[CAM].usage.cpu == 300
 
 
 FULL_ID = "f" * 64

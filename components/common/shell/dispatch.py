@@ -18,7 +18,8 @@ from components.common.shell.deadletters import DeadLetters
 from components.common.shell.happened import Happened
 from components.common.shell.logs import about
 from components.common.shell.status import OwnStatus
-from schemas.codec import HEAD_BYTES, BadRequest, Cleared, Decoded, Frame, Malformed, clear, decode, encode
+from schemas.codec import HEAD_BYTES, BadRequest, Cleared, Decoded, Frame, Malformed, clear, encode
+from schemas.codec import decode_once as _decode
 from schemas.enums import ConnectionState
 from schemas.message import Message, Wire
 from schemas.operations import ComponentStatus, RejectReason
@@ -36,9 +37,6 @@ KEPT_BY_THE_BROKER: Final = (
     "published with the retain flag, so it would come again at each connection: only those who hear it live carry "
     "it out; delete it by publishing nothing to this topic, retained"
 )
-
-_decode = lru_cache(maxsize=16)(decode)
-"""Components of one process hear the same messages, one soon after the other: each is parsed once."""
 
 Clock = Callable[[], Instant]
 

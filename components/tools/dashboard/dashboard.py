@@ -29,7 +29,7 @@ from components.tools.dashboard.requested import Requested
 from components.tools.overview.overview import HEARD, Overview
 from components.tools.overview.steps import CHAIN
 from components.tools.overview.timeline import Timelines
-from schemas.codec import Decoded, decode
+from schemas.codec import Decoded, decode_once
 from schemas.enums import CauseType
 from schemas.scaling import ScalingAction, ScalingStatus, proved, signed
 from schemas.topics import TOPICS, Role
@@ -178,7 +178,7 @@ class Dashboard(Component):
         yield asked
 
     def _hear(self, delivery: Delivery, now: Instant) -> None:
-        message: Decoded | None = decode(delivery.topic, delivery.payload)
+        message: Decoded | None = decode_once(delivery.topic, delivery.payload)
         if self._signs and isinstance(message, ScalingAction):
             message = proved(message)
         if message is None:

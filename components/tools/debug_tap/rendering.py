@@ -1,8 +1,9 @@
 """A payload as JSON that MQTT Explorer can show: valid, free of NaN, and small enough not to be cut by it."""
 
-import json
 from itertools import islice
 from typing import Any, Final
+
+from pydantic_core import to_json
 
 from schemas.codec import HEAD_BYTES, MESSAGE_BYTES_MAX, unpack
 
@@ -26,7 +27,7 @@ def fit(body: dict[str, Any], most: int) -> bytes:
 
     Where that is not enough, maps lose their last entries, too.
     """
-    text = _dump(body)
+    text = to_json(body)
     kept = max((len(one) for one in body.values() if isinstance(one, list)), default=0)
     while len(text) > most and kept:
         kept = min(kept - 1, kept * most // len(text))  # members are of much the same size
@@ -40,7 +41,7 @@ def fit(body: dict[str, Any], most: int) -> bytes:
 
 def _cut(body: dict[str, Any], kept: int, kinds: tuple[type, ...]) -> bytes:
     """JSON with so many members of each list, or of each list and map."""
-    return _dump({**_first(body, kept, kinds), "cut": True})
+    return to_json({**_first(body, kept, kinds), "cut": True})
 
 
 def _first(value: Any, kept: int, kinds: tuple[type, ...]) -> Any:
@@ -51,11 +52,6 @@ def _first(value: Any, kept: int, kinds: tuple[type, ...]) -> Any:
 
 
 def _unreadable(payload: bytes, why: str) -> bytes:
-    return _dump(
+    return to_json(
         {"unreadable": True, "why": why[:1024], "bytes": len(payload), "head": payload[:HEAD_BYTES].hex()}
     )
-
-
-def _dump(value: Any) -> bytes:
-    text = json.dumps(value, allow_nan=False, ensure_ascii=False, separators=(",", ":"))
-    return text.encode(errors="replace")

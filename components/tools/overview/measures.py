@@ -1,32 +1,19 @@
 """What containers and applications were measured at last; forgotten when it does not come anew."""
 
-from dataclasses import dataclass
-from typing import Final
+from collections.abc import Iterable
 
 from components.common.aliases import Aliases
 from components.tools.overview.newest import NODES_MAX, SILENT_MS, WORKLOADS_MAX, Key, Newest
-from schemas.limits import Amount
-from schemas.metrics import AppMetrics, ContainerMetrics, Strain
-from schemas.node import NodeSnapshot
-
-NO_STRAIN: Final = Strain()
-
-
-@dataclass(frozen=True)
-class Use:
-    """What a container used when it was last measured, and when that came (UTC epoch ms, own clock)."""
-
-    amount: Amount
-    at_ms: int
-    strain: Strain = NO_STRAIN
-    """What it suffered from its limits."""
+from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse
+from schemas.node import ContainerReport, NodeSnapshot
 
 
 class Measures:
     """The newest measures by node, and by node and workload."""
 
     def __init__(self) -> None:
-        self.uses: Newest[Key, Use] = Newest(WORKLOADS_MAX)
+        self.uses: Newest[Key, ContainerUse | ContainerReport] = Newest(WORKLOADS_MAX)
+        """What containers use. Until the first sample comes, the snapshot tells it."""
         self.apps: Newest[Key, AppMetrics] = Newest(WORKLOADS_MAX)
         """What applications measure of themselves."""
         self._there: dict[str, tuple[frozenset[str], frozenset[str] | None]] = {}
@@ -42,14 +29,11 @@ class Measures:
             case NodeSnapshot():
                 self._look(message)
                 self._compare(message)
-                used = {(message.node, one.workload_id): one.usage for one in message.containers if one.running}
-                new = {key: Use(usage, now_ms) for key, usage in used.items() if key not in self.uses}
-                return self._use(new, now_ms)
+                running = (one for one in message.containers if one.running)
+                new = (one for one in running if (message.node, one.workload_id) not in self.uses)
+                return self._use(message.node, new, now_ms)
             case ContainerMetrics():
-                measured = {
-                    (message.node, one.workload_id): Use(one.usage, now_ms, one) for one in message.containers
-                }
-                return self._use(measured, now_ms)
+                return self._use(message.node, message.containers, now_ms)
 
     def name_of(self, node: str, given: str) -> str:
         """The name of a container that is known by its full id, or by its model of Pullpiri; else as it is."""
@@ -58,7 +42,7 @@ class Measures:
     @property
     def unmeasured(self) -> bool:
         """Whether there are containers of which nobody has heard yet what they suffer."""
-        return any(use.strain is NO_STRAIN for use in self.uses.values())
+        return any(isinstance(use, ContainerReport) for use in self.uses.values())
 
     def absence_of(self, key: Key) -> str:
         """Whether no container of this name runs, in a word: "stopped", "gone"; empty: it runs, or who knows."""
@@ -96,6 +80,6 @@ class Measures:
         for kept in (self.uses, self.apps):
             kept.forget_silent(now_ms - SILENT_MS)
 
-    def _use(self, used: dict[Key, Use], now_ms: int) -> bool:
-        kept = [self.uses.put(key, use, now_ms) for key, use in used.items()]
+    def _use(self, node: str, containers: Iterable[ContainerUse | ContainerReport], now_ms: int) -> bool:
+        kept = [self.uses.put((node, one.workload_id), one, now_ms) for one in containers]
         return all(kept)

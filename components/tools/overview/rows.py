@@ -17,6 +17,7 @@ from components.tools.overview.words import (
     part_of,
 )
 from schemas.limits import KINDS, Limits
+from schemas.metrics import Strain
 from schemas.topics import Role
 
 
@@ -98,14 +99,14 @@ def workload_row(seen: Overview, key: Key, now_ms: int) -> WorkloadRow:
     limits = actual or Limits()
     done = dotted(relief.change, relief.result) if relief is not None and not standing.trouble else ""
     loans = describe_loans(seen.loans.get(key[0]), key[1])
-    strain = describe_strain(use.strain) if use else ""
+    strain = describe_strain(use) if isinstance(use, Strain) else ""
     return WorkloadRow(
         *key,
         standing.word,
         standing.level,
         seen.degraded[key].since if standing.word == DEGRADED else state.since,
-        _used("cpu_limit", use.amount.cpu if use else None, limits.cpu_limit),
-        _used("memory_limit", use.amount.memory if use else None, limits.memory_limit),
+        _used("cpu_limit", use.usage.cpu if use else None, limits.cpu_limit),
+        _used("memory_limit", use.usage.memory if use else None, limits.memory_limit),
         f"{app.latency_ms:.3g} ms" if app is not None and app.latency_ms is not None else "",
         standing.trouble,
         dotted(done, loans, strain, "paused" if seen.pause_of(key) else ""),

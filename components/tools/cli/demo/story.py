@@ -217,7 +217,7 @@ class Story:
             self._seen.hear(message, at_ms, retained=heard.retained)
             if isinstance(message, ContainerMetrics):
                 use = self._seen.measures.uses.get(self._key)
-                self._throttled.append((at_ms, (use and use.strain.cpu_throttled_percent) or 0.0))
+                self._throttled.append((at_ms, getattr(use, "cpu_throttled_percent", None) or 0.0))
             line = self._lines.hear(message, at_ms, retained=heard.retained)
             if line is None:
                 continue
