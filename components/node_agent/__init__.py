@@ -7,10 +7,7 @@ from functools import partial
 from components.common.component import Component
 from components.common.settings import NodeAgentSettings, Settings, state_directory
 from components.node_agent.agent import NodeAgent
-from components.node_agent.podman.adapter import PodmanRuntime
-from components.node_agent.podman.rest import default_url
 from components.node_agent.runtime import ContainerRuntime
-from components.node_agent.simulated import populated
 from components.node_agent.store import FileStore, machine_id
 from components.node_agent.telemetry import MachineUse
 from schemas.metrics import NodeMetrics
@@ -45,7 +42,13 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
 
 
 def _runtime(mine: NodeAgentSettings) -> tuple[ContainerRuntime, Callable[[str], NodeMetrics]]:
+    """Loads only the runtime that is used: Podman's library takes megabytes."""
     if mine.runtime == "simulated":
+        from components.node_agent.simulated import populated
+
         simulated = populated(mine.simulated_containers)
         return simulated, simulated.node_use
+    from components.node_agent.podman.adapter import PodmanRuntime
+    from components.node_agent.podman.rest import default_url
+
     return PodmanRuntime(mine.podman_url or default_url(), mine.call_timeout_s), MachineUse()

@@ -150,3 +150,20 @@ def test_a_script_may_close_the_output_it_does_not_want(closed: str, tmp_path: P
 
     assert (result.returncode, result.stderr) == (0, "")
     assert (tmp_path / "broker" / "cert.pem").is_file()
+
+
+def test_an_agent_loads_nothing_of_other_components_or_of_screens(tmp_path: Path) -> None:
+    """It runs on every node, and each of these would stay in its memory."""
+    file = tmp_path / "agent.toml"
+    own = f'state_dir = "{tmp_path}"\npodman_url = "unix://{tmp_path}/none.sock"'
+    file.write_text(f'broker.url = "mqtt://127.0.0.1:1"\n[node_agent]\n{own}', encoding="utf-8")
+    program = f"import atexit, sys; atexit.register(lambda: print(*sys.modules)); {PROGRAM}"
+    command = [sys.executable, "-c", program, "run", "node_agent", "-c", str(file)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as agent:
+        assert agent.stdout is not None
+        agent.stdout.readline()
+        agent.terminate()
+        loaded = set(agent.stdout.read().split())
+
+    assert "podman" in loaded
+    assert not loaded & {"rich", "sqlite3", "yaml", "uvicorn", "cryptography", "components.monitoring_server"}

@@ -10,7 +10,8 @@ from components.common.pauses import Pause
 from components.common.settings import Settings, load_settings
 from components.policy_manager.journal import Journal as Decisions
 from components.tools.cli import journals
-from components.tools.cli.journals import add_journals, as_kept, temporary_name
+from components.tools.cli.assembly import temporary_name
+from components.tools.cli.journals import add_journals, as_kept
 from components.tools.overview.attention import attention
 from components.tools.overview.overview import Overview
 from schemas.codec import Frame, encode

@@ -74,3 +74,8 @@ def place_of(role: Role, settings: Settings) -> str:
 def default_database(role: Role) -> str:
     """Where a component keeps its database unless it is configured."""
     return str(state_directory() / f"{role}.sqlite3")
+
+
+def temporary_name(settings: Settings) -> str:
+    """How the folder begins in which an `up --temporary` keeps everything; the id of its process follows."""
+    return f"piriscale-{settings.broker.port}-"

@@ -12,7 +12,7 @@ from components.action_controller.journal import read_endings
 from components.common.pauses import Pause
 from components.common.settings import Settings
 from components.common.storage import StorageError, read_rows
-from components.tools.cli.assembly import default_database
+from components.tools.cli.assembly import default_database, temporary_name
 from components.tools.overview.overview import Overview
 from schemas.enums import Phase, TaskState
 from schemas.scaling import ScalingStatus, read_action
@@ -22,11 +22,6 @@ _OPEN: Final = "SELECT accepted_ms, action FROM actions WHERE final IS NULL ORDE
 _OPEN_MAX: Final = 10_000
 _PAUSES: Final = "SELECT paused, node, workload FROM pause ORDER BY number"
 _HERE: Final = ("127.0.0.1", "localhost", "::1")
-
-
-def temporary_name(settings: Settings) -> str:
-    """How the folder begins in which an `up --temporary` keeps everything; the id of its process follows."""
-    return f"piriscale-{settings.broker.port}-"
 
 
 def as_kept(settings: Settings) -> Settings:

@@ -1,5 +1,6 @@
 """The command line: what there is, and how it is called. Each command imports its work when it runs."""
 
+import sys
 from functools import partial
 from pathlib import Path
 from typing import Annotated
@@ -327,4 +328,6 @@ app.command(cls=Command)(broker_config)
 def main() -> None:
     """The console script `piriscale`."""
     prepare_streams()
+    # Podman's library loads rich if it finds it: megabytes for a progress bar that we never show.
+    sys.modules["rich.progress"] = None  # type: ignore[assignment]
     app()

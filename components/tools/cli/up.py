@@ -8,11 +8,10 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import FrameType
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from broker.access import component_identity
 from broker.configuration import MosquittoConfiguration
-from broker.mosquitto import BrokerError, ManagedBroker
 from broker.options import BrokerOptions
 from broker.statistics import BrokerStatistics
 from components.common.settings import Settings, state_directory
@@ -22,13 +21,13 @@ from components.common.shell.logs import start_logging
 from components.common.shell.run import Process
 from components.common.shell.shell import client_id_of
 from components.common.shell.status import version
-from components.monitoring_server.share import Share
-from components.tools.cli.assembly import OPTIONAL, builder_of, place_of, role_of, roles_of
+from components.tools.cli.assembly import OPTIONAL, builder_of, place_of, role_of, roles_of, temporary_name
 from components.tools.cli.errors import BEGIN_ANEW, EXIT_FAILURE, EXIT_OK, CliError, UsageError
 from components.tools.cli.identity import connector_for, options_of
-from components.tools.cli.journals import temporary_name
-from components.tools.cli.screen import console, show_table
 from schemas.topics import Role
+
+if TYPE_CHECKING:
+    from broker.mosquitto import ManagedBroker
 
 _log = logging.getLogger(__name__)
 
@@ -77,7 +76,9 @@ def _start_logging(level: str, as_json: bool) -> None:
         raise UsageError(f"--log-level: {error}") from error
 
 
-def _managed_broker(settings: Settings) -> ManagedBroker:
+def _managed_broker(settings: Settings) -> "ManagedBroker":
+    from broker.mosquitto import BrokerError, ManagedBroker
+
     directory = settings.broker.data_dir or state_directory() / f"broker-{settings.broker.port}"
     managed = ManagedBroker(directory, MosquittoConfiguration(port=settings.broker.port))
     try:
@@ -92,7 +93,7 @@ def _serve(
     check: Check,
     roles: Iterable[Role],
     metrics_port: int | None,
-    managed: ManagedBroker | None,
+    managed: "ManagedBroker | None",
     optional: frozenset[Role] = frozenset(),
     *,
     announces: bool,
@@ -133,6 +134,8 @@ def _serve(
 
 def _statistics(settings: Settings) -> BrokerStatistics:
     """What the broker tells of itself, and its housekeeper, under MonitoringServer's identity."""
+    from components.monitoring_server.share import Share  # an agent alone does not load that component
+
     identity = component_identity(Role.MONITORING_SERVER, settings.node_agent.node)
     instance = f"statistics-{Share(*settings.monitoring.part).name}"  # each part listens beside the others
     client_id = client_id_of(Role.MONITORING_SERVER, instance, settings.broker.topic_prefix)
@@ -184,14 +187,15 @@ def _signals_heeded(process: Process, check: Check) -> Iterator[None]:
             signal.signal(number, handler)
 
 
-def _announce(process: Process, settings: Settings, options: BrokerOptions, managed: ManagedBroker | None) -> None:
-    """A short table of what runs, and where."""
+def _announce(
+    process: Process, settings: Settings, options: BrokerOptions, managed: "ManagedBroker | None"
+) -> None:
+    """A short table of what runs, and where. Plain, since rich would stay in memory for good."""
     where = f"{options}, log in {managed.log_file}" if managed else str(options)
     rows = [("broker", f"{where}, topics under {options.topic_prefix}/" if options.topic_prefix else where)]
     rows += [(shell.role, place_of(shell.role, settings)) for shell in process.shells]
     if process.metrics_port:
         rows.append(("metrics", f"http://{settings.metrics.host}:{process.metrics_port}/metrics, /healthz"))
-    screen = console()
-    screen.print(f"piriscale {version()}", style="bold")
-    show_table(screen, "", ("COMPONENT", "WHERE"), rows)
-    screen.print("Ctrl-C ends it.", style="dim")
+    width = max(len(name) for name, _ in rows)
+    lines = (f"{name:{width}}  {place}" for name, place in rows)
+    print(f"piriscale {version()}", *lines, "Ctrl-C ends it.", sep="\n", flush=True)
