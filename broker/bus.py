@@ -124,6 +124,9 @@ class Bus(Protocol):
     def ack(self, delivery: Delivery) -> None:
         """Acknowledge a delivery; without effect for one of an earlier connection or of QoS 0."""
 
+    def flush(self) -> None:
+        """Write now what was published and acknowledged. Without this it is written when the loop comes round."""
+
     def stop(self, last: Frame | None = None, drain_s: float = 2.0) -> None:
         """Send what is queued, then `last`, wait up to `drain_s` for acknowledgements, and disconnect.
 

@@ -17,7 +17,7 @@ from broker.loop import apart, loop, on_loop
 from broker.options import BrokerOptions
 from broker.takeover import TakeoverWatch, taken_over
 from broker.tls import ask_why
-from broker.window import Outbox
+from broker.window import SendQueue
 from schemas.codec import Frame
 
 _log = logging.getLogger(__name__)
@@ -41,7 +41,7 @@ class MqttBus:
         self._deliver = deliver
         self._prefix = TopicPrefix(options.topic_prefix)
         self._tls = options.tls.context() if options.tls else None
-        self._outbox = Outbox(options.queue_frames, options.queue_bytes)
+        self._sending = SendQueue(options.queue_frames, options.queue_bytes)
         self._backoff = Backoff()
         self._takeover = TakeoverWatch(identity)
         self._connection: Connection | None = None
@@ -72,6 +72,11 @@ class MqttBus:
         if delivery.qos:
             on_loop(acknowledge)
 
+    def flush(self) -> None:
+        """Write now what was published and acknowledged."""
+        if (connection := self._connection) is not None:
+            on_loop(connection.flush)
+
     def stop(self, last: Frame | None = None, drain_s: float = 2.0) -> None:
         """Drain, say `last`, and leave; if the broker did not acknowledge all in time, it says the will.
 
@@ -82,8 +87,8 @@ class MqttBus:
     def _publish(self, frame: Frame) -> bool:
         self._takeover.said(frame)
         frame = self._prefix.add_to(frame)
-        check_frame(frame, self._outbox.packet_max)
-        dropped = 1 if self._ended else self._outbox.put(frame)
+        check_frame(frame, self._sending.packet_max)
+        dropped = 1 if self._ended else self._sending.put(frame)
         self.counts.dropped_out += dropped
         if self._connection is not None:
             self._connection.write()
@@ -96,11 +101,11 @@ class MqttBus:
             self._publish(last)
         self._ended = True
         until = time.monotonic() + drain_s
-        while self._life is not None and not self._outbox.idle and time.monotonic() < until:
+        while self._life is not None and not self._sending.idle and time.monotonic() < until:
             await asyncio.sleep(DRAINED_S)
         if self._connection is not None:
-            self._connection.leave(with_will=not self._outbox.idle)
-        self.counts.dropped_out += self._outbox.clear()
+            self._connection.leave(with_will=not self._sending.idle)
+        self.counts.dropped_out += self._sending.clear()
         if self._life is not None:
             self._life.cancel()
 
@@ -118,7 +123,7 @@ class MqttBus:
                 end = End(taken_over(self._identity.client_id), fatal=True, taken_over=True)
             if end.fatal:
                 self._ended = True
-                self.counts.dropped_out += self._outbox.clear()
+                self.counts.dropped_out += self._sending.clear()
             if end.fatal or end.reason != self._announced:
                 self._announced = end.reason
                 self._deliver(Disconnected(end.reason, end.fatal, end.taken_over))
@@ -131,7 +136,7 @@ class MqttBus:
         options = self._options
         self._connections += 1
         self._connection = connection = Connection(
-            self._connections, options, self._identity, self._outbox, self.counts, self._deliver
+            self._connections, options, self._identity, self._sending, self.counts, self._deliver
         )
         try:
             await self._open(connection)
@@ -144,7 +149,7 @@ class MqttBus:
         finally:
             self._connection = None
             connection.finish(End("stopped"))
-            self.counts.dropped_out += self._outbox.connection_lost()
+            self.counts.dropped_out += self._sending.connection_lost()
         if self._tls is not None and end.unanswered:  # perhaps for our certificate
             why = await apart(partial(ask_why, options.host, options.port, self._tls, LOOK_S))
             end = refused(options, why) or end

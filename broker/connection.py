@@ -16,7 +16,7 @@ from broker.packets import REFUSED_FROM, Promises, reason_text
 from broker.takeover import taken_over
 from broker.thinning import Message, Sieve
 from broker.tls import tls_trouble
-from broker.window import SUBSCRIPTION_ID, Outbox
+from broker.window import SUBSCRIPTION_ID, SendQueue
 
 _log = logging.getLogger(__name__)
 
@@ -56,14 +56,14 @@ def refused(options: BrokerOptions, error: BaseException | None) -> End | None:
 
 
 class Connection(asyncio.BufferedProtocol):
-    """Greets the broker, hands over what comes, and sends what is in the outbox. All happens on the loop."""
+    """Greets the broker, hands over what comes, and sends what is queued. All happens on the loop."""
 
     def __init__(
         self,
         number: int,
         options: BrokerOptions,
         identity: Identity,
-        outbox: Outbox,
+        sending: SendQueue,
         counts: BusCounts,
         deliver: Deliver,
     ) -> None:
@@ -74,7 +74,7 @@ class Connection(asyncio.BufferedProtocol):
         """When the broker had granted all subscriptions, on the monotonic clock; None: it has not."""
         self._options = options
         self._identity = identity
-        self._outbox = outbox
+        self._sending = sending
         self._counts = counts
         self._deliver = deliver
         self._prefix = TopicPrefix(options.topic_prefix)
@@ -137,8 +137,10 @@ class Connection(asyncio.BufferedProtocol):
         self.finish(refused(self._options, exc) or End(text, silent=self._answered, unanswered=not self._answered))
 
     def write(self) -> None:
-        """Send from the outbox what the window and the socket have room for."""
-        while self.granted_at and not self._congested and not self.ended.done() and (taken := self._outbox.take()):
+        """Send from the queue what the window and the socket have room for."""
+        while (
+            self.granted_at and not self._congested and not self.ended.done() and (taken := self._sending.take())
+        ):
             frame, packet_id = taken
             self._say(packets.publish(frame, packet_id))
             self._counts.published += not frame.qos
@@ -152,7 +154,7 @@ class Connection(asyncio.BufferedProtocol):
     def leave(self, *, with_will: bool) -> None:
         """Say DISCONNECT, after which the broker keeps back the will or, if asked, publishes it at once."""
         self._say(packets.packet(packets.DISCONNECT, _WITH_WILL if with_will else b""))
-        self._flush()
+        self.flush()
         self.finish(End("left"), LEAVE_S)
 
     def finish(self, end: End, within_s: float = 0.0) -> None:
@@ -168,10 +170,11 @@ class Connection(asyncio.BufferedProtocol):
     def _say(self, packet: bytes) -> None:
         """Send this, in one piece with what else is said before the loop comes round."""
         if not self._said:
-            self._loop.call_soon(self._flush)
+            self._loop.call_soon(self.flush)
         self._said.append(packet)
 
-    def _flush(self) -> None:
+    def flush(self) -> None:
+        """Write what was said so far, in one piece."""
         said, self._said = self._said, []
         if said and self._transport is not None and not self.ended.done():
             self._transport.write(b"".join(said))
@@ -233,7 +236,7 @@ class Connection(asyncio.BufferedProtocol):
     def _say_birth(self) -> None:
         if self._identity.birth is not None:
             birth = self._prefix.add_to(self._identity.birth)
-            self._say(packets.publish(birth, self._outbox.sent_besides() if birth.qos else 0))
+            self._say(packets.publish(birth, self._sending.sent_besides() if birth.qos else 0))
 
     def _subscribe(self) -> None:
         wanted = [(self._prefix.add(each.filter), each.qos) for each in self._identity.subscriptions]
@@ -258,7 +261,7 @@ class Connection(asyncio.BufferedProtocol):
         self.granted_at = time.monotonic()
         counts.connections += 1
         counts.refused.clear()
-        if dropped := self._outbox.connected(promises.receive_maximum, promises.packet_max):
+        if dropped := self._sending.connected(promises.receive_maximum, promises.packet_max):
             counts.dropped_out += dropped
             _log.error(
                 "dropped %d messages of more than %s bytes, which the broker never takes",
@@ -268,7 +271,7 @@ class Connection(asyncio.BufferedProtocol):
         self._deliver(Connected(self.number, self._session_present))
 
     def _acknowledged(self, packet_id: int, code: int) -> None:
-        topic = self._outbox.acknowledged(packet_id)
+        topic = self._sending.acknowledged(packet_id)
         if topic is None:
             return
         counts = self._counts

@@ -12,7 +12,7 @@ TOPIC_BYTES_MAX: Final = 65_535
 def check_frame(frame: Frame, packet_max: int | None) -> None:
     """Raise ValueError for a frame that no broker takes, or that this one (`packet_max`, bytes) does not."""
     topic = frame.topic
-    if not topic or any(character in topic for character in "+#\0"):
+    if not topic or "+" in topic or "#" in topic or "\0" in topic:
         raise ValueError(f"{topic!r} is no topic to publish on")
     if len(topic.encode()) > TOPIC_BYTES_MAX:
         raise ValueError(f"a topic of {len(topic.encode())} bytes is longer than {TOPIC_BYTES_MAX}")

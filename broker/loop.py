@@ -1,19 +1,26 @@
 """The one loop of a process: it serves all connections and components, one thing after the other."""
 
 import asyncio
+import contextlib
 import contextvars
 import logging
+import queue
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from functools import cache
-from typing import TypeVar
+from functools import cache, partial
+from typing import Final, TypeVar
 
 _log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
+IDLE_S: Final = 2.0
+"""How long a thread waits for more blocking work before it ends."""
+
 _beginning = threading.Lock()
+_idle: list[queue.SimpleQueue[Callable[[], None]]] = []
+"""Where such threads wait."""
 
 
 def loop() -> asyncio.AbstractEventLoop:
@@ -39,16 +46,13 @@ def _serve(begun: asyncio.AbstractEventLoop) -> None:
 
 
 def _is_here() -> bool:
-    try:
-        return asyncio.get_running_loop() is _begun()
-    except RuntimeError:
-        return False
+    return threading.current_thread().name == "loop"
 
 
 def soon(work: Callable[..., object], *given: object) -> None:
     """Let the loop do this after what it has to do already; from any thread. It must not block."""
     if _is_here():
-        loop().call_soon(work, *given)
+        _begun().call_soon(work, *given)
     else:
         loop().call_soon_threadsafe(work, *given)
 
@@ -65,7 +69,7 @@ def on_loop(work: Callable[[], T], within_s: float | None = None) -> T:
 
 
 async def apart(work: Callable[[], T]) -> T:
-    """What blocking work returns, done in a thread of its own, which keeps no process from ending."""
+    """What blocking work returns, done in another thread."""
     done: Future[T] = Future()
     done.set_running_or_notify_cancel()
 
@@ -75,5 +79,26 @@ async def apart(work: Callable[[], T]) -> T:
         except BaseException as error:  # noqa: BLE001 - raised again where it is awaited
             done.set_exception(error)
 
-    threading.Thread(target=contextvars.copy_context().run, args=(do,), name="apart", daemon=True).start()
+    in_thread(do)
     return await asyncio.wrap_future(done)
+
+
+def in_thread(work: Callable[[], None]) -> None:
+    """Begin blocking work at once, in an idle thread or a new one. It does not keep the process from ending."""
+    try:
+        tray = _idle.pop()
+    except IndexError:
+        tray = queue.SimpleQueue()
+        threading.Thread(target=_work, args=(tray,), name="apart", daemon=True).start()
+    tray.put(partial(contextvars.copy_context().run, work))
+
+
+def _work(tray: queue.SimpleQueue[Callable[[], None]]) -> None:
+    while True:
+        try:
+            tray.get(timeout=IDLE_S)()
+            _idle.append(tray)
+        except queue.Empty:
+            with contextlib.suppress(ValueError):  # it was just taken, so work is about to come
+                _idle.remove(tray)
+                return

@@ -8,7 +8,7 @@ from broker.bus import BusCounts, Connected, Deliver, Delivery, Disconnected, Id
 from broker.frames import TopicPrefix, check_frame
 from broker.memory_broker import MemoryBroker
 from broker.options import BrokerOptions
-from broker.window import WINDOW, Outbox
+from broker.window import WINDOW, SendQueue
 from schemas.codec import Frame
 
 __all__ = ["MemoryBroker", "MemoryBus"]
@@ -35,7 +35,7 @@ class MemoryBus:
         self.acks_held = False
         self._prefix = prefix
         self._broker = broker
-        self._outbox = Outbox(queue_frames)
+        self._sending = SendQueue(queue_frames)
         self._deliver = deliver
         self.connection = 0
         self._connected = False
@@ -47,7 +47,7 @@ class MemoryBus:
     @property
     def in_flight(self) -> int:
         """QoS 1 frames that the broker did not acknowledge yet."""
-        return self._outbox.in_flight
+        return self._sending.in_flight
 
     def start(self) -> None:
         """Connect, or wait for the broker to run."""
@@ -57,9 +57,9 @@ class MemoryBus:
     def publish(self, frame: Frame) -> bool:
         """Give the frame to the broker, or queue it; see `Bus.publish`."""
         frame = self._prefix.add_to(frame)
-        check_frame(frame, self._outbox.packet_max)
+        check_frame(frame, self._sending.packet_max)
         with self._broker.turn():
-            dropped = 1 if self._ended else self._outbox.put(frame)
+            dropped = 1 if self._ended else self._sending.put(frame)
             self.counts.dropped_out += dropped
             self._write()
         return not dropped
@@ -70,15 +70,18 @@ class MemoryBus:
             if delivery.qos and self._connected and delivery.connection == self.connection:
                 self._broker.acknowledge(self.identity.client_id, delivery.packet_id)
 
+    def flush(self) -> None:
+        """Nothing waits to be written here."""
+
     def stop(self, last: Frame | None = None, drain_s: float = 2.0) -> None:
         """Say `last` and leave, without waiting; with frames unacknowledged the broker says the will."""
         with self._broker.turn():
             if self._ended:
                 return
             if last is not None:
-                self._outbox.put(self._prefix.add_to(last))
+                self._sending.put(self._prefix.add_to(last))
                 self._write()
-            self._broker.detach(self, with_will=not self._outbox.idle)
+            self._broker.detach(self, with_will=not self._sending.idle)
             self._end()
 
     def accepted(self) -> None:
@@ -91,7 +94,7 @@ class MemoryBus:
         if not self._connected or connection != self.connection:
             return
         self._granted = True
-        self.counts.dropped_out += self._outbox.connected(WINDOW, self._broker.packet_max)
+        self.counts.dropped_out += self._sending.connected(WINDOW, self._broker.packet_max)
         self.counts.connections += 1
         self._announced = None
         self._deliver(Connected(self.connection, session_present))
@@ -119,7 +122,7 @@ class MemoryBus:
         """The connection is gone, or could not be made."""
         self._connected = self._granted = self.acks_held = False
         self._held.clear()
-        self.counts.dropped_out += self._outbox.connection_lost()
+        self.counts.dropped_out += self._sending.connection_lost()
         if taken_over:
             self._end()
         if taken_over or reason != self._announced:
@@ -127,7 +130,7 @@ class MemoryBus:
             self._deliver(Disconnected(reason, taken_over, taken_over))
 
     def _write(self) -> None:
-        while self._granted and (taken := self._outbox.take()):
+        while self._granted and (taken := self._sending.take()):
             frame, packet_id = taken
             self._broker.accept(frame)
             if frame.qos == 0:
@@ -138,9 +141,9 @@ class MemoryBus:
                 self._acknowledged(packet_id)
 
     def _acknowledged(self, packet_id: int) -> None:
-        if self._outbox.acknowledged(packet_id) is not None:
+        if self._sending.acknowledged(packet_id) is not None:
             self.counts.published += 1
 
     def _end(self) -> None:
         self._ended = True
-        self.counts.dropped_out += self._outbox.clear()
+        self.counts.dropped_out += self._sending.clear()

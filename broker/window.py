@@ -16,7 +16,7 @@ SUBSCRIPTION_ID: Final = 65_535
 """A packet id that no frame gets."""
 
 
-class Outbox:
+class SendQueue:
     """What is to be sent, in order. A QoS 0 frame is for now or never: it does not outlive a lost connection."""
 
     def __init__(

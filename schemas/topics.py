@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from enum import StrEnum
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from types import MappingProxyType
 from typing import Final, Literal
 
@@ -62,7 +62,7 @@ class Topic:
     deleters: AbstractSet[Role] = frozenset()
     """Who may delete what is retained, without being a writer: people who release a workload or forget a node."""
 
-    @property
+    @cached_property
     def fields(self) -> tuple[str, ...]:
         """Message fields that the topic carries, in the order of its levels."""
         return tuple(FIELD_OF_PLACEHOLDER[level] for level in self.template.split("/") if level[0] == "{")
@@ -184,7 +184,7 @@ def topic_of(message: type[Message]) -> Topic:
 def address_of(message: Message) -> str:
     """Where a message is published, without the configured prefix."""
     topic = _BY_MESSAGE[type(message)]
-    return topic.address({field: getattr(message, field) for field in topic.fields})
+    return topic.address(vars(message)) if topic.fields else topic.template
 
 
 @lru_cache(maxsize=16_384)

@@ -96,9 +96,9 @@ def test_a_transaction_is_all_or_nothing(tmp_path: Path) -> None:
         assert words(database) == ["c"]
 
 
-def test_writes_reach_the_disk_before_they_are_said(tmp_path: Path) -> None:
+def test_the_log_is_synced_before_it_is_moved_into_the_file(tmp_path: Path) -> None:
     with opened(tmp_path / "state.sqlite3") as database:
-        assert database.query("PRAGMA synchronous") == [(2,)]
+        assert database.query("PRAGMA synchronous") == [(1,)]
         assert database.query("PRAGMA journal_mode") == [("wal",)]
 
 

@@ -47,6 +47,7 @@ class ActionController(Component):
     ) -> None:
         """`names_proved` says whether the broker lets each say actions below its own name only."""
         self._journal = journal
+        self.database = journal.database
         self._names_proved = names_proved
         self._repeater = Repeater()
         self._workflow = Workflow(settings, self._repeater)
@@ -136,10 +137,6 @@ class ActionController(Component):
         except StorageError as error:
             self.problem = str(error)
         return out
-
-    def close(self) -> None:
-        """Close the journal."""
-        self._journal.close()
 
     def _keep_house(self, now: Instant) -> None:
         heard = now.monotonic - SAID_AFTER_S

@@ -41,13 +41,13 @@ FINALS_MAX: Final = 50_000
 class Journal:
     """Accepted actions in order, and how they ended. All methods raise StorageError when they cannot write."""
 
-    def __init__(self, path: Path | None, *, durable: bool = True) -> None:
-        self._database = Database(path, _MIGRATIONS, durable=durable)
+    def __init__(self, path: Path | None) -> None:
+        self.database = Database(path, _MIGRATIONS)
 
     def accept(self, action: ScalingAction, now_ms: int) -> None:
         """Keep an action; it will be carried to its end whatever happens."""
         values = (action.action_id, action.model_dump_json(exclude_none=True), action.wire, now_ms)
-        with self._database.transaction() as connection:
+        with self.database.transaction() as connection:
             connection.execute(
                 "INSERT INTO actions (action_id, action, wire, accepted_ms) VALUES (?, ?, ?, ?) "
                 "ON CONFLICT (action_id) DO NOTHING",  # a second instance, started by mistake, took it first
@@ -61,7 +61,7 @@ class Journal:
         """
         body = final.model_dump_json(exclude_none=True)
         asked = action.model_dump_json(exclude_none=True)
-        with self._database.transaction() as connection:
+        with self.database.transaction() as connection:
             connection.execute(
                 "INSERT INTO actions (action_id, action, wire, accepted_ms, final, final_ms) "
                 "VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (action_id) "
@@ -72,33 +72,33 @@ class Journal:
 
     def final_of(self, action_id: str) -> ScalingStatus | None:
         """The final status of an action, if it ended in the last day."""
-        rows = self._database.query(
+        rows = self.database.query(
             "SELECT final, wire FROM actions WHERE action_id = ? AND final IS NOT NULL", action_id
         )
         return _final(*rows[0]) if rows else None
 
     def open_actions(self) -> list[tuple[ScalingAction, int]]:
         """Actions that were accepted and have not ended, oldest first, each with its time of acceptance (ms)."""
-        rows = self._database.query(
+        rows = self.database.query(
             "SELECT action, wire, accepted_ms FROM actions WHERE final IS NULL ORDER BY seq"
         )
         return [(_action(body, wire), int(str(accepted))) for body, wire, accepted in rows]
 
     def unsaid(self) -> list[ScalingStatus]:
         """Final statuses that are not known to have been published."""
-        rows = self._database.query(
+        rows = self.database.query(
             "SELECT final, wire FROM actions WHERE final IS NOT NULL AND said = 0 ORDER BY seq"
         )
         return [_final(body, wire) for body, wire in rows]
 
     def said(self, action_ids: Iterable[str]) -> None:
         """Note that these final statuses were published."""
-        with self._database.transaction() as connection:
+        with self.database.transaction() as connection:
             connection.executemany("UPDATE actions SET said = 1 WHERE action_id = ?", [(i,) for i in action_ids])
 
     def prune(self, now_ms: int, keep: int = FINALS_MAX) -> None:
         """Forget what ended more than a day ago, or before the latest `keep`."""
-        with self._database.transaction() as connection:
+        with self.database.transaction() as connection:
             connection.execute(
                 "DELETE FROM actions WHERE final_ms < max(?, ifnull("
                 "(SELECT final_ms FROM actions ORDER BY final_ms DESC LIMIT 1 OFFSET ?), 0))",
@@ -107,12 +107,12 @@ class Journal:
 
     def probe(self) -> None:
         """Write without changing anything; raises StorageError when that is not possible."""
-        with self._database.transaction() as connection:
+        with self.database.transaction() as connection:
             connection.execute(f"PRAGMA user_version = {len(_MIGRATIONS)}")
 
     def close(self) -> None:
         """Close the file."""
-        self._database.close()
+        self.database.close()
 
 
 @dataclass(frozen=True)

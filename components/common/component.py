@@ -14,6 +14,8 @@ from schemas.topics import Role
 if TYPE_CHECKING:
     from prometheus_client import Metric
 
+    from components.common.storage import Database
+
 
 class Instant(NamedTuple):
     """The present moment, given to a component by whoever runs it."""
@@ -22,6 +24,9 @@ class Instant(NamedTuple):
     """Seconds of a clock that never jumps; for deadlines."""
     epoch_ms: int
     """UTC, ms; for people, and for ids that must grow over restarts."""
+
+
+Clock = Callable[[], Instant]
 
 
 @dataclass(frozen=True)
@@ -41,6 +46,8 @@ class Call:
 
     name: str
     run: Callable[[], Any]
+    action_id: str | None = None
+    """For the log."""
 
 
 @dataclass(frozen=True)
@@ -70,6 +77,10 @@ class Component(ABC):
     """Whether requests sent while it is away shall wait for it at the broker."""
     raw: bool = False
     """Whether it takes deliveries as they came, not decoded."""
+    onlooker: bool = False
+    """Whether no scaling waits for it. Then it gets its messages a moment later, each with the time it came."""
+    database: "Database | None" = None
+    """Where it keeps what must outlive it."""
     calls_at_once: int = 4
     """How many of its calls may run at a time."""
     boot_id: int | None = None
@@ -133,5 +144,12 @@ class Component(ABC):
         """Its own metric families as they are now, beside those that the shell counts."""
         return ()
 
-    def close(self) -> None:  # noqa: B027 - not all have any
+    def sync(self) -> None:
+        """Wait until all that was committed is on disk. Called before anything is said. Raises StorageError."""
+        if self.database is not None:
+            self.database.sync()
+
+    def close(self) -> None:
         """Release files. Called once, last."""
+        if self.database is not None:
+            self.database.close()

@@ -6,7 +6,7 @@ import logging
 import os
 import sqlite3
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
@@ -31,14 +31,17 @@ def _keep_private(path: Path) -> None:
 
 
 class Database:
-    """One SQLite file with a schema version, WAL and synchronous FULL.
+    """One SQLite file with a schema version and a write-ahead log (WAL).
+
+    A transaction outlives the process at once, and a loss of power after the next `sync`. That is SQLite's
+    synchronous FULL, with one wait for the disk for many transactions (group commit).
 
     A file that is corrupt, or written by a newer version, is set aside under a name that says so, and a new one
     begins; `fresh` tells, so that the owner rebuilds from what runs. It has one owner at a time: what a component
     keeps in memory beside it would otherwise be overwritten by a second instance, started by mistake.
     """
 
-    def __init__(self, path: Path | None, migrations: tuple[str, ...], *, durable: bool = True) -> None:
+    def __init__(self, path: Path | None, migrations: tuple[str, ...]) -> None:
         """Open or create `path` (None: in memory, for tests). `migrations[k]` leads from version k to k + 1.
 
         Raises StorageError when the file can neither be used nor set aside, or has an owner.
@@ -46,29 +49,36 @@ class Database:
         self.path = path
         self.fresh = path is None or not path.exists()
         self.set_aside: Path | None = None
-        self._release: Callable[[], object] = lambda: None
+        self._broken = ""
+        self._files = contextlib.ExitStack()
+        weakref.finalize(self, self._files.close)
         self._migrations = migrations
-        self._durable = durable
+        self.unsynced = True
+        """Whether something may not be on disk yet; at first, what an earlier process wrote last."""
         try:
             if path is not None:
                 path.parent.mkdir(parents=True, exist_ok=True)
-                self._release = self._own(path)
+                self._own(path)
             self._connection = self._open_or_begin_anew()
-            weakref.finalize(self, self._connection.close)
+            self._files.callback(self._connection.close)
+            self._wal = None if path is None else self._descriptor(f"{path}-wal")
         except (sqlite3.Error, OSError) as error:
-            self._release()
+            self.close()
             raise StorageError(f"{path}: cannot open the database: {error}") from error
 
-    def _own(self, path: Path) -> Callable[[], object]:
-        """Lock the file for this object's life; returns what gives it free. Raises StorageError."""
-        lock = os.open(path.with_name(f"{path.name}.lock"), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        release = weakref.finalize(self, os.close, lock)
+    def _descriptor(self, name: str) -> int:
+        """Open a file beside the database, until `close`."""
+        descriptor = os.open(name, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, PRIVATE)
+        self._files.callback(os.close, descriptor)
+        return descriptor
+
+    def _own(self, path: Path) -> None:
+        """Lock the file until `close`. Raises StorageError."""
         try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(self._descriptor(f"{path}.lock"), fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            release()
+            self.close()
             raise StorageError(f"{path}: another process uses it; stop that one first") from None
-        return release
 
     def _open_or_begin_anew(self) -> sqlite3.Connection:
         try:
@@ -85,7 +95,7 @@ class Database:
         )
         try:
             connection.execute("PRAGMA journal_mode = WAL")
-            connection.execute(f"PRAGMA synchronous = {'FULL' if self._durable else 'OFF'}")
+            connection.execute("PRAGMA synchronous = NORMAL")
             _check(connection)
             self._migrate(connection)
         except sqlite3.DatabaseError as error:
@@ -122,7 +132,7 @@ class Database:
 
     @contextlib.contextmanager
     def transaction(self) -> Iterator[sqlite3.Connection]:
-        """All or nothing; on disk when the block is left. Raises StorageError when it cannot be written."""
+        """All or nothing. Raises StorageError when it cannot be written."""
         try:
             self._connection.execute("BEGIN IMMEDIATE")
         except sqlite3.Error as error:
@@ -130,12 +140,27 @@ class Database:
         try:
             yield self._connection
             self._connection.execute("COMMIT")
+            self.unsynced = True
         except sqlite3.Error as error:
             self._roll_back()
             raise StorageError(f"{self.path}: {error}; free space, or make it writable") from error
         except BaseException:
             self._roll_back()
             raise
+
+    def sync(self) -> None:
+        """Wait until all transactions are on disk.
+
+        Raises StorageError. Then nobody knows what the disk has, so the owner must end, and begin again from it.
+        """
+        if self.unsynced and self._wal is not None:
+            try:
+                os.fdatasync(self._wal)
+            except OSError as error:
+                self._broken = f"{self.path}: the disk did not take what was written: {error}; check the disk"
+        if self._broken:  # Linux tells of a lost write once; the next sync would seem to succeed
+            raise StorageError(self._broken)
+        self.unsynced = False
 
     def _roll_back(self) -> None:
         with contextlib.suppress(sqlite3.Error):  # SQLite may have rolled back by itself already
@@ -149,9 +174,9 @@ class Database:
             raise StorageError(f"{self.path}: {error}") from error
 
     def close(self) -> None:
-        """Close the file; everything committed is on disk."""
-        self._connection.close()
-        self._release()
+        """Close the file, and let another process have it."""
+        self._wal = None
+        self._files.close()
 
 
 def read_rows(path: Path, statement: str, *values: object) -> list[tuple[object, ...]]:

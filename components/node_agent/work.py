@@ -52,7 +52,7 @@ def call(
     request: UpdateRequest | None = None,
 ) -> Call:
     """Work to be done in the pool."""
-    return Call(name, Work(name, run, take, failed, request))
+    return Call(name, Work(name, run, take, failed, request), request.action_id if request else None)
 
 
 class Looker:

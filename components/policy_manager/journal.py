@@ -93,17 +93,17 @@ class Change:
 class Journal:
     """Every method that writes does so in one transaction. All raise StorageError; then nothing was changed."""
 
-    def __init__(self, path: Path | None, *, durable: bool = True) -> None:
+    def __init__(self, path: Path | None) -> None:
         """Open or create the file (None: in memory, for tests)."""
-        self._database = Database(path, _MIGRATIONS, durable=durable)
+        self.database = Database(path, _MIGRATIONS)
 
     def close(self) -> None:
         """Close the file."""
-        self._database.close()
+        self.database.close()
 
     def event(self, event_id: str) -> Decided | None:
         """What was decided of an event; None: nothing yet."""
-        rows = self._database.query("SELECT outcome, wire FROM event WHERE event_id = ?", event_id)
+        rows = self.database.query("SELECT outcome, wire FROM event WHERE event_id = ?", event_id)
         if not rows:
             return None
         outcome, wire = cast("tuple[str | None, str | None]", rows[0])
@@ -115,20 +115,20 @@ class Journal:
     def open_actions(self) -> list[ScalingAction]:
         """Actions that have not ended. One that cannot be read is forgotten: its event is decided anew."""
         found = []
-        rows = self._database.query("SELECT action_id, event_id, body FROM open_action ORDER BY rowid")
+        rows = self.database.query("SELECT action_id, event_id, body FROM open_action ORDER BY rowid")
         for action_id, event_id, body in rows:
             try:
                 found.append(ScalingAction.model_validate_json(cast("str", body)))
             except ValidationError:
                 _log.exception("an open action of the journal cannot be read", extra={"action_id": action_id})
-                with self._database.transaction() as connection:
+                with self.database.transaction() as connection:
                     connection.execute("DELETE FROM open_action WHERE action_id = ?", (action_id,))
                     connection.execute("DELETE FROM event WHERE event_id = ? AND outcome IS NULL", (event_id,))
         return found
 
     def histories(self, now: Instant) -> dict[Key, History]:
         """The histories of all workloads."""
-        rows = self._database.query("SELECT node, workload, body FROM history")
+        rows = self.database.query("SELECT node, workload, body FROM history")
         found = {}
         for node, workload, body in cast("list[tuple[str, str, str]]", rows):
             history = _HISTORY.validate_json(body)
@@ -138,23 +138,23 @@ class Journal:
 
     def pauses(self) -> tuple[Pause, ...]:
         """The pauses in force, oldest first."""
-        rows = self._database.query("SELECT paused, node, workload FROM pause ORDER BY number")
+        rows = self.database.query("SELECT paused, node, workload FROM pause ORDER BY number")
         typed = cast("list[tuple[int, str | None, str | None]]", rows)
         return tuple(Pause(bool(paused), node, workload) for paused, node, workload in typed)
 
     def mode(self) -> str | None:
         """The mode of the vehicle; None: that of the configuration."""
-        rows = self._database.query("SELECT name FROM mode")
+        rows = self.database.query("SELECT name FROM mode")
         return cast("str", rows[0][0]) if rows else None
 
     def loans(self) -> list[NodeLoans]:
         """Who lends room to whom, by node."""
-        rows = self._database.query("SELECT body FROM loans")
+        rows = self.database.query("SELECT body FROM loans")
         return [NodeLoans.model_validate_json(cast("str", body)) for (body,) in rows]
 
     def write(self, change: Change, now: Instant) -> None:
         """Write a change down. An empty one only tells whether the journal can be written."""
-        with self._database.transaction() as connection:
+        with self.database.transaction() as connection:
             if change.event is not None:
                 connection.execute(
                     "INSERT INTO event (event_id, wire, decided_ms) VALUES (?, ?, ?)",
@@ -192,14 +192,14 @@ class Journal:
 
     def enter(self, mode: str | None) -> None:
         """The mode of the vehicle."""
-        with self._database.transaction() as connection:
+        with self.database.transaction() as connection:
             connection.execute("DELETE FROM mode")
             if mode is not None:
                 connection.execute("INSERT INTO mode (name) VALUES (?)", (mode,))
 
     def pause(self, pauses: tuple[Pause, ...]) -> None:
         """The pauses in force."""
-        with self._database.transaction() as connection:
+        with self.database.transaction() as connection:
             connection.execute("DELETE FROM pause")
             connection.executemany(
                 "INSERT INTO pause (paused, node, workload) VALUES (?, ?, ?)",
@@ -208,7 +208,7 @@ class Journal:
 
     def prune(self, older_than_ms: int, keep: int = EVENTS_MAX) -> None:
         """Forget answered events decided before then, or beyond the newest `keep`."""
-        with self._database.transaction() as connection:
+        with self.database.transaction() as connection:
             connection.execute(
                 "DELETE FROM event WHERE outcome IS NOT NULL AND (decided_ms < ?"
                 " OR rowid <= (SELECT max(rowid) FROM event) - ?)",

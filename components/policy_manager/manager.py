@@ -57,6 +57,7 @@ class PolicyManager(Component):
         self.state = State(settings, journal, new_id)
         self._settings = settings
         self._journal = journal
+        self.database = journal.database
         self._held: dict[str, PerfEvent] = {}
         """Events that wait for the state of their workload."""
         self._unwritten: dict[str, PerfOutcome] = {}
@@ -141,10 +142,6 @@ class PolicyManager(Component):
         except StorageError as error:
             self._note(error)
         return said
-
-    def close(self) -> None:
-        """Close the journal."""
-        self._journal.close()
 
     def samples(self) -> Iterable[Metric]:
         """Decisions, open actions and pauses."""

@@ -86,12 +86,12 @@ def tables_of(owner: object) -> list[Table[Any, Any]]:
 class Ledger:
     """Nodes, workloads and actions. A turn changes them in memory; `commit` writes that down, `undo` undoes it."""
 
-    def __init__(self, path: Path | None, epoch_s: int, *, durable: bool = True) -> None:
+    def __init__(self, path: Path | None, epoch_s: int) -> None:
         """Open or begin a ledger. Generations of this process begin above `epoch_s`, the present UTC seconds.
 
         Raises StorageError when the file can be neither used nor set aside.
         """
-        self._database = Database(path, _MIGRATIONS, durable=durable)
+        self.database = Database(path, _MIGRATIONS)
         self._opened_s = epoch_s
         self.meta: Table[str, str] = Table()
         self.nodes: Table[str, NodeRecord] = Table()
@@ -103,12 +103,12 @@ class Ledger:
         """All that changes with a turn, or not at all. Its owner adds others, which are not written."""
         self._load()
         if "generation_base" not in self.meta:
-            lost = _YES if self._database.set_aside is not None else _NO
+            lost = _YES if self.database.set_aside is not None else _NO
             self.meta.update(generation_base=str(epoch_s), takes_over=_YES, replaces_lost=lost)
             self.commit()
 
     def _load(self) -> None:
-        query = self._database.query
+        query = self.database.query
         self.meta.update((str(key), str(value)) for key, value in query("SELECT key, value FROM meta"))
         for (body,) in query("SELECT body FROM nodes"):
             node = _NODE.validate_json(str(body))
@@ -161,7 +161,7 @@ class Ledger:
         active = self._active_rows.get(action_id)
         if active is not None:
             return active
-        found = self._database.query("SELECT body FROM actions WHERE action_id = ?", action_id)
+        found = self.database.query("SELECT body FROM actions WHERE action_id = ?", action_id)
         return _ACTION.validate_json(str(found[0][0])) if found else None
 
     def active_rows(self, key: Key) -> list[ActionRow]:
@@ -244,7 +244,7 @@ class Ledger:
         others = (self.meta, self.nodes, self.generations, self._active_rows)
         written = bool(news) or any(table.before for table in others)
         if written:
-            with self._database.transaction() as connection:
+            with self.database.transaction() as connection:
                 self._write(connection, news)
         for action_id in list(self._active_rows.before):
             if not self._active_rows[action_id].counts:
@@ -294,7 +294,7 @@ class Ledger:
 
     def prune(self, now_ms: int, keep: int = CLOSED_MAX) -> None:
         """Forget rows that closed more than a day ago, or before the latest `keep`."""
-        with self._database.transaction() as connection:
+        with self.database.transaction() as connection:
             connection.execute(
                 "DELETE FROM actions WHERE closed_ms > 0 AND closed_ms < max(?, ifnull("
                 "(SELECT closed_ms FROM actions ORDER BY closed_ms DESC LIMIT 1 OFFSET ?), 0))",
@@ -303,4 +303,4 @@ class Ledger:
 
     def close(self) -> None:
         """Close the file."""
-        self._database.close()
+        self.database.close()

@@ -65,6 +65,7 @@ class ResourceManager(Component):
 
     def __init__(self, ledger: Ledger, settings: Settings, now: Instant) -> None:
         self.ledger = ledger
+        self.database = ledger.database
         self.live = Live(started=math.inf)
         ledger.tables += tables_of(self.live)
         self._configured = self._settings = settings
@@ -154,10 +155,6 @@ class ResourceManager(Component):
         except StorageError as error:
             self.problem = str(error)
         return out
-
-    def close(self) -> None:
-        """Close the ledger."""
-        self.ledger.close()
 
     def _turn(self, now: Instant, step: Callable[[Turn], None]) -> list[Output]:
         """Change ledger and process state together, or neither. Raises StorageError."""

@@ -60,7 +60,7 @@ class Bench:
         return Instant(self.seconds, int((self.epoch_s + self.seconds) * 1000))
 
     def open(self) -> ActionController:
-        journal = Journal(self.path, durable=False)
+        journal = Journal(self.path)
         self.controller = ActionController(journal, self.rules, self.now, names_proved=self.names_proved)
         self.said = self._carried([*self.controller.start(self.now), *self.controller.connected(self.now)])
         return self.controller

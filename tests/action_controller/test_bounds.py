@@ -144,7 +144,7 @@ def test_the_journal_lies_where_it_is_configured_and_is_written_through(tmp_path
     component = build(Settings.model_validate({"action_controller": {"database": str(path)}}), lambda _item: None)
     assert isinstance(component, ActionController)
     assert path.exists()
-    assert component._journal._database.query("PRAGMA synchronous") == [(2,)]
+    assert component.database is component._journal.database, "else the shell would not sync it"
     component.close()
 
 

@@ -9,7 +9,7 @@ from broker.bus import Delivery, Identity
 from broker.frames import TopicPrefix, check_frame, matches
 from broker.packets import publish, publish_size
 from broker.takeover import TakeoverWatch
-from broker.window import WINDOW, Outbox
+from broker.window import WINDOW, SendQueue
 from schemas.codec import Frame
 
 
@@ -61,53 +61,53 @@ class TestFrames:
 
 
 class TestOutbox:
-    def frames(self, outbox: Outbox) -> list[bytes]:
+    def frames(self, sending: SendQueue) -> list[bytes]:
         sent: list[bytes] = []
-        while taken := outbox.take():
+        while taken := sending.take():
             sent.append(taken[0].payload)
         return sent
 
     def test_what_was_in_flight_goes_first_again_in_order(self) -> None:
-        outbox = Outbox()
-        outbox.connected(WINDOW)
+        sending = SendQueue()
+        sending.connected(WINDOW)
         for number in range(15):
-            outbox.put(Frame("t", b"%d" % number))
-        self.frames(outbox)
-        assert outbox.in_flight == 10
-        assert outbox.acknowledged(3) == "t"
-        assert outbox.acknowledged(3) is None
-        outbox.connection_lost()
-        outbox.connected(WINDOW)
-        assert self.frames(outbox) == [b"%d" % number for number in (0, 1, 3, 4, 5, 6, 7, 8, 9, 10)]
+            sending.put(Frame("t", b"%d" % number))
+        self.frames(sending)
+        assert sending.in_flight == 10
+        assert sending.acknowledged(3) == "t"
+        assert sending.acknowledged(3) is None
+        sending.connection_lost()
+        sending.connected(WINDOW)
+        assert self.frames(sending) == [b"%d" % number for number in (0, 1, 3, 4, 5, 6, 7, 8, 9, 10)]
 
     def test_a_birth_takes_a_place_and_is_not_repeated(self) -> None:
-        outbox = Outbox()
-        outbox.connected(WINDOW)
-        assert outbox.sent_besides() == 1
+        sending = SendQueue()
+        sending.connected(WINDOW)
+        assert sending.sent_besides() == 1
         for _ in range(20):
-            outbox.put(Frame("t", b""))
-        assert len(self.frames(outbox)) == 9
-        outbox.connection_lost()
-        assert len(outbox) == 20
+            sending.put(Frame("t", b""))
+        assert len(self.frames(sending)) == 9
+        sending.connection_lost()
+        assert len(sending) == 20
 
     def test_metrics_do_not_outlive_a_connection(self) -> None:
-        outbox = Outbox()
-        assert outbox.put(Frame("t", b"", qos=0)) == 1
-        outbox.connected(WINDOW)
-        assert outbox.put(Frame("t", b"", qos=0)) == 0
-        assert outbox.put(Frame("t", b"kept")) == 0
-        assert outbox.connection_lost() == 1
-        outbox.connected(WINDOW)
-        assert self.frames(outbox) == [b"kept"]
+        sending = SendQueue()
+        assert sending.put(Frame("t", b"", qos=0)) == 1
+        sending.connected(WINDOW)
+        assert sending.put(Frame("t", b"", qos=0)) == 0
+        assert sending.put(Frame("t", b"kept")) == 0
+        assert sending.connection_lost() == 1
+        sending.connected(WINDOW)
+        assert self.frames(sending) == [b"kept"]
 
     def test_memory_is_bounded_as_well_as_number(self) -> None:
-        outbox = Outbox(frames_max=1000, bytes_max=100)
-        assert outbox.put(Frame("t", bytes(60))) == 0
-        assert outbox.put(Frame("t", bytes(30))) == 0
-        assert outbox.put(Frame("t", bytes(60))) == 1
-        assert len(outbox) == 2
-        assert outbox.put(Frame("t", bytes(101))) == 3
-        assert outbox.idle
+        sending = SendQueue(frames_max=1000, bytes_max=100)
+        assert sending.put(Frame("t", bytes(60))) == 0
+        assert sending.put(Frame("t", bytes(30))) == 0
+        assert sending.put(Frame("t", bytes(60))) == 1
+        assert len(sending) == 2
+        assert sending.put(Frame("t", bytes(101))) == 3
+        assert sending.idle
 
 
 class TestBackoff:

@@ -64,9 +64,7 @@ class Desk:
             self.wait(STATE_GRACE_S)
 
     def _new(self) -> PolicyManager:
-        manager = PolicyManager(
-            self.settings, Journal(self.path, durable=False), new_id=lambda: f"id-{next(self.numbers)}"
-        )
+        manager = PolicyManager(self.settings, Journal(self.path), new_id=lambda: f"id-{next(self.numbers)}")
         assert manager.start(self.instant) == []
         return manager
 
@@ -129,7 +127,7 @@ class Desk:
 
     def break_journal(self, *, broken: bool = True) -> None:
         """Make SQLite refuse every write, as on a read-only disk."""
-        connection = self.manager._journal._database._connection
+        connection = self.manager._journal.database._connection
         connection.execute(f"PRAGMA query_only = {'ON' if broken else 'OFF'}")
 
 

@@ -217,7 +217,7 @@ def test_answered_events_are_forgotten_after_two_days_and_open_ones_are_not(desk
 
 
 def test_a_wild_fleet_does_not_fill_the_disk(tmp_path: Path) -> None:
-    journal = Journal(tmp_path / "journal.sqlite3", durable=False)
+    journal = Journal(tmp_path / "journal.sqlite3")
     outcomes = [
         PerfOutcome(event_id=f"e-{n}", node="n", workload_id="w", outcome=EventOutcome.NOT_REQUIRED)
         for n in range(100)
@@ -240,7 +240,7 @@ def test_what_an_earlier_version_remembered_of_a_workload_is_not_lost(tmp_path: 
         )
         connection.execute("INSERT INTO standing (node, workload, recovered_ms) VALUES ('n', 'new', 1000000)")
     connection.close()
-    journal = Journal(path, durable=False)
+    journal = Journal(path)
     found = journal.histories(Instant(50.0, 1_000_000))
     journal.close()
     old = History(

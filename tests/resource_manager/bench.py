@@ -85,7 +85,7 @@ class Bench:
         return Instant(self.seconds, self.epoch_s * 1000 + int(self.seconds * 1000))
 
     def _open(self) -> ResourceManager:
-        ledger = Ledger(self.path, self.now.epoch_ms // 1000, durable=False)
+        ledger = Ledger(self.path, self.now.epoch_ms // 1000)
         self.manager = ResourceManager(ledger, self.rules, self.now)
         self.said = self._carried([*self.manager.start(self.now), *self.manager.connected(self.now)])
         return self.manager

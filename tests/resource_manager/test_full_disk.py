@@ -211,7 +211,7 @@ def test_a_file_that_became_read_only_grants_nothing(bench: Bench) -> None:
     with contextlib.closing(sqlite3.connect(bench.path)) as connection:
         connection.execute("PRAGMA journal_mode = DELETE")
     ledger = Ledger(bench.path, EPOCH_S)
-    ledger._database._connection.execute("PRAGMA query_only = ON")
+    ledger.database._connection.execute("PRAGMA query_only = ON")
     manager = ResourceManager(ledger, bench.rules, bench.now)
     bench.manager = manager
     with pytest.raises(StorageError):

@@ -221,7 +221,7 @@ def test_the_ledger_lies_where_it_is_configured_and_is_written_through(tmp_path:
     component = build(rules, lambda _item: None)
     assert isinstance(component, ResourceManager)
     assert (tmp_path / "rm" / "ledger.sqlite3").exists()
-    assert component.ledger._database.query("PRAGMA synchronous") == [(2,)]
+    assert component.database is component.ledger.database, "else the shell would not sync it"
     component.close()
 
 

@@ -1,6 +1,6 @@
 """A dispatcher to be driven step by step, without threads."""
 
-from broker.bus import Identity
+from broker.bus import Identity, Subscription
 from components.common.component import Call, Instant
 from components.common.shell.dispatch import RETRY_AFTER_S, Dispatcher
 from components.common.shell.status import OwnStatus
@@ -26,12 +26,13 @@ class Bench:
         self.status = OwnStatus(
             self.probe.role, self.probe.instance, BOOT_ID, getattr(self.probe, "machine", None)
         )
+        if wants_status:
+            self.probe.wanted += (Subscription(self.status.topic),)
         self.dispatcher = Dispatcher(
             self.probe,
             self.bus,
             self.status,
             self.calls.append,
-            wants_status=wants_status,
             wire=wire,
             now=lambda: self.time,
             retry_after_s=(0.0,) * len(RETRY_AFTER_S),

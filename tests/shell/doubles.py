@@ -18,6 +18,7 @@ class RecordingBus:
         self.counts = BusCounts()
         self.packet_bytes_max = 1_000_000
         self.log: list[Frame | Delivery] = []
+        self.flushed_at: list[int] = []
         self.started = False
         self.stopped_with: list[Frame | None] = []
 
@@ -33,6 +34,9 @@ class RecordingBus:
 
     def ack(self, delivery: Delivery) -> None:
         self.log.append(delivery)
+
+    def flush(self) -> None:
+        self.flushed_at.append(len(self.log))
 
     def stop(self, last: Frame | None = None, drain_s: float = 2.0) -> None:
         self.stopped_with.append(last)

@@ -57,8 +57,7 @@ def told(
     caplog.clear()
     with caplog.at_level(level, logger="told"):
         for message in messages:
-            about = {name: getattr(message, name, None) for name in ("action_id", "event_id")}
-            happened.sent(message, "a/topic", about)
+            happened.sent(message, "a/topic")
     return [(record.levelname, record.getMessage()) for record in caplog.records]
 
 

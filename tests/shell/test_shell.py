@@ -8,7 +8,7 @@ import pytest
 from broker.bus import Connected, Delivery, Disconnected, Subscription
 from components.common.component import Call, CallFailed, Instant, Output
 from components.common.shell import denials, shell
-from components.common.shell.shell import client_id_of
+from components.common.shell.identity import client_id_of
 from schemas.codec import Frame, decode
 from schemas.enums import ConnectionState
 from schemas.operations import ComponentStatus

@@ -6,17 +6,14 @@ from typing import TYPE_CHECKING, Any, Final
 
 from greenlet import getcurrent, greenlet  # type: ignore[import-untyped]  # has no stubs
 
-from broker.bus import BusCounts, BusEvent, Connected, Delivery, Disconnected, Identity, Subscription
-from broker.frames import matches
+from broker.bus import BusCounts, BusEvent, Connected, Delivery, Disconnected
 from components.common.component import Call, CallFailed, Component, Instant, Output
 from components.common.shell.dispatch import Dispatcher
-from components.common.shell.shell import client_id_of
+from components.common.shell.identity import identity_of
 from components.common.shell.status import OwnStatus
 from components.common.storage import StorageError
 from components.node_agent.work import Done, Work
-from schemas.codec import Frame, encode
-from schemas.enums import ConnectionState
-from schemas.message import Wire
+from schemas.codec import Frame
 from tests.simulation.bus import Broker, Link
 from tests.simulation.world import Machine, Violation, World
 
@@ -25,6 +22,8 @@ if TYPE_CHECKING:
 
 Life = tuple[int, int]
 
+TURN_AFTER_S: Final = (0.0, 0.005, 0.02)
+"""How long a process may be busy with something else, while more arrives for its next turn."""
 TICK_S: Final = 0.5
 """Between two ticks while something happens."""
 IDLE_TICK_S: Final = 3.0
@@ -59,6 +58,10 @@ class _Watched:
 
     def start(self, now: Instant) -> list[Output]:
         return self._watch("start", lambda: self._inner.start(now))
+
+    def sync(self) -> None:
+        self._process.step()
+        self._inner.sync()
 
     def _watch(self, item: Any, work: Callable[[], list[Output]]) -> list[Output]:
         process = self._process
@@ -118,6 +121,7 @@ class Process:
         self._build = build
         self._monotonic_offset = 0.0
         self._inbox: deque[Callable[[], None]] = deque()
+        self._arrived: list[Delivery] = []
         self._sleepers: list[greenlet] = []
         self._interval = TICK_S
         self._work_done = self._work_seen = 0
@@ -139,6 +143,7 @@ class Process:
         self.kill_in = None
         self.kill_on = None
         self._inbox.clear()
+        self._arrived.clear()
         self.world.note("{} starts (life {})", self.name, self.life)
         self._monotonic_offset = self.world.rng.random() * 100_000 - self.world.now
         try:
@@ -150,21 +155,9 @@ class Process:
         component = self.component
         boot_id = component.boot_id or self.now().epoch_ms
         status = OwnStatus(component.role, component.instance, boot_id)
-        wanted = tuple(component.subscriptions())
-        wants_status = any(matches(one.filter, status.topic) for one in wanted)
-        own = () if wants_status else (Subscription(status.topic),)
-        identity = Identity(
-            client_id_of(component.role, component.instance),
-            (*wanted, *own),
-            component.persistent,
-            will=_own_frame(status, ConnectionState.LOST),
-            birth=_own_frame(status, ConnectionState.INIT),
-        )
         watched: Any = _Watched(component, self)
-        self.dispatcher = Dispatcher(
-            watched, self, status, self._submit, wants_status=wants_status, now=self.now, retry_after_s=(0.0, 0.0)
-        )
-        self.link = Link(self.broker, identity, self._event)
+        self.dispatcher = Dispatcher(watched, self, status, self._submit, now=self.now, retry_after_s=(0.0, 0.0))
+        self.link = Link(self.broker, identity_of(component, status), self._event)
         self.perform(self.dispatcher.start)
         if self.alive:
             self.world.after(self.world.rng.random() * 0.2, self.link.connect)
@@ -265,6 +258,7 @@ class Process:
         """Send a frame."""
         self._work_done += frame.qos  # metrics are no work
         self.step()
+        self._is_synced()
         self.world.note("{} says {}", self.name, frame)
         self.monitor.said(self, frame)
         self.link.publish(frame)
@@ -273,8 +267,16 @@ class Process:
     def ack(self, delivery: Delivery) -> None:
         """Acknowledge a delivery."""
         self.step()
+        self._is_synced()
         self.link.ack(delivery)
         self.step()
+
+    def flush(self) -> None:
+        """Each frame has left by itself: a kill may cut a write anywhere."""
+
+    def _is_synced(self) -> None:
+        if self.component.database is not None and self.component.database.unsynced:
+            raise Violation("1 (on disk before it is said)", f"{self.name} speaks before its disk was synced")
 
     def stop(self, last: Frame | None = None, drain_s: float = 2.0) -> None:
         """Say goodbye."""
@@ -285,8 +287,12 @@ class Process:
             self._inbox.append(lambda: self._event(event) if life == self.life else None)
             return
         if isinstance(event, Delivery):
-            self.perform(lambda: self._delivered(event))
-        elif isinstance(event, Connected):
+            self._arrived.append(event)
+            if len(self._arrived) == 1:
+                self.world.after(self.rng.choice(TURN_AFTER_S), self.perform, self._turn)
+            return
+        self.perform(self._turn)
+        if isinstance(event, Connected):
             self.world.note("{} is connected", self.name)
             self.perform(lambda: self.dispatcher.connected(event))
         elif isinstance(event, Disconnected):
@@ -295,6 +301,11 @@ class Process:
             if event.fatal and self.alive:
                 self.starts_again = False
                 self._end()
+
+    def _turn(self) -> None:
+        """Handle together all that has arrived."""
+        arrived, self._arrived = self._arrived, []
+        self.dispatcher.turn(lambda: list(map(self._delivered, arrived)))
 
     def _delivered(self, delivery: Delivery) -> None:
         self._work_done += 1
@@ -342,8 +353,3 @@ class Process:
 
         self.world.after(seconds, wake)
         fiber.parent.switch()
-
-
-def _own_frame(status: OwnStatus, state: ConnectionState) -> Frame:
-    said = status.now(state)
-    return encode(said.model_copy(update={"id": f"{said.boot_id}-{state}"}), Wire.MSGPACK)

@@ -15,7 +15,7 @@ from components.common.settings import (
     ResourceManagerSettings,
     Settings,
 )
-from components.common.shell.shell import client_id_of
+from components.common.shell.identity import client_id_of
 from components.common.storage import Database, StorageError
 from components.node_agent.agent import NodeAgent
 from components.node_agent.runtime import ContainersChanged
@@ -279,18 +279,18 @@ class System:
 
     def _build_resource_manager(self, process: Process) -> Component:
         now = process.now()
-        ledger = Ledger(self.path("resource_manager"), now.epoch_ms // 1000, durable=False)
-        self._guard(ledger._database)
+        ledger = Ledger(self.path("resource_manager"), now.epoch_ms // 1000)
+        self._guard(ledger.database)
         return ResourceManager(ledger, self.settings, now)
 
     def _build_action_controller(self, process: Process) -> Component:
-        journal = Journal(self.path("action_controller"), durable=False)
-        self._guard(journal._database)
+        journal = Journal(self.path("action_controller"))
+        self._guard(journal.database)
         return ActionController(journal, self.settings.action_controller, process.now())
 
     def _build_policy_manager(self, process: Process) -> Component:
-        journal = PolicyJournal(self.path("policy_manager"), durable=False)
-        self._guard(journal._database)
+        journal = PolicyJournal(self.path("policy_manager"))
+        self._guard(journal.database)
         return PolicyManager(self.settings, journal, new_id=lambda: f"restore{process.life}-{self._new_id()}")
 
     def _new_id(self) -> int:

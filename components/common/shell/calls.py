@@ -1,12 +1,16 @@
 """Blocking work of a component, a few at a time in threads, so that one hung call blocks nobody else."""
 
 import asyncio
+import contextlib
 import logging
+from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
-from broker.loop import apart, loop, soon
+from broker.loop import in_thread, soon
 from components.common.component import Call, CallFailed
+from components.common.shell.logs import about
 
 _log = logging.getLogger(__name__)
 
@@ -18,33 +22,52 @@ class Calls:
 
     def __init__(self, done: Callable[[object], None], at_once: int) -> None:
         self._done = done
-        self._room = asyncio.Semaphore(at_once)
-        self._open: set[asyncio.Task[None]] = set()
+        self._at_once = at_once
+        self._running = 0
+        self._waiting: deque[Call] = deque()
+        self._none_open = asyncio.Event()
 
     def begin(self, call: Call) -> None:
         """Run a call as soon as there is room. Beyond 10,000 open ones it fails at once."""
-        if len(self._open) >= CALLS_OPEN_MAX:
-            error = OverflowError(f"{CALLS_OPEN_MAX} calls are open already")
-            soon(self._done, CallFailed(call, error))
-            return
-        task = loop().create_task(self._run(call))
-        self._open.add(task)
-        task.add_done_callback(self._open.discard)
+        if self._running < self._at_once:
+            self._start(call)
+        elif self._running + len(self._waiting) < CALLS_OPEN_MAX:
+            self._waiting.append(call)
+        else:
+            soon(self._done, CallFailed(call, OverflowError(f"{CALLS_OPEN_MAX} calls are open already")))
 
     async def end(self, within_s: float) -> None:
-        """Wait for so long for those that run; what they return later is lost."""
-        if self._open:
-            _, late = await asyncio.wait(self._open, timeout=within_s)
-            for task in late:
-                task.cancel()
+        """Wait for so long for those that are open; what they return later is lost."""
+        if self._running:
+            self._none_open.clear()
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self._none_open.wait(), within_s)
+        self._waiting.clear()
+        self._done = lambda _: None
 
-    async def _run(self, call: Call) -> None:
-        result: object
+    def _start(self, call: Call) -> None:
+        self._running += 1
         try:
-            async with self._room:
-                result = await apart(call.run)
+            in_thread(partial(self._run, call))
+        except RuntimeError as error:  # the machine gives no more threads
+            soon(self._ended, CallFailed(call, error))
+
+    def _run(self, call: Call) -> None:
+        result = None
+        try:
+            with about(action_id=call.action_id):
+                result = call.run()
         except Exception as error:
-            _log.exception("call failed", extra={"call": call.name})
+            _log.exception("call failed", extra={"call": call.name, "action_id": call.action_id})
             result = CallFailed(call, error)
+        finally:
+            soon(self._ended, result)
+
+    def _ended(self, result: object) -> None:
+        self._running -= 1
+        if self._waiting:
+            self._start(self._waiting.popleft())
         if result is not None:
             self._done(result)
+        if not self._running:
+            self._none_open.set()

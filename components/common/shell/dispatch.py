@@ -6,19 +6,18 @@ failing goes to the dead letters and stops nobody.
 
 import logging
 import time
-import uuid
 from collections.abc import Callable, Iterable
-from functools import lru_cache
 from typing import Final
 
 from broker.bus import Bus, Connected, Delivery
-from components.common.component import Call, Component, Instant, Output
+from components.common.component import Call, Clock, Component, Instant, Output
 from components.common.shell.counters import Counters
 from components.common.shell.deadletters import DeadLetters
-from components.common.shell.happened import Happened
+from components.common.shell.identity import hears
 from components.common.shell.logs import about
+from components.common.shell.outbox import Outbox
 from components.common.shell.status import OwnStatus
-from schemas.codec import HEAD_BYTES, BadRequest, Cleared, Decoded, Frame, Malformed, clear, encode
+from schemas.codec import HEAD_BYTES, BadRequest, Decoded, Malformed
 from schemas.codec import decode_once as _decode
 from schemas.enums import ConnectionState
 from schemas.message import Message, Wire
@@ -38,8 +37,6 @@ KEPT_BY_THE_BROKER: Final = (
     "it out; delete it by publishing nothing to this topic, retained"
 )
 
-Clock = Callable[[], Instant]
-
 
 def clock() -> Instant:
     """The present moment of this machine."""
@@ -56,7 +53,6 @@ class Dispatcher:
         status: OwnStatus,
         submit: Callable[[Call], None],
         *,
-        wants_status: bool = False,
         wire: Wire = Wire.MSGPACK,
         now: Clock = clock,
         retry_after_s: tuple[float, ...] = RETRY_AFTER_S,
@@ -67,19 +63,26 @@ class Dispatcher:
         self.beside: str | None = None
         """What is wrong around it, in words: told by whoever runs it."""
         self._component = component
-        self._bus = bus
+        self._outbox = Outbox(component, bus, submit, self.counters, wire, now)
+        self._in_turn = False
         self._status = status
-        self._submit = submit
-        self._wants_status = wants_status
-        self._wire = wire
+        self._wants_status = hears(component, status.topic)
         self._now = now
         self._retry_after_s = retry_after_s
         self._dead = DeadLetters(component.role)
-        self._happened = Happened(_log)
-        self._source = f"{component.role}/{component.instance}"
         self._first_outputs: list[Output] | None = []
+        self._came: Instant | None = None
         self._greeting = False
         self._early: list[Delivery] = []
+
+    def turn(self, work: Callable[..., object], *given: object) -> None:
+        """Do `work`, and send together what is said and acknowledged in it. Outside a turn each leaves alone."""
+        self._in_turn = True
+        try:
+            work(*given)
+        finally:
+            self._in_turn = False
+        self._outbox.send()
 
     def start(self) -> None:
         """Start the component; what it says waits for the connection. Raises what the component raises."""
@@ -125,21 +128,31 @@ class Dispatcher:
         self._status.state = ConnectionState.READY if is_ready else ConnectionState.INIT
         self.publish([self._status.now()])
 
-    def delivered(self, delivery: Delivery) -> None:
-        """Handle a message and acknowledge it; while the name is not ours yet, it waits, or is another's."""
+    def delivered(self, delivery: Delivery, came: Instant | None = None) -> None:
+        """Handle a message and acknowledge it; while the name is not ours yet, it waits, or is another's.
+
+        `came` is the time that the component is given with it; None: the present.
+        """
         self.counters.received += 1
         if self._status.held or delivery.topic == self._status.topic:
+            self._came = came
             self._take(delivery)
+            self._came = None
             self._greet()
         else:
             self._early.append(delivery)
         while self._early and (self._status.contest is not None or len(self._early) > EARLY_MAX):
-            self._bus.ack(self._early.pop(0))
+            self._ack(self._early.pop(0))
 
     def _take(self, delivery: Delivery) -> None:
         if self._concerns_us(delivery):
             self._route(self._decoded(delivery), delivery)
-        self._bus.ack(delivery)
+        self._ack(delivery)
+
+    def _ack(self, delivery: Delivery) -> None:
+        self._outbox.handled.append(delivery)
+        if not self._in_turn:
+            self._outbox.send()
 
     def returned(self, item: object) -> None:
         """Handle what a call returned, or an item that the component's own thread posted."""
@@ -165,49 +178,12 @@ class Dispatcher:
         self._greet()
 
     def publish(self, outputs: Iterable[Output]) -> None:
-        """Send messages, begin calls. What cannot be sent is logged and counted, never fatal.
-
-        The log is written when all has gone, since it would add to the time of each step of the chain.
-        """
-        gone: list[tuple[Message, str]] = []
-        for output in outputs:
-            try:
-                if isinstance(output, Call):
-                    self._submit(output)
-                    continue
-                if not (self._status.held or isinstance(output, ComponentStatus)):
-                    continue  # asked for again, or said again, by whoever it concerns
-                frame = self._frame_of(output)
-                self.counters.sent += self._bus.publish(frame)
-            except Exception as error:
-                self.counters.rejected["unsendable"] += 1
-                bug = not isinstance(error, ValueError)
-                _log.error("cannot be sent: %s", error, exc_info=bug, extra={"type": type(output).__name__})
-            else:
-                if isinstance(output, Message):
-                    gone.append((output, frame.topic))
-        for message, topic in gone:
-            names = _telling_fields(type(message))
-            gist = {name: value for name in names if (value := getattr(message, name)) is not None}
-            self._happened.sent(message, topic, gist)
-
-    def _frame_of(self, output: Message | Cleared | Frame) -> Frame:
-        if isinstance(output, Frame):
-            return output
-        if isinstance(output, Cleared):
-            return clear(output)
-        return encode(output, self._wire, self._stamp(output))
-
-    def _stamp(self, message: Message) -> dict[str, object]:
-        """The common fields that its author left out."""
-        stamp: dict[str, object] = {}
-        if not message.id:
-            stamp["id"] = uuid.uuid4().hex
-        if message.ts is None:
-            stamp["ts"] = self._now().epoch_ms
-        if message.source is None:
-            stamp["source"] = self._source
-        return stamp
+        """Send messages and begin calls. While the name is not ours, only the status is said."""
+        if not self._status.held:  # the rest is asked for again, or said again
+            outputs = [output for output in outputs if isinstance(output, Call | ComponentStatus)]
+        self._outbox.outputs += outputs
+        if not self._in_turn:
+            self._outbox.send()
 
     def _concerns_us(self, delivery: Delivery) -> bool:
         topic = delivery.topic
@@ -240,7 +216,7 @@ class Dispatcher:
 
     def _handle(self, item: object, delivery: Delivery | None) -> None:
         try:
-            outputs = self._attempt(lambda: self._component.handle(item, self._now()))
+            outputs = self._attempt(lambda: self._component.handle(item, self._came or self._now()))
         except _GaveUpError as error:
             outputs = self._give_up(item, delivery, error.cause)
         self.publish(outputs)
@@ -303,17 +279,9 @@ def _only_deletes(delivery: Delivery) -> bool:
 def _action_of(item: object) -> str | None:
     if isinstance(item, BadRequest):
         return item.identity.get("action_id")
-    if isinstance(item, Message) and "action_id" not in _telling_fields(type(item)):
-        return None
-    action_id = getattr(item, "action_id", None)
+    # A message is slow to say that it lacks an attribute.
+    action_id = vars(item).get("action_id") if isinstance(item, Message) else getattr(item, "action_id", None)
     return action_id if isinstance(action_id, str) else None
-
-
-@lru_cache
-def _telling_fields(message: type[Message]) -> tuple[str, ...]:
-    """Fields of a message type that tell a reader of the log what it is about and how it went."""
-    names = ("action_id", "event_id", "node", "workload_id", "phase", "outcome", "verdict", "reason")
-    return tuple(name for name in names if name in message.model_fields)
 
 
 def _words(error: Exception) -> str:

@@ -12,6 +12,8 @@ from schemas.resources import ResourceState
 
 SUBJECTS_MAX: Final = 1000
 """Of so many workloads, nodes and components the newest line is known; a repeat of it is not news."""
+_GIST: Final = ("action_id", "event_id", "node", "workload_id", "phase", "outcome", "verdict", "reason")
+"""Fields that tell a reader of the log what a message is about, and how it went."""
 _TROUBLE: Final = (Level.WARN, Level.BAD)
 
 
@@ -22,21 +24,23 @@ class Happened:
         self._log = logger
         self._newest: OrderedDict[tuple[str, str | None, str | None], tuple[str, Any]] = OrderedDict()
 
-    def sent(self, message: Message, topic: str, gist: dict[str, Any]) -> None:
-        """A message is on its way; `gist` is what it is about."""
-        event = self._news(message, gist)
+    def sent(self, message: Message, topic: str) -> None:
+        """A message is on its way."""
+        fields = vars(message)
+        event = self._news(message, fields.get("action_id") or fields.get("event_id"))
         level = logging.DEBUG
         if event is not None:
             level = logging.WARNING if event.level in _TROUBLE else logging.INFO
         if self._log.isEnabledFor(level):
+            gist = {name: fields[name] for name in _GIST if fields.get(name) is not None}
             self._log.log(level, "%s", event.text if event else "sent", extra={"topic": topic, **gist})
 
-    def _news(self, message: Message, gist: dict[str, Any]) -> Event | None:
+    def _news(self, message: Message, cause: str | None) -> Event | None:
         event = None if isinstance(message, DeadLetter) else event_of(message, 0)
         if event is None:
             return None  # whoever gives up a message says so in words of its own
         subject = (event.kind, event.node, event.workload)
-        told = (event.text, gist.get("action_id") or gist.get("event_id"))
+        told = (event.text, cause)
         repeated = self._newest.pop(subject, None) == told
         self._newest[subject] = told
         if len(self._newest) > SUBJECTS_MAX:

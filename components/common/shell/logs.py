@@ -1,18 +1,16 @@
 """Logs: one line an event, UTC, key=value or JSON, with the component and the action it is about."""
 
-import contextlib
 import contextvars
 import json
 import logging
 import os
 import re
 import sys
-from collections.abc import Iterator
 from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any, Final, TextIO
 
-_about: contextvars.ContextVar[dict[str, str]] = contextvars.ContextVar("about")
+_about: contextvars.ContextVar[dict[str, str | None]] = contextvars.ContextVar("about")
 
 _STANDARD: Final = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
 _PLAIN: Final = re.compile(r'[^\s"=]+')
@@ -22,15 +20,17 @@ _PRIORITIES: Final = ((logging.ERROR, 3), (logging.WARNING, 4), (logging.INFO, 6
 """What the journal of systemd calls each level: sd-daemon(3)."""
 
 
-@contextlib.contextmanager
-def about(**fields: str | None) -> Iterator[None]:
-    """Add these fields to every line logged in the block, in this thread and in calls that begin in it."""
-    added = {name: value for name, value in fields.items() if value}
-    token = _about.set({**_about.get({}), **added})
-    try:
-        yield
-    finally:
-        _about.reset(token)
+class about:  # noqa: N801 - used like a function; as a generator it would cost three times as much, for each message
+    """Adds these fields to every line logged in the block, in this thread and in calls that begin in it."""
+
+    def __init__(self, **fields: str | None) -> None:
+        self._fields = fields
+
+    def __enter__(self) -> None:
+        self._token = _about.set(_about.get({}) | self._fields)
+
+    def __exit__(self, *_: object) -> None:
+        _about.reset(self._token)
 
 
 def fields_of(record: logging.LogRecord) -> dict[str, Any]:
@@ -40,7 +40,7 @@ def fields_of(record: logging.LogRecord) -> dict[str, Any]:
         "time": f"{_to_the_second(second)}.{int(fraction * 1000):03}Z",
         "level": record.levelname.lower(),
         "event": record.getMessage(),
-        **_about.get({}),
+        **{name: value for name, value in _about.get({}).items() if value},
     }
     fields |= {name: value for name, value in vars(record).items() if name not in _STANDARD and value is not None}
     if record.exc_info:

@@ -4,24 +4,23 @@ import asyncio
 import logging
 import threading
 import time
+from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from broker.access import component_identity
-from broker.bus import Bus, BusEvent, Connected, Delivery, Disconnected, Identity, Subscription
-from broker.frames import matches
+from broker.bus import Bus, BusEvent, Connected, Delivery, Disconnected, Identity
 from broker.loop import apart, loop, on_loop, soon
-from components.common.component import Component
+from components.common.component import Clock, Component, Instant
 from components.common.shell.calls import Calls
 from components.common.shell.counters import REJECTED, Counters
 from components.common.shell.denials import Denials
-from components.common.shell.dispatch import Clock, Dispatcher, clock
+from components.common.shell.dispatch import Dispatcher, clock
 from components.common.shell.fair import FairQueue
+from components.common.shell.identity import identity_of, status_frame
 from components.common.shell.logs import about
 from components.common.shell.noise import Noise
 from components.common.shell.status import OwnStatus
-from schemas.codec import Frame, encode
 from schemas.enums import ConnectionState
 from schemas.message import Wire
 from schemas.topics import Role
@@ -33,6 +32,8 @@ _log = logging.getLogger(__name__)
 
 TURN_S: Final = 0.005
 """So long a component handles metrics that wait; then it is another's turn."""
+ONLOOKER_S: Final = 0.03
+"""So long messages wait for a component that only looks. Most scalings have ended by then."""
 TICK_S: Final = 0.05
 IDLE_TICK_S: Final = 0.25
 """The longest pause between two ticks, after a while in which nothing came: 200 idle agents are to cost little."""
@@ -50,15 +51,6 @@ Build = Callable[[Callable[[object], None]], Component]
 """Makes a component, which may give itself items from threads of its own."""
 Connect = Callable[[Identity, Callable[[BusEvent], None]], Bus]
 """Makes the bus for an identity, which gives what comes to the component; it is not started yet."""
-
-
-def client_id_of(role: Role, instance: str, topic_prefix: str = "", machine: str | None = None) -> str:
-    """The MQTT client id: one per component and vehicle, so that a second instance takes over the first.
-
-    An agent's is of its machine, too: one of another machine shall be told, and not throw it out.
-    """
-    vehicle = f"{topic_prefix.replace('/', ':')}-" if topic_prefix else ""
-    return f"piriscale-{vehicle}{role}-{instance}{f'-{machine}' if machine else ''}"
 
 
 class Shell:
@@ -89,30 +81,16 @@ class Shell:
         self.component = component = build(self.post)
         self._on_end = on_end
         self._wire = wire
+        self._now = now
         boot_id = component.boot_id or now().epoch_ms
         self._status = OwnStatus(component.role, component.instance, boot_id, component.machine, configuration)
-        wanted = tuple(component.subscriptions())
-        wants_status = any(matches(one.filter, self._status.topic) for one in wanted)
-        own = () if wants_status else (Subscription(self._status.topic),)
-        self._bus = connect(
-            Identity(
-                client_id=client_id_of(component.role, component.instance, topic_prefix, component.machine),
-                subscriptions=(*wanted, *own),
-                persistent=component.persistent,
-                will=self._own_frame(ConnectionState.LOST),
-                birth=self._own_frame(ConnectionState.INIT),
-                looks_first=component.machine is not None,
-                principal=component_identity(component.role, component.instance),
-            ),
-            lambda event: soon(self._turn, self._arrived, event),
-        )
+        self._bus = connect(identity_of(component, self._status, wire, topic_prefix), self._arrived)
         self._calls = Calls(lambda result: self._turn(self._returned, result), component.calls_at_once)
-        self._dispatcher = Dispatcher(
-            component, self._bus, self._status, self._calls.begin, wants_status=wants_status, wire=wire, now=now
-        )
+        self._dispatcher = Dispatcher(component, self._bus, self._status, self._calls.begin, wire=wire, now=now)
         self.counters: Counters = self._dispatcher.counters
         self._metrics = FairQueue()
-        self._metrics_due = False
+        self._events: deque[tuple[BusEvent, Instant | None]] = deque()
+        self._turn_due = False
         self._noise = Noise(self._bus.counts.thinned, self._metrics.thinned)
         self._pause_s = TICK_S
         self._next_tick: asyncio.TimerHandle | None = None
@@ -202,16 +180,12 @@ class Shell:
         """Wait until it has ended; False when it has not."""
         return self._ended.wait(timeout_s)
 
-    def _own_frame(self, state: ConnectionState) -> Frame:
-        said = self._status.now(state)
-        return encode(said.model_copy(update={"id": f"{said.boot_id}-{state}"}), self._wire)
-
     def _turn(self, work: Callable[..., None], *given: object) -> None:
-        """Do one thing, without waiting for anything. What breaks it ends the component."""
+        """Do some work, then send what it says. What breaks it ends the component."""
         self._busy_since = time.monotonic()
         with about(component=self.name):
             try:
-                work(*given)
+                self._dispatcher.turn(work, *given)
             except Exception as error:
                 _log.exception("ended by a bug or a broken machine")
                 self.fatal = f"{type(error).__name__}: {error}"
@@ -225,36 +199,48 @@ class Shell:
         self._tick_within(0)
 
     def _arrived(self, event: BusEvent) -> None:
-        if self._stopping:
-            return  # what is not acknowledged comes again
-        match event:
-            case Delivery(qos=0):
-                self._metrics.put(event)
-                if not self._metrics_due:
-                    self._metrics_due = True
-                    soon(self._turn, self._take_metrics)
-            case Delivery():
-                self._take(event)
-            case Connected():
-                self._disconnected = None
-                self._denied = None
-                self._denials.connected()
-                self._dispatcher.connected(event)
-            case Disconnected():
-                self._lost(event)
+        later = self.component.onlooker
+        self._events.append((event, self._now() if later else None))
+        self._want_turn(ONLOOKER_S if later else 0.0)
+
+    def _want_turn(self, after_s: float) -> None:
+        if not self._turn_due:
+            self._turn_due = True
+            turn = partial(self._turn, self._take_all)
+            soon(partial(loop().call_later, after_s, turn) if after_s else turn)
+
+    def _take_all(self) -> None:
+        """Handle what has arrived, in its order. Messages of QoS 0 for which the turn is too short wait."""
+        self._turn_due = False
+        until = time.monotonic() + TURN_S
+        for _ in range(len(self._events)):
+            event, came = self._events.popleft()
+            match event:
+                case _ if self._stopping:
+                    pass  # what is not acknowledged comes again
+                case Delivery(qos=0) if self._metrics or time.monotonic() >= until:
+                    self._metrics.put(event)
+                case Delivery():
+                    self._take(event, came)
+                case Connected():
+                    self._disconnected = self._denied = None
+                    self._denials.connected()
+                    self._dispatcher.connected(event)
+                case Disconnected():
+                    self._lost(event)
+        self._take_metrics()
 
     def _take_metrics(self) -> None:
-        """QoS 0 messages wait in a queue of their own, for as long as others have something to do."""
         until = time.monotonic() + TURN_S
-        while self._metrics and not self._stopping and time.monotonic() < until:
+        while self._metrics and not self._stopping:
+            if time.monotonic() >= until:
+                self._want_turn(0.0)
+                return
             self._take(self._metrics.take())
-        self._metrics_due = bool(self._metrics)
-        if self._metrics_due:
-            soon(self._turn, self._take_metrics)
 
-    def _take(self, delivery: Delivery) -> None:
+    def _take(self, delivery: Delivery, came: Instant | None = None) -> None:
         self._denials.heard(delivery.topic)
-        self._dispatcher.delivered(delivery)
+        self._dispatcher.delivered(delivery, came)
         if self._status.gives_way is not None:
             self._expel(self._status.gives_way, replaced=True)
         self._took()
@@ -338,7 +324,7 @@ class Shell:
     def _let_go(self) -> None:
         """Say goodbye, disconnect, close: each in any case, since nobody is left to raise to."""
         self._status.state = ConnectionState.DISCONNECTED
-        last = self._own_frame(ConnectionState.DISCONNECTED) if self._has_voice else None
+        last = status_frame(self._status, self._status.state, self._wire) if self._has_voice else None
         for step in (partial(self._bus.stop, last), self.component.close):
             try:
                 step()

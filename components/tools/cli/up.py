@@ -17,9 +17,9 @@ from broker.statistics import BrokerStatistics
 from components.common.settings import Settings, state_directory
 from components.common.shell.counters import CertificateCollector
 from components.common.shell.http import PortTakenError
+from components.common.shell.identity import client_id_of
 from components.common.shell.logs import start_logging
 from components.common.shell.run import Process
-from components.common.shell.shell import client_id_of
 from components.common.shell.status import version
 from components.tools.cli.assembly import OPTIONAL, builder_of, place_of, role_of, roles_of, temporary_name
 from components.tools.cli.errors import BEGIN_ANEW, EXIT_FAILURE, EXIT_OK, CliError, UsageError

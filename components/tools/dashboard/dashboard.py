@@ -84,6 +84,7 @@ class Dashboard(Component):
     """Only looks, but for the form: what that asks for is said as any client would say it."""
 
     role = Role.DASHBOARD
+    onlooker = True
     raw = True  # to tell what is retained from what happens now, and to leave dead letters to those concerned
 
     def __init__(

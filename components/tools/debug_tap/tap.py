@@ -33,6 +33,7 @@ class DebugTap(Component):
 
     role = Role.DEBUG_TAP
     raw = True
+    onlooker = True
 
     def __init__(self) -> None:
         self._seconds: dict[str, _Second] = {}

@@ -189,6 +189,13 @@ RULES: Final = (
         "a message is acknowledged before it is handled",
         _DISPATCH + "_take",
         "self._route(self._decoded(delivery), delivery)",
-        "self._bus.ack(delivery); self._route(self._decoded(delivery), delivery); return",
+        "self._outbox._bus.ack(delivery); self._route(self._decoded(delivery), delivery); return",
+    ),
+    rule(
+        "synced-before-said",
+        "what a turn says leaves before its changes are on disk",
+        "components.common.shell.outbox:Outbox.send",
+        "self._component.sync()",
+        "pass",
     ),
 )

@@ -1,0 +1,84 @@
+"""What a component says in one turn. Nothing leaves before the turn's changes are on disk."""
+
+import logging
+import os
+from collections.abc import Callable
+
+from broker.bus import Bus, Delivery
+from components.common.component import Call, Clock, Component, Output
+from components.common.shell.counters import Counters
+from components.common.shell.happened import Happened
+from schemas.codec import Cleared, Frame, clear, encode
+from schemas.message import Message, Wire
+from schemas.scaling import ScalingStatus
+
+_log = logging.getLogger(__name__)
+
+
+class Outbox:
+    """Holds back messages, calls and acknowledgements until `send`."""
+
+    def __init__(
+        self,
+        component: Component,
+        bus: Bus,
+        submit: Callable[[Call], None],
+        counters: Counters,
+        wire: Wire,
+        now: Clock,
+    ) -> None:
+        self.outputs: list[Output] = []
+        self.handled: list[Delivery] = []
+        self._component = component
+        self._bus = bus
+        self._submit = submit
+        self._counters = counters
+        self._wire = wire
+        self._now = now
+        self._source = f"{component.role}/{component.instance}"
+        self._happened = Happened(_log)
+
+    def send(self) -> None:
+        """One sync of the disk, then one write to the broker, then calls and the log.
+
+        What the next step of a scaling waits for goes before `scaling/status`. Each topic keeps its order.
+        Raises StorageError when the disk fails; then nothing was sent.
+        """
+        outputs, handled, self.outputs, self.handled = self.outputs, self.handled, [], []
+        if not outputs and not handled:
+            return
+        self._component.sync()
+        outputs.sort(key=lambda output: type(output) is ScalingStatus)
+        topics = [None if isinstance(output, Call) else self._publish(output) for output in outputs]
+        for delivery in handled:
+            self._bus.ack(delivery)
+        self._bus.flush()
+        for output, topic in zip(outputs, topics, strict=True):
+            if isinstance(output, Call):
+                self._submit(output)
+            elif topic and isinstance(output, Message):
+                self._happened.sent(output, topic)
+
+    def _publish(self, output: Message | Cleared | Frame) -> str | None:
+        """Returns the topic. What cannot be sent has none; it is logged and counted."""
+        try:
+            frame = self._frame_of(output)
+            self._counters.sent += self._bus.publish(frame)
+        except Exception as error:
+            self._counters.rejected["unsendable"] += 1
+            bug = not isinstance(error, ValueError)
+            _log.error("cannot be sent: %s", error, exc_info=bug, extra={"type": type(output).__name__})
+            return None
+        return frame.topic
+
+    def _frame_of(self, output: Message | Cleared | Frame) -> Frame:
+        if isinstance(output, Frame):
+            return output
+        if isinstance(output, Cleared):
+            return clear(output)
+        stamp = {
+            "id": output.id or os.urandom(16).hex(),
+            "ts": self._now().epoch_ms if output.ts is None else output.ts,
+            "source": output.source or self._source,
+        }
+        return encode(output, self._wire, stamp)

@@ -1,0 +1,71 @@
+"""What has arrived is handled together: one sync of the disk, then one write to the broker."""
+
+import errno
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from components.common.component import Output
+from components.common.storage import Database, StorageError
+from schemas.enums import Phase, TaskState
+from schemas.scaling import ScalingStatus
+from tests.shell.bench import VALIDATE, Bench, capacity_of
+from tests.shell.doubles import delivery
+
+THREE = [delivery("resources/validate", VALIDATE, packet_id=number) for number in (1, 2, 3)]
+
+
+@pytest.fixture
+def bench(tmp_path: Path) -> Iterator[Bench]:
+    """Its component writes each message down, tells its status, and answers."""
+    made = Bench()
+    made.probe.database = database = Database(tmp_path / "state", ("CREATE TABLE heard (one)",))
+    database.sync()
+
+    def write(_item: object) -> list[Output]:
+        with database.transaction() as connection:
+            number = connection.execute("INSERT INTO heard VALUES (1)").lastrowid
+        status = ScalingStatus(
+            action_id=f"a{number}", node="n", workload_id="w", state=TaskState.PENDING, phase=Phase.ACCEPTED
+        )
+        return [status, capacity_of(node=f"n{number}")]
+
+    made.probe.on_handle = write
+    yield made
+    database.close()
+
+
+def take_three(bench: Bench) -> None:
+    bench.dispatcher.turn(lambda: list(map(bench.dispatcher.delivered, THREE)))
+
+
+def test_the_disk_is_synced_once_before_anything_leaves(
+    bench: Bench, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    synced = []
+    monkeypatch.setattr(os, "fdatasync", lambda file: synced.append((os.fstat(file), len(bench.bus.log))))
+    take_three(bench)
+    bench.dispatcher.ready()  # changes nothing, so it waits for no disk
+    assert synced == [((tmp_path / "state-wal").stat(), 0)]
+
+
+def test_answers_leave_before_statuses_and_acknowledgements_in_one_write(bench: Bench) -> None:
+    take_three(bench)
+    about = [vars(said).get("action_id", vars(said)["node"]) for said in bench.bus.said]
+    assert about == ["n1", "n2", "n3", "a1", "a2", "a3"]
+    assert bench.bus.log[6:] == THREE
+    assert bench.bus.flushed_at == [9]
+
+
+def test_after_a_failed_sync_nothing_is_said_any_more(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail_once(_file: int) -> None:
+        monkeypatch.undo()
+        raise OSError(errno.EIO, "Input/output error")
+
+    monkeypatch.setattr(os, "fdatasync", fail_once)
+    for _ in range(2):
+        with pytest.raises(StorageError, match="Input/output error; check the disk"):
+            take_three(bench)
+    assert bench.bus.log == []
