@@ -3448,6 +3448,11 @@ components:
           description: limits asked for; what is absent stays as it is
           allOf:
           - $ref: '#/components/schemas/Limits'
+        term:
+          maxLength: 256
+          minLength: 1
+          type: string
+          description: 'of a RECORD that did not wait for its grant: it holds only in this term; absent: it waited'
       type: object
       required:
       - id
@@ -3640,6 +3645,11 @@ components:
           items:
             type: string
           type: array
+        term:
+          maxLength: 256
+          minLength: 1
+          type: string
+          description: changes when ResourceManager starts, or fails to write a request down
       type: object
       required:
       - total

@@ -77,6 +77,10 @@ class DesiredRequest(Request):
     workload_id: Name
     operation: DesiredOperation
     target: Limits = Limits()
+    term: Id | None = Field(
+        None,
+        description="of a RECORD that did not wait for its grant: it holds only in this term; absent: it waited",
+    )
 
 
 class DesiredReply(Reply):
@@ -182,4 +186,7 @@ class NodeCapacity(Message):
     unlimited: tuple[str, ...] = Field((), description="containers without a limit, counted by measured use")
     reservations: tuple[str, ...] = Field(
         (), description="what holds room until it has ended: workload and action_id, at most 32"
+    )
+    term: Id | None = Field(
+        None, description="changes when ResourceManager starts, or fails to write a request down"
     )

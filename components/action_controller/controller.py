@@ -221,7 +221,9 @@ class ActionController(Component):
         if not self._is_awaited(key) or key in self._reconciling:
             return []
         task = self._lanes[key][0]
-        return self._follow(task, self._workflow.begin(task, now), now)
+        node = self._nodes.get(task.action.node)
+        term = node.term if node and node.seems_to_fit(task.action) and not task.resumed_ms else None
+        return self._follow(task, self._workflow.begin(task, now, term), now)
 
     def _is_awaited(self, key: Key) -> bool:
         """Whether an action waits for its workload to be free."""
@@ -278,6 +280,7 @@ class ActionController(Component):
         """Let every action that waits for room on this node try again, the most urgent first."""
         node = self._nodes[told.node]
         before, node.available = node.available, told.available
+        node.term = told.term
         out: list[Output] = []
         if told.available.cpu <= before.cpu and told.available.memory <= before.memory:
             return out

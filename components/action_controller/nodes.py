@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 
 from components.common.aliases import Aliases
-from schemas.limits import Amount
+from schemas.limits import Amount, rooms
 from schemas.node import NodeInfo
 from schemas.scaling import ScalingAction
 
@@ -14,6 +14,8 @@ class Node:
 
     aliases: Aliases = field(default_factory=Aliases)
     available: Amount = field(default_factory=Amount)
+    term: str | None = None
+    """ResourceManager's, when it told what is available."""
     boot_id: int = 0
     """Of its agent's latest life."""
     lacking: dict[str, str] = field(default_factory=dict)
@@ -30,6 +32,11 @@ class Node:
             if not capability.supported
         }
         return is_new
+
+    def seems_to_fit(self, action: ScalingAction) -> bool:
+        """Whether a grant is likely. It is a guess that saves time: ResourceManager decides."""
+        has, wants = action.current.asked if action.current else {}, action.target.asked
+        return all(wants.get(name, 0) - has.get(name, 0) <= free for name, free in rooms(self.available).items())
 
     def refusal(self, action: ScalingAction) -> str:
         """Why an action cannot be carried out here; empty: nothing speaks against it."""

@@ -6,7 +6,7 @@ from typing import Any, Final
 from components.common.component import Instant
 from schemas.enums import ActionOutcome, CauseType, Phase, Reason, TaskState
 from schemas.limits import Limits
-from schemas.resources import Reconcile
+from schemas.resources import DesiredRequest, Reconcile
 from schemas.scaling import AGEING_S, PRIORITY_DEFAULT, Cause, ScalingAction, ScalingStatus
 
 MOVES: Final = {
@@ -44,6 +44,8 @@ class Task:
     attempt: int = 1
     refusals: int = 0
     """Retryable refusals in a row."""
+    ahead: DesiredRequest | None = None
+    """The RECORD that went with its first validation."""
     record_sent: bool = False
     abandoned: bool = False
     """Whether ResourceManager was told that it shall not be recorded any more."""

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from components.action_controller.task import Task
 from components.common.component import Instant
-from components.common.repeater import Repeater, request_id
+from components.common.repeater import FIRST_REPEAT_S, Repeater, request_id
 from components.common.settings import ActionControllerSettings
 from schemas.enums import ActionOutcome, DesiredOperation, OnShortage, Phase, Reason, UpdateResult, Verdict
 from schemas.message import Message, Request
@@ -48,11 +48,17 @@ class Workflow:
         self._repeater = repeater
         self._waiting: dict[str, Task] = {}
 
-    def begin(self, task: Task, now: Instant) -> Step:
-        """Start a task: an action with validation, a reconcile with the update."""
-        return self._validate(task, now) if task.reconcile is None else self._update(task, now)
+    def begin(self, task: Task, now: Instant, term: str | None = None) -> Step:
+        """Start a task: an action with validation, a reconcile with the update.
 
-    def _validate(self, task: Task, now: Instant) -> Step:
+        With ResourceManager's `term`, RECORD follows the validation at once. It holds only if that is granted.
+        """
+        if task.reconcile is not None:
+            return self._update(task, now)
+        task.ahead = self._decision(task, DesiredOperation.RECORD, term) if term else None
+        return [*self._validate(task, now), *filter(None, [task.ahead])]
+
+    def _validate(self, task: Task, now: Instant) -> list[Message]:
         action = task.action
         # A late answer to an earlier life of ours may be older than what was recorded since; it must not match.
         attempt = f"{task.attempt}.{task.resumed_ms}" if task.resumed_ms else task.attempt
@@ -128,20 +134,28 @@ class Workflow:
 
     def _record(self, task: Task, now: Instant) -> Step:
         task.record_sent = True
+        if task.ahead and task.ahead.attempt == task.attempt and now.monotonic < task.entered + FIRST_REPEAT_S:
+            status, _sent_already = self._ask(task, Phase.RECORDING, task.ahead, now)
+            return [status]
+        task.ahead = None  # its answer came long ago, if there was one
         return self._ask(task, Phase.RECORDING, self._decision(task, DesiredOperation.RECORD), now)
 
-    def _decision(self, task: Task, operation: DesiredOperation) -> DesiredRequest:
+    def _decision(self, task: Task, operation: DesiredOperation, term: str | None = None) -> DesiredRequest:
         return DesiredRequest(
-            id=request_id(task.id, operation.lower(), task.attempt),
+            id=request_id(task.id, "ahead" if term else operation.lower(), task.attempt),
             action_id=task.id,
             attempt=task.attempt,
             node=task.action.node,
             workload_id=task.name,
             operation=operation,
             target=task.action.target,
+            term=term,
         )
 
     def _recorded(self, task: Task, reply: DesiredReply, now: Instant) -> Step:
+        ahead, task.ahead = task.ahead, None
+        if ahead and not reply.success:
+            return self._record(task, now)
         if task.abandoned and reply.generation == 0:
             return self.ended(task, ActionOutcome.REJECTED, task.reason, task.message, now)
         if reply.success and reply.desired is not None:

@@ -66,7 +66,7 @@ class ResourceManager(Component):
     def __init__(self, ledger: Ledger, settings: Settings, now: Instant) -> None:
         self.ledger = ledger
         self.database = ledger.database
-        self.live = Live(started=math.inf)
+        self.live = Live(started=math.inf, term=now.epoch_ms * 1000)
         ledger.tables += tables_of(self.live)
         self._configured = self._settings = settings
         self._later: dict[str, Retained] = {}
@@ -125,6 +125,7 @@ class ResourceManager(Component):
             self.problem = text
         recorded = isinstance(item, DesiredRequest) and item.operation is DesiredOperation.RECORD
         if recorded or isinstance(item, ValidateRequest):
+            self.live.term += 1
             names = {"id": item.id, "node": item.node, "workload_id": item.workload_id}
             turn = Turn(self.ledger, self.live, self._settings, now)
             wire = item.wire or Wire.MSGPACK

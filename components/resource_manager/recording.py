@@ -13,6 +13,11 @@ from schemas.limits import KINDS, ROOMS, Amount, Limits
 from schemas.resources import DesiredReply, DesiredRequest
 
 _OVER: Final = Refusal(Reason.EXPIRED, "the reservation has ended; validate again")
+_TOO_EARLY: Final = Refusal(Reason.EXPIRED, "this RECORD did not wait for its grant; send it again after that")
+"""In another term it may be a late copy, of an action that was refused with STORAGE_ERROR and has ended.
+
+Under another name ActionController has yet to see whether it is this action's turn.
+"""
 
 
 def decide(turn: Turn, request: DesiredRequest) -> None:
@@ -48,6 +53,8 @@ def _record(turn: Turn, request: DesiredRequest) -> Refusal | Ended | None:
         if request.attempt > row.attempt:
             turn.ledger.keep_row(replace(row, attempt=request.attempt))
         return None
+    if request.term is not None and (request.term != str(turn.live.term) or request.workload_id != row.workload):
+        return _TOO_EARLY
     lease = turn.live.leases.get(row.action_id)
     if lease is not None and lease.until <= turn.now.monotonic:
         return close(turn, row, _OVER)  # housekeeping will not be waited for

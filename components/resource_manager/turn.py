@@ -125,6 +125,8 @@ class Live:
 
     started: float
     """When it was first connected to the bus."""
+    term: int = 0
+    """Grows with each request that was refused without a trace on disk. Each start begins with another one."""
     repeater: Repeater = field(default_factory=Repeater)
     agents: Table[str, Agent] = field(default_factory=Table)
     moved: Table[str, tuple[float, str]] = field(default_factory=Table)
@@ -308,7 +310,7 @@ class Turn:
         keys = sorted(key for key in self.ledger.active if key[0] == name)
         rows = (row for key in keys for row in self.ledger.active_rows(key))
         told = tuple(islice((f"{row.workload} {row.action_id}" for row in rows), RESERVATIONS_TOLD))
-        room = self.room(node).model_copy(update={"reservations": told})
+        room = self.room(node).model_copy(update={"reservations": told, "term": str(self.live.term)})
         if self.live.capacities.get(name) != room:
             self.live.capacities[name] = room
             self.say(room)

@@ -229,7 +229,9 @@ class Bench:
         }
         return self.hear(ActualReply(id="j", in_reply_to=asked.id, verdict=verdict, **fields))
 
-    def capacity(self, cpu: int, memory: int = 4096, *, node: str = NODE) -> list[Message]:
+    def capacity(
+        self, cpu: int, memory: int = 4096, *, node: str = NODE, term: str | None = None
+    ) -> list[Message]:
         return self.hear(
             NodeCapacity(
                 id="c",
@@ -238,6 +240,7 @@ class Bench:
                 allocated=amount(8000 - cpu, 8192 - memory),
                 reserved=amount(),
                 available=amount(cpu, memory),
+                term=term,
             )
         )
 

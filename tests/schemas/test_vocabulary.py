@@ -53,7 +53,7 @@ FIELDS = {
     "ValidateRequest": "node workload_id action_id attempt requested_cpu requested_memory base_generation reserve "
     "keeps_room",
     "ValidateReply": "in_reply_to allowed reason message node workload_id available generation verdict",
-    "DesiredRequest": "action_id attempt node workload_id operation target",
+    "DesiredRequest": "action_id attempt node workload_id operation target term",
     "DesiredReply": "in_reply_to success generation desired runtime_id boot_id reason message verdict",
     "ActualReport": "action_id attempt node workload_id generation result actual reason message boot_id seq fence "
     "written",  # ours: a refusal before any write wants no rollback
@@ -61,7 +61,7 @@ FIELDS = {
     "Reconcile": "action_id node workload_id desired generation attempt boot_id runtime_id cause unlimited",
     "ResourceState": "node workload_id desired actual sync_state generation reason message last_failure since "
     "revision policy",  # policy: what its labels say
-    "NodeCapacity": "node total allocated reserved available unlimited reservations",
+    "NodeCapacity": "node total allocated reserved available unlimited reservations term",
     "UpdateRequest": "node workload_id action_id attempt runtime_id generation boot_id deadline_ms unlimited "
     + LIMITS,
     "UpdateReply": "in_reply_to node action_id attempt success partial reason message workload_id runtime_id "
