@@ -22,6 +22,12 @@ _log = logging.getLogger(__name__)
 
 READ_BYTES: Final = 64 * 1024
 """Read at once. If so much waited, more is likely to wait, and not all of it can be handled."""
+GATHER_S: Final = 0.005
+GATHER_AFTER: Final = 100
+"""After so many messages of QoS 0 in a row, each within `GATHER_S`, more gather in the socket for that long.
+
+To wake up for each of them would cost a third of all the work.
+"""
 REFUSED_MAX: Final = 100
 """Topics that are remembered as refused, and told once in the log."""
 LEAVE_S: Final = 1.0
@@ -84,6 +90,8 @@ class Connection(asyncio.BufferedProtocol):
         self._session_present = False
         self._unacknowledged: set[int] = set()
         self._said: list[bytes] = []
+        self._in_a_row = 0
+        self._read_at = 0.0
         self._congested = False
         self._lives = True
         self._loop = asyncio.get_running_loop()
@@ -121,6 +129,22 @@ class Connection(asyncio.BufferedProtocol):
         except (ValueError, LookupError) as error:
             self.finish(End(f"the broker {self._options} says what is no MQTT 5: {error!r}"))
         self.write()
+        self._gather(full=nbytes > READ_BYTES // 2)
+
+    def _gather(self, *, full: bool) -> None:
+        """Pause reading for a moment while metrics come in a steady stream."""
+        now = time.monotonic()
+        if full or now > self._read_at + GATHER_S:
+            self._in_a_row = 0
+        self._read_at = now
+        if self._in_a_row >= GATHER_AFTER and self._transport is not None and not self.ended.done():
+            self._read_at += GATHER_S
+            self._transport.pause_reading()
+            self._loop.call_at(self._read_at, self._read_on)
+
+    def _read_on(self) -> None:
+        if self._transport is not None and not self.ended.done():
+            self._transport.resume_reading()
 
     def pause_writing(self) -> None:
         """The broker reads too slowly."""
@@ -189,6 +213,7 @@ class Connection(asyncio.BufferedProtocol):
         self._timer = self._loop.call_later(self._options.keepalive_s, self._look_after)
 
     def _hear(self, message: Message) -> None:
+        self._in_a_row = 0 if message.packet_id else self._in_a_row + 1
         if message.packet_id:
             self._unacknowledged.add(message.packet_id)
         topic = self._prefix.strip(message.topic.decode())

@@ -4,13 +4,13 @@ Decoding never raises. What comes out is a message, a `Cleared` retained topic, 
 to be answered), or a `Malformed` (for the dead letters).
 """
 
+import gc
 import json
 import math
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import lru_cache
-from itertools import chain
 from typing import Any, Final, NoReturn
 
 import msgpack
@@ -28,7 +28,6 @@ HEAD_BYTES: Final = 64
 TEXT_LENGTH_MAX: Final = 1024
 """Of what a `BadRequest` or `Malformed` quotes, so that it always fits the answer that carries it."""
 
-_TEXT: Final = {str}
 _KINDS: Final = {str, int, float, bool, type(None), dict, list}
 """What JSON has, too. MessagePack besides has binary values, and time stamps that meet no `ext_hook`."""
 _JSON_STARTS: Final = b"{ \t\r\n"
@@ -233,20 +232,17 @@ def _check_values(root: dict[str, Any]) -> None:
 
     Level by level and in few steps of Python each, since this meets every value of every message.
     """
-    dicts: list[dict[Any, Any]] = [root]
-    lists: list[list[Any]] = []
+    members: list[Any] = [root]
     for _ in range(NESTING_MAX):
-        if not set(map(type, chain.from_iterable(dicts))) <= _TEXT:
-            raise ValueError("keys of a map are text")
-        members = [*chain.from_iterable(map(dict.values, dicts)), *chain.from_iterable(lists)]
+        members = gc.get_referents(*members)  # all that these maps and lists hold, keys that are no text included
         kinds = set(map(type, members))
         if not kinds <= _KINDS:
-            raise ValueError("binary values and time stamps of MessagePack are not allowed")
+            raise ValueError(
+                "binary values and time stamps of MessagePack are not allowed; keys of a map are text"
+            )
         if float in kinds and not all(math.isfinite(member) for member in members if type(member) is float):
             raise ValueError("NaN and infinities are not allowed")
-        dicts = [member for member in members if type(member) is dict] if dict in kinds else []
-        lists = [member for member in members if type(member) is list] if list in kinds else []
-        if not dicts and not lists:
+        if dict not in kinds and list not in kinds:
             return
     raise ValueError(f"nested deeper than {NESTING_MAX}")
 

@@ -9,7 +9,7 @@ from functools import lru_cache
 from types import MappingProxyType
 from typing import Annotated, Any, Final, Self
 
-from pydantic import BaseModel, ConfigDict, Field, field_validator
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, field_validator
 
 from schemas.enums import Reason
 from schemas.kinds import Gauge, Kind
@@ -35,6 +35,7 @@ MEMORY_STEP_MIB: Final = 1
 """As finely as memory limits are told; the kernel rounds down to pages."""
 CPU_LISTS_REMEMBERED: Final = 1024
 """The same few come with every observation of every container."""
+LIMITS_REMEMBERED: Final = 4096
 PIDS_MAX: Final = 2**22
 """Linux has no more process ids, so as a limit it means none."""
 BURST_PER_MILLICORE_US: Final = 100
@@ -260,6 +261,19 @@ class Limits(BaseModel):
             update={name: choose(value, bounds.get(name, value)) for name, value in self.asked.items()}
         )
 
+
+_limits: Final = lru_cache(LIMITS_REMEMBERED, typed=True)(Limits)
+
+
+def _known(told: Any) -> Any:
+    try:
+        return _limits(**told) if type(told) is dict else told
+    except (TypeError, ValueError):  # validation will say what is wrong
+        return told
+
+
+RepeatedLimits = Annotated[Limits, BeforeValidator(_known)]
+"""Limits that come again with each sample. They are validated once."""
 
 KINDS: Final[Mapping[str, Kind]] = MappingProxyType(
     {

@@ -4,7 +4,7 @@ from typing import Annotated, Any, Final, Self
 
 from pydantic import BaseModel, ConfigDict, Field, ModelWrapValidatorHandler, model_validator
 
-from schemas.limits import Amount, Limits
+from schemas.limits import Amount, Limits, RepeatedLimits
 from schemas.message import Count, Message, Name
 
 VALUES_MAX: Final = 64
@@ -55,7 +55,7 @@ class ContainerUse(Strain):
     workload_id: Name
     runtime_id: str = Field("", max_length=256, description="full container id")
     usage: Amount
-    limits: Limits = Limits()
+    limits: RepeatedLimits = Limits()
 
 
 class ContainerMetrics(Message):

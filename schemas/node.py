@@ -6,7 +6,7 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from schemas.enums import Reason, SnapshotTrigger, UpdateState
 from schemas.labels import OwnPolicy
-from schemas.limits import Amount, Limits, MiB
+from schemas.limits import Amount, Limits, MiB, RepeatedLimits
 from schemas.message import Count, Id, Message, Name, Reply, Request, Text
 from schemas.resources import Attempt, Fence
 
@@ -115,14 +115,14 @@ class ContainerReport(BaseModel):
     started_at: Count = Field(0, description="UTC epoch ms; 0: never started")
     running: bool = True
     restarting: bool | None = Field(None, description="running, but just between two runs: it restarts by itself")
-    actual: Limits | None = None
+    actual: RepeatedLimits | None = None
     usage: Amount = Amount()
     peak: Amount | None = Field(
         None, description="the most it needed within a minute, CPU in 0.1 s; only of containers that may lend"
     )
     fence: Fence | None = None
     busy: bool = False
-    created_with: Limits | None = Field(None, description="limits of its creation; absent: not known")
+    created_with: RepeatedLimits | None = Field(None, description="limits of its creation; absent: not known")
     labels: dict[str, str] | None = None
     policy: OwnPolicy | None = None
     parents: tuple[Parent, ...] | None = Field(

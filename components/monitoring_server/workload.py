@@ -103,7 +103,7 @@ class Workload:
             self.oom_kills += use.oom_kills
         if self._recent is None:
             return False
-        if before is not None and _other_limits(before, use):
+        if before is not None and before.limits is not use.limits and _other_limits(before, use):
             self.begin_anew(now)  # and this sample tells of both, before and after
             return False
         self._recent.add(use, now)

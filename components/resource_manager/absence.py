@@ -4,14 +4,13 @@ Nothing is in force for one that does not run. Only managed ones keep their room
 come back before, they are to have their limits again.
 """
 
-from dataclasses import replace
 from typing import Final
 
 from components.common.labelled import policy_for
 from components.resource_manager.admission import why_no_room
 from components.resource_manager.drift import consider
 from components.resource_manager.ending import container_gone
-from components.resource_manager.records import SyncEvent, WorkloadRecord
+from components.resource_manager.records import SyncEvent, WorkloadRecord, replace
 from components.resource_manager.turn import Turn
 from schemas.enums import Reason, ReconcileCause, SnapshotTrigger, SyncState
 from schemas.limits import ROOMS, Limits

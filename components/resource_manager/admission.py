@@ -4,13 +4,12 @@ A granted validation with `reserve` is the reservation, made in the same transac
 gets the same answer.
 """
 
-from dataclasses import replace
 from typing import Final
 
 from components.common.component import Refusal
 from components.common.labelled import policy_for
 from components.resource_manager.ending import end_reconcile, free
-from components.resource_manager.records import ActionRow, Ended, Stage, WorkloadRecord
+from components.resource_manager.records import ActionRow, Ended, Stage, WorkloadRecord, replace
 from components.resource_manager.room import allocated, judge, share
 from components.resource_manager.turn import Kept, Turn
 from schemas.enums import Reason, Verdict

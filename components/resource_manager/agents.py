@@ -4,13 +4,12 @@ An agent tells every interval; how long its interval is, only it knows. So silen
 """
 
 import logging
-from dataclasses import replace
 from typing import Final
 
 from components.common.component import Instant
 from components.common.presence import away, same_machine, supersedes
 from components.resource_manager.ending import container_gone, end_reconcile
-from components.resource_manager.records import NEVER, Ended, NodeRecord, Stamp, WorkloadRecord
+from components.resource_manager.records import NEVER, Ended, NodeRecord, Stamp, WorkloadRecord, replace
 from components.resource_manager.turn import Agent, Live, Turn, Word
 from schemas.codec import Cleared
 from schemas.enums import Reason, Verdict

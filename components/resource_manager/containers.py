@@ -1,6 +1,5 @@
 """Containers seen: snapshots and status replies; containers that come, change, and get another name."""
 
-from dataclasses import replace
 from typing import Final
 
 from components.resource_manager import absence, agents
@@ -18,6 +17,7 @@ from components.resource_manager.records import (
     Stamp,
     SyncEvent,
     WorkloadRecord,
+    replace,
 )
 from components.resource_manager.retained import take_over
 from components.resource_manager.turn import Turn

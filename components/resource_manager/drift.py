@@ -4,7 +4,6 @@ Drift is judged only of a container that is not busy, with no open action. What 
 confirmed the present generation: a confirmation is an observation too, and only a newer one replaces it.
 """
 
-from dataclasses import replace
 from typing import Final
 
 from components.common.component import Refusal
@@ -17,6 +16,7 @@ from components.resource_manager.records import (
     ReconcileRecord,
     SyncEvent,
     WorkloadRecord,
+    replace,
 )
 from components.resource_manager.turn import Contest, Turn
 from schemas.enums import Reason, ReconcileCause, SyncState

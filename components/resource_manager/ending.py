@@ -3,12 +3,20 @@
 What nobody asked for before is only put back, and then let go: a failed action takes no container over.
 """
 
-from dataclasses import replace
 from typing import Final, TypeVar
 
 from components.common.component import Refusal
 from components.common.repeater import request_id
-from components.resource_manager.records import NO_START, ActionRow, Ended, Stage, Stamp, SyncEvent, WorkloadRecord
+from components.resource_manager.records import (
+    NO_START,
+    ActionRow,
+    Ended,
+    Stage,
+    Stamp,
+    SyncEvent,
+    WorkloadRecord,
+    replace,
+)
 from components.resource_manager.turn import Lease, Turn
 from schemas.enums import Reason, Verdict
 from schemas.limits import difference, mismatches

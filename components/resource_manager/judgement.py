@@ -3,13 +3,20 @@
 After a target was recorded, the outcome of an action is the verdict given here.
 """
 
-from dataclasses import replace
 from typing import Final
 
 from components.common.component import Refusal
 from components.resource_manager.drift import note_correction, repeat, try_later
 from components.resource_manager.ending import close, confirm, end_reconcile, free, let_go, roll_back
-from components.resource_manager.records import ActionRow, Ended, ReconcileRecord, Stage, Stamp, WorkloadRecord
+from components.resource_manager.records import (
+    ActionRow,
+    Ended,
+    ReconcileRecord,
+    Stage,
+    Stamp,
+    WorkloadRecord,
+    replace,
+)
 from components.resource_manager.turn import Turn
 from schemas.enums import Reason, SyncState, UpdateResult, Verdict
 from schemas.limits import Limits, difference, mismatches

@@ -2,7 +2,7 @@
 
 import sqlite3
 from collections import UserDict, defaultdict
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, ValuesView
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Final, TypeVar
@@ -60,6 +60,10 @@ class Table(UserDict[K, V]):
     def __delitem__(self, key: K) -> None:
         self.before.setdefault(key, self.data.get(key))
         self.data.pop(key, None)
+
+    def values(self) -> ValuesView[V]:
+        """All values, without a look-up for each."""
+        return self.data.values()
 
     def undo(self) -> None:
         """Be as before the turn."""

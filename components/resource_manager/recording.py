@@ -1,12 +1,11 @@
 """Reserved → recorded: a granted target becomes desired, under a new generation; or the action is abandoned."""
 
-from dataclasses import replace
 from typing import Final
 
 from components.common.component import Refusal
 from components.resource_manager.admission import why_no_room
 from components.resource_manager.ending import close, roll_back
-from components.resource_manager.records import ActionRow, Ended, Stage, SyncEvent, WorkloadRecord
+from components.resource_manager.records import ActionRow, Ended, Stage, SyncEvent, WorkloadRecord, replace
 from components.resource_manager.turn import Turn
 from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
 from schemas.limits import KINDS, ROOMS, Amount, Limits

@@ -5,7 +5,7 @@ Records are frozen; a change is a new record.
 
 from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from schemas.enums import Reason, ReconcileCause, SyncState, Verdict
 from schemas.labels import OwnPolicy
@@ -13,6 +13,17 @@ from schemas.limits import Amount, Limits, mismatches
 from schemas.message import LARGEST_INTEGER
 from schemas.node import Parent
 from schemas.resources import ATTEMPT_MAX, Fence, LastFailure, ResourceState
+
+if TYPE_CHECKING:
+    from dataclasses import replace as replace  # noqa: PLC0414 - so mypy checks each name and value
+else:
+
+    def replace(record, /, **changes):
+        """As `dataclasses.replace`, which takes ten times as long for a workload."""
+        changed = object.__new__(type(record))
+        object.__setattr__(changed, "__dict__", vars(record) | changes)
+        return changed
+
 
 Key = tuple[str, str]
 """Node and workload name."""

@@ -4,14 +4,20 @@ And what people delete: the state of a workload to release it, the info of a nod
 """
 
 import logging
-from dataclasses import replace
 from typing import Final
 
 from components.resource_manager import agents
 from components.resource_manager.absence import admit_again
 from components.resource_manager.drift import consider
 from components.resource_manager.ending import free, release
-from components.resource_manager.records import REVISION_CREDIBLE_MAX, Key, Stage, SyncEvent, WorkloadRecord
+from components.resource_manager.records import (
+    REVISION_CREDIBLE_MAX,
+    Key,
+    Stage,
+    SyncEvent,
+    WorkloadRecord,
+    replace,
+)
 from components.resource_manager.turn import Turn
 from schemas.codec import Cleared
 from schemas.enums import ReconcileCause
@@ -45,8 +51,7 @@ def _is_untrue(turn: Turn, record: WorkloadRecord, told: ResourceState) -> bool:
     latest = turn.live.echoed.get(record.key, 0)
     turn.live.echoed[record.key] = max(latest, min(told.revision, record.revision))
     if told.revision == record.revision:
-        said = record.view()
-        return any(getattr(told, name) != getattr(said, name) for name in record.shown)
+        return any(getattr(told, name) != value for name, value in record.shown.items())
     beyond = told.generation > record.generation or told.revision > record.revision
     return beyond or told.revision < latest
 

@@ -1,7 +1,7 @@
 """One turn of ResourceManager: what is known, the time, the rules in force, and what is to be said at its end."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from itertools import islice
 from types import MappingProxyType
@@ -19,6 +19,7 @@ from components.resource_manager.records import (
     Stamp,
     SyncEvent,
     WorkloadRecord,
+    replace,
     transition,
 )
 from components.resource_manager.room import Share, allocated
