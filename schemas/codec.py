@@ -237,9 +237,7 @@ def _check_values(root: dict[str, Any]) -> None:
         members = gc.get_referents(*members)  # all that these maps and lists hold, keys that are no text included
         kinds = set(map(type, members))
         if not kinds <= _KINDS:
-            raise ValueError(
-                "binary values and time stamps of MessagePack are not allowed; keys of a map are text"
-            )
+            raise ValueError("keys of a map are text, and binary values and time stamps are not allowed")
         if float in kinds and not all(math.isfinite(member) for member in members if type(member) is float):
             raise ValueError("NaN and infinities are not allowed")
         if dict not in kinds and list not in kinds:

@@ -2,12 +2,11 @@
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable
 from typing import Any, Final
 
 from prometheus_client.core import Metric
 
-from broker.bus import Subscription
 from components.action_controller.exposition import Exposition
 from components.action_controller.journal import Journal
 from components.action_controller.nodes import Node
@@ -20,11 +19,10 @@ from components.common.settings import ActionControllerSettings
 from components.common.storage import StorageError
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import ActionOutcome, Reason
-from schemas.message import Message
 from schemas.node import NodeInfo, NodeSnapshot, UpdateReply
 from schemas.resources import ActualReply, DesiredReply, NodeCapacity, Reconcile, ValidateReply, credible
 from schemas.scaling import OURS, ScalingAction, ScalingStatus, SignedAction, proved
-from schemas.topics import Role, topic_of
+from schemas.topics import Role
 
 SUPERSEDED: Final = "a newer action for this workload took its place"
 PRUNE_S: Final = 60.0
@@ -67,7 +65,7 @@ class ActionController(Component):
         """Since when; else what is said may reach nobody."""
         self._next_prune = now.monotonic + PRUNE_S
         self._next_probe = now.monotonic
-        self._steps: dict[type, Callable[[Any, Instant], list[Output]]] = {
+        self.handlers = {
             ScalingAction: self._asked,
             SignedAction: self._asked,
             Reconcile: self._reconcile,
@@ -81,7 +79,6 @@ class ActionController(Component):
             BadRequest: self._bad_request,
             Cleared: self._cleared,
         }
-        """What is done with each message."""
 
     @property
     def tasks(self) -> Iterable[Task]:
@@ -92,15 +89,11 @@ class ActionController(Component):
         """How actions ended, and what is under way, for Prometheus."""
         return self._exposition.families(Counter(task.phase for task in self._tasks.values()))
 
-    def subscriptions(self) -> Sequence[Subscription]:
-        """Every message that has a step."""
-        return [Subscription(topic_of(kind).filter()) for kind in self._steps if issubclass(kind, Message)]
-
     def start(self, now: Instant) -> list[Output]:
         """Begin again what a crash cut off, and say the endings that may not have been heard."""
-        unsaid = self._journal.unsaid()
-        self._said = {final.action_id: now.monotonic for final in unsaid}
-        out: list[Output] = [*unsaid]
+        unpublished = self._journal.unpublished()
+        self._said = {final.action_id: now.monotonic for final in unpublished}
+        out: list[Output] = [*unpublished]
         for action, accepted_ms in self._journal.open_actions():
             out += self._admit(task_resumed(action, accepted_ms, now), now)
         return out
@@ -113,10 +106,6 @@ class ActionController(Component):
     def disconnected(self, now: Instant) -> None:
         """Note that what is said from now on may reach nobody, and may be lost with this process."""
         self._connected = math.inf
-
-    def handle(self, item: Any, now: Instant) -> list[Output]:
-        """React to one message. Raises StorageError when an action could not be accepted; nothing was changed."""
-        return self._steps[type(item)](item, now)
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
         """Refuse an action that could not be written down; what is under way goes on when it can."""

@@ -4,9 +4,9 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Final
 
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import Metric
 
-from components.common.durations import durations
+from components.common.metrics import counter, durations, from_zero, gauges
 from schemas.enums import ActionOutcome, CauseType, Phase, Reason
 from schemas.scaling import ScalingStatus
 
@@ -19,7 +19,6 @@ _FROM_ZERO: Final = [
     for outcome in ActionOutcome
     for reason in ([""] if outcome is ActionOutcome.COMPLETED else Reason)
 ]
-"""Endings shown before there is any, since Prometheus sees no increase in a series that begins with its first."""
 
 
 class Exposition:
@@ -27,13 +26,14 @@ class Exposition:
 
     def __init__(self) -> None:
         self._durations = durations()
-        self._outcomes: Counter[tuple[str, str]] = Counter(dict.fromkeys(_FROM_ZERO, 0))
+        text = "Actions that ended; neither dry runs nor reconciles"
+        self._outcomes = counter("piriscale_scaling_actions", text, "outcome", "reason")
 
     def ended(self, final: ScalingStatus) -> None:
         """Take in a final status; a dry run changed nothing and is not counted."""
         if final.dry_run or final.cause.type is CauseType.RECONCILE:
             return
-        self._outcomes[str(final.outcome), str(final.reason or "")] += 1
+        self._outcomes.labels(final.outcome, final.reason or "").inc()
         for phase, spent_ms in final.timings_ms.items():
             self._durations.labels(phase).observe(spent_ms / _MS_PER_S)
         if final.outcome is ActionOutcome.COMPLETED:
@@ -41,16 +41,8 @@ class Exposition:
 
     def families(self, open_actions: Counter[str]) -> Iterable[Metric]:
         """All metric families; `open_actions` by phase."""
-        outcomes = CounterMetricFamily(
-            "piriscale_scaling_actions",
-            "Actions that ended; neither dry runs nor reconciles",
-            labels=("outcome", "reason"),
+        yield from (*from_zero(self._outcomes, _FROM_ZERO), *self._durations.collect())
+        by_phase = (((phase,), open_actions[phase]) for phase in _UNDER_WAY)
+        yield gauges(
+            "piriscale_scaling_open_actions", "Actions that have not ended, by phase", ["phase"], by_phase
         )
-        for labels, count in self._outcomes.items():
-            outcomes.add_metric(list(labels), count)
-        waiting = GaugeMetricFamily(
-            "piriscale_scaling_open_actions", "Actions that have not ended, by phase", labels=("phase",)
-        )
-        for phase in _UNDER_WAY:
-            waiting.add_metric([phase], open_actions.get(phase, 0))
-        return outcomes, *self._durations.collect(), waiting

@@ -84,7 +84,7 @@ class Journal:
         )
         return [(_action(body, wire), int(str(accepted))) for body, wire, accepted in rows]
 
-    def unsaid(self) -> list[ScalingStatus]:
+    def unpublished(self) -> list[ScalingStatus]:
         """Final statuses that are not known to have been published."""
         rows = self.database.query(
             "SELECT final, wire FROM actions WHERE final IS NOT NULL AND said = 0 ORDER BY seq"

@@ -1,7 +1,6 @@
 """What a component is: logic without I/O. Messages and the time go in, messages and calls come out."""
 
-from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -9,7 +8,7 @@ from broker.bus import Delivery, Subscription
 from schemas.codec import BadRequest, Cleared, Frame
 from schemas.enums import Reason
 from schemas.message import Message
-from schemas.topics import Role
+from schemas.topics import Role, topic_of
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
@@ -64,13 +63,17 @@ Output = Message | Cleared | Call | Frame
 """What goes out. `Frame`, already encoded, only from one that speaks no messages of its own (debug_tap)."""
 
 
-class Component(ABC):
+class Component:
     """One component of the chain. Its methods are never called at the same time.
 
-    What is not abstract suits a component that has nothing to say or to do there.
+    Each default suits a component that has nothing to say or to do there.
     """
 
     role: Role
+    handlers: dict[type, Callable[[Any, Instant], list[Output]]]
+    """What it does with each type of item. It subscribes to the messages among them, and ignores other types."""
+    only: Mapping[str, str] = {}
+    """Narrows its subscriptions by fields of their topics."""
     instance: str = "main"
     """The node's name for agents, the share of the nodes for one of several MonitoringServers."""
     persistent: bool = False
@@ -95,49 +98,45 @@ class Component(ABC):
         """None when all is well, else what is wrong, in words."""
         return None
 
-    @abstractmethod
     def subscriptions(self) -> Sequence[Subscription]:
-        """What it listens to."""
+        """What it listens to. Metrics come with QoS 0: a flood of them with QoS 1 would wait before all else."""
+        heard = [topic_of(kind) for kind in self.handlers if issubclass(kind, Message)]
+        return [Subscription(topic.filter(**self.only), topic.qos) for topic in heard]
 
     def concerns(self, topic: str) -> bool:
         """Whether a delivery on this topic is for this instance; asked before anything is decoded."""
-        del topic
         return True
 
     def start(self, now: Instant) -> list[Output]:
         """Called once, before anything is handled; its output is published when connected."""
-        del now
         return []
 
     def connected(self, now: Instant) -> list[Output]:
         """Called on every connection: retained state again, since the broker may have lost it."""
-        del now
         return []
 
-    def disconnected(self, now: Instant) -> None:  # noqa: B027 - most need not know
+    def disconnected(self, now: Instant) -> None:
         """Called when the connection is lost: nobody hears it until `connected`."""
 
-    @abstractmethod
     def handle(self, item: Any, now: Instant) -> list[Output]:
         """React to one `Input`, or to the result of a `Call`.
 
         What it changes durably is committed when it returns. It may raise: then nothing was changed, and the
         shell tries again a bounded number of times before it asks `failed`.
         """
+        handler = self.handlers.get(type(item))
+        return handler(item, now) if handler else []
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
         """Answer a message whose handling keeps failing; None: it goes to the dead letters."""
-        del item, error, now
         return None
 
     def tick(self, now: Instant) -> list[Output]:
         """Do what is due. Called about every 50 ms while messages arrive, down to every 250 ms while none do."""
-        del now
         return []
 
     def misread(self, now: Instant) -> str | None:
         """Which strangers say what makes no sense, in words; None: all makes sense."""
-        del now
         return None
 
     def samples(self) -> "Iterable[Metric]":

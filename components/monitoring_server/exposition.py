@@ -3,12 +3,13 @@
 Nodes that went away, containers that do not run and workloads that fell silent are not shown any more.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
+from components.common.metrics import counter, from_zero, gauges
 from components.monitoring_server.fleet import Fleet
 from components.monitoring_server.workload import Workload
 from schemas.enums import EventOutcome, PerfStatus
@@ -35,30 +36,23 @@ _COUNTERS: Final = {
 _SIGNS: Final = ("cpu_throttled", "cpu_pressure", "memory_pressure")
 
 
-def families(
-    fleet: Fleet,
-    events: Mapping[PerfStatus, int],
-    outcomes: Mapping[EventOutcome, int],
-    deferred: int,
-    unread: int,
-    outstanding: int,
-) -> Iterator[Metric]:
+class EventCounters:
+    """What became of performance events."""
+
+    def __init__(self) -> None:
+        text = "Performance events raised, repeats within an episode included"
+        self.raised = counter("piriscale_perf_events", text, "status")
+        self.outcomes = counter("piriscale_perf_outcomes", "Performance events whose outcome is known", "outcome")
+        text = "Times that a performance event waited for outcomes of earlier ones"
+        self.deferred = counter("piriscale_perf_events_deferred", text)
+
+
+def families(fleet: Fleet, events: EventCounters, unread: int, outstanding: int) -> Iterator[Metric]:
     """All metric families."""
-    raised = CounterMetricFamily(
-        "piriscale_perf_events",
-        "Performance events raised, repeats within an episode included",
-        labels=("status",),
-    )
-    for status in PerfStatus:
-        raised.add_metric([status], events.get(status, 0))
-    known = CounterMetricFamily(
-        "piriscale_perf_outcomes", "Performance events whose outcome is known", labels=("outcome",)
-    )
-    for outcome in EventOutcome:
-        known.add_metric([outcome], outcomes.get(outcome, 0))
-    yield from (raised, known)
+    yield from from_zero(events.raised, zip(PerfStatus))
+    yield from from_zero(events.outcomes, zip(EventOutcome))
+    yield from events.deferred.collect()
     for name, text, count in (
-        ("perf_events_deferred", "Times that a performance event waited for outcomes of earlier ones", deferred),
         ("samples_refused", "Samples of workloads for which there was no room", fleet.refused),
         ("samples_unread", "Messages of applications that measure nothing, or of unknown nodes", unread),
     ):
@@ -75,15 +69,11 @@ def families(
 
 
 def _nodes(fleet: Fleet) -> Iterator[Metric]:
-    cpu = GaugeMetricFamily("piriscale_node_cpu_usage_cores", "CPU in use on the node, cores", labels=("node",))
-    memory = GaugeMetricFamily(
-        "piriscale_node_memory_used_bytes", "Memory in use on the node, bytes", labels=("node",)
-    )
-    for name, node in fleet.nodes.items():
-        if node.metrics is not None:
-            cpu.add_metric([name], node.metrics.cpu_usage / 100 * node.metrics.cpu_count)
-            memory.add_metric([name], node.metrics.used_memory)
-    yield from (cpu, memory)
+    measured = [node.metrics for node in fleet.nodes.values() if node.metrics is not None]
+    cpu = (([one.node], one.cpu_usage / 100 * one.cpu_count) for one in measured)
+    yield gauges("piriscale_node_cpu_usage_cores", "CPU in use on the node, cores", ["node"], cpu)
+    memory = (([one.node], one.used_memory) for one in measured)
+    yield gauges("piriscale_node_memory_used_bytes", "Memory in use on the node, bytes", ["node"], memory)
 
 
 def _workloads(fleet: Fleet) -> Iterator[Metric]:

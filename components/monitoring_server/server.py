@@ -2,32 +2,29 @@
 
 import heapq
 import math
-from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Final
+from collections.abc import Callable, Iterable
+from typing import Final
 
 from prometheus_client import Metric
 
-from broker.bus import Subscription
 from components.common.component import Component, Instant, Output
 from components.common.presence import away, supersedes
 from components.common.repeater import Repeater
 from components.common.settings import Settings
 from components.monitoring_server.episodes import OpenEpisodes
-from components.monitoring_server.exposition import families
+from components.monitoring_server.exposition import EventCounters, families
 from components.monitoring_server.fleet import NODES_MAX, Fleet
 from components.monitoring_server.share import Share
 from components.monitoring_server.unread import Unread
 from components.monitoring_server.workload import Episode, Workload
 from schemas.codec import Cleared
 from schemas.enums import EventOutcome, PerfStatus, Reason
-from schemas.message import Message
 from schemas.metrics import AppMetrics, ContainerMetrics, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus
 from schemas.performance import PerfDegraded, PerfEvent, PerfOutcome, PerfRecovered, PerfState
 from schemas.scaling import NodeLoans, VehicleMode
-from schemas.topics import Role, topic_of
+from schemas.topics import Role
 
 OUTSTANDING_PER_WORKLOAD: Final = 8
 OUTSTANDING_MAX: Final = 20_000
@@ -50,13 +47,11 @@ class MonitoringServer(Component):
     role = Role.MONITORING_SERVER
 
     def __init__(self, settings: Settings, new_id: Callable[[], str]) -> None:
-        self.events_total: Counter[PerfStatus] = Counter()
-        self.outcomes_total: Counter[EventOutcome] = Counter()
-        self.events_deferred = 0
-        """Times that an event had to wait for outcomes of earlier ones."""
+        self._counters = EventCounters()
         monitoring = settings.monitoring
         self._share = Share(*monitoring.part)
         self.instance = self._share.name
+        self.only = {"component": Role.NODE_AGENT}
         self.fleet = Fleet(settings)
         self._repeat_s = monitoring.repeat_s
         self._stale_s = monitoring.stale_s
@@ -71,7 +66,7 @@ class MonitoringServer(Component):
         self._pushed = 0
         self._sweep_at = 0.0
         self._settled_at = math.inf
-        self._handlers: dict[type, Callable[[Any, Instant], list[Output]]] = {
+        self.handlers = {
             ContainerMetrics: self._containers,
             AppMetrics: self._app,
             NodeMetrics: self._node,
@@ -95,14 +90,6 @@ class MonitoringServer(Component):
         watching_s = now.monotonic - self._settled_at if self._share.whole else 0.0
         return self.unread.words(now.monotonic, watching_s)
 
-    def subscriptions(self) -> Sequence[Subscription]:
-        """All metrics, outcomes of its events, open episodes of an earlier life, and which agents are there.
-
-        Metrics come with QoS 0: a flood of them with QoS 1 would wait before all else.
-        """
-        heard = [topic_of(kind) for kind in self._handlers if issubclass(kind, Message)]
-        return [Subscription(topic.filter(component=Role.NODE_AGENT), topic.qos) for topic in heard]
-
     def concerns(self, topic: str) -> bool:
         """Whether a message is of a node that this instance watches; what is of no node is for all."""
         return self._share.whole or self._share.has(topic)
@@ -116,11 +103,6 @@ class MonitoringServer(Component):
     def connected(self, now: Instant) -> list[Output]:
         """Events without outcome, and open episodes, again: they may have been lost with the connection."""
         return [*self._repeater.repeat_all(now.monotonic), *self._open.all()]
-
-    def handle(self, item: Any, now: Instant) -> list[Output]:
-        """Take a sample, an outcome, or news of a node."""
-        handler = self._handlers.get(type(item))
-        return handler(item, now) if handler else []
 
     def tick(self, now: Instant) -> list[Output]:
         """Raise follow-ups that are due, repeat events without outcome, forget what fell silent."""
@@ -139,8 +121,7 @@ class MonitoringServer(Component):
 
     def samples(self) -> Iterable[Metric]:
         """Counts of events and outcomes, and the newest measures of nodes and workloads."""
-        counts = (self.events_deferred, self.unread.total, self.outstanding)
-        return families(self.fleet, self.events_total, self.outcomes_total, *counts)
+        return families(self.fleet, self._counters, self.unread.total, self.outstanding)
 
     @property
     def outstanding(self) -> int:
@@ -233,7 +214,7 @@ class MonitoringServer(Component):
 
     def _no_room(self, workload: Workload) -> bool:
         full = workload.outstanding >= OUTSTANDING_PER_WORKLOAD or len(self._repeater) >= OUTSTANDING_MAX
-        self.events_deferred += full
+        self._counters.deferred.inc(full)
         return full
 
     def _schedule(self, workload: Workload, episode: Episode, due: float) -> None:
@@ -265,7 +246,7 @@ class MonitoringServer(Component):
     def _raise(self, event: PerfEvent, workload: Workload, now: Instant) -> PerfEvent:
         """An event to be repeated until its outcome comes."""
         kind = PerfStatus.DEGRADED if isinstance(event, PerfDegraded) else PerfStatus.RECOVERED
-        self.events_total[kind] += 1
+        self._counters.raised.labels(kind).inc()
         self._events[event.event_id] = workload
         workload.outstanding += 1
         self._repeater.repeat(event.event_id, event, now.monotonic)
@@ -274,7 +255,7 @@ class MonitoringServer(Component):
     def _outcome(self, message: PerfOutcome, now: Instant) -> list[Output]:
         if not self._repeater.answered(message.event_id):
             return []
-        self.outcomes_total[message.outcome] += 1
+        self._counters.outcomes.labels(message.outcome).inc()
         workload = self._events.pop(message.event_id)
         workload.outstanding -= 1
         episode = workload.episode

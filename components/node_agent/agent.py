@@ -2,17 +2,16 @@
 
 import itertools
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from typing import Any, Final
 
-from broker.bus import Subscription
 from components.common.component import CallFailed, Component, Instant, Output
 from components.common.labelled import policy_for
 from components.common.settings import Settings
 from components.node_agent.closer import Bursts, Closer
 from components.node_agent.commands import Commands
 from components.node_agent.labels import own_policy
-from components.node_agent.observe import Observation, Observer, Unseen
+from components.node_agent.observe import FailedObservation, Observation, Observer
 from components.node_agent.reporter import Reporter
 from components.node_agent.runtime import ContainerRuntime, ContainersChanged, RuntimeFound, RuntimeLost
 from components.node_agent.snapshots import DEBOUNCE_S, Questions, Snapshots
@@ -23,11 +22,10 @@ from components.node_agent.update import UpdateProcedure
 from components.node_agent.work import Done
 from schemas.codec import BadRequest
 from schemas.enums import SnapshotTrigger
-from schemas.message import Message
 from schemas.metrics import NodeMetrics
 from schemas.node import StatusRequest, UpdateRequest
 from schemas.resources import credible
-from schemas.topics import Role, topic_of
+from schemas.topics import Role
 
 HEEDS_AFTER_S: Final = 10.0
 """A life of so many seconds at least: who speaks of later boots again and again must not keep it from its work."""
@@ -65,6 +63,7 @@ class NodeAgent(Component):
         """
         mine = settings.node_agent
         self.instance = mine.node
+        self.only = {"node": mine.node}
         self.boot_id: int = boot_id
         self.machine = machine
         self._watch = watch
@@ -102,7 +101,7 @@ class NodeAgent(Component):
             seen=self._seen,
         )
         self._info = Info(here, runtime, mine.sync_interval_s, self._snapshots.start)
-        self._handlers: Mapping[type, Callable[[Any, Instant], list[Output]]] = {
+        self.handlers = {
             UpdateRequest: self._commands.request,
             StatusRequest: self._questions.request,
             BadRequest: self._answer_bad,
@@ -117,11 +116,6 @@ class NodeAgent(Component):
     def problem(self) -> str | None:
         """What keeps it from knowing or changing what runs."""
         return self._lost or self._snapshots.problem or self._info.problem
-
-    def subscriptions(self) -> Sequence[Subscription]:
-        """Commands and questions for this node."""
-        heard = [kind for kind in self._handlers if issubclass(kind, Message)]
-        return [Subscription(topic_of(kind).filter(node=self.instance)) for kind in heard]
 
     def start(self, now: Instant) -> list[Output]:
         """Watch, and ask what the node is; then what runs there, or nobody knew whether there is room for it."""
@@ -138,8 +132,7 @@ class NodeAgent(Component):
         """React to a request, to what a call brought back, or to news from the runtime."""
         if isinstance(item, UpdateRequest | StatusRequest):
             self._heed(item.boot_id, now)
-        handler = self._handlers.get(type(item))
-        return [] if handler is None else handler(item, now)
+        return super().handle(item, now)
 
     def tick(self, now: Instant) -> list[Output]:
         """Deadlines, settling, and what is said every period."""
@@ -193,16 +186,16 @@ class NodeAgent(Component):
         """A call that lost its caller is over. Whether the runtime answers again is worth knowing, too."""
         return self._snapshots.want(SnapshotTrigger.UPDATE, now)
 
-    def _seen_all(self, seen: Observation | Unseen, now: Instant) -> list[Output]:
+    def _seen_all(self, seen: Observation | FailedObservation, now: Instant) -> list[Output]:
         """Containers were looked at for a snapshot."""
-        if isinstance(seen, Unseen):
+        if isinstance(seen, FailedObservation):
             return self._commands.unseen(seen.text)
         if seen.complete:
             self._commands.seen(seen.containers)
             self._reporter.seen(seen)
         return self._info.seen_total(seen.total, now)
 
-    def _seen(self, seen: Observation | Unseen, now: Instant) -> list[Output]:
+    def _seen(self, seen: Observation | FailedObservation, now: Instant) -> list[Output]:
         """Containers were looked at for metrics."""
         self._bursts.seen(seen)
         return self._snapshots.compare(seen, now)

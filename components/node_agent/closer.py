@@ -12,10 +12,10 @@ from typing import Final
 
 from components.common.component import Instant, Output
 from components.node_agent.meters import REMEMBERED_S, Highest
-from components.node_agent.observe import Observation, Observer, Unseen
+from components.node_agent.observe import FailedObservation, Observation, Observer
 from components.node_agent.reporter import Reporter
 from components.node_agent.runtime import Container, ContainerRuntime, Glance
-from components.node_agent.work import Looker
+from components.node_agent.work import Poller
 from schemas.limits import Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.units import BYTES_PER_MIB
@@ -84,12 +84,12 @@ class Closer:
         self._rests: dict[str, float] = {}
         """Until when containers are left alone that were looked at for long, by id."""
         self._glance_at = self._look_at = 0.0
-        self._looker = Looker("closer look")
+        self._poller = Poller("closer look")
 
     def tick(self, now: Instant) -> list[Output]:
         """Begin what is due: a look at those that hurt, or a glance at all that may."""
         at = now.monotonic
-        if not self._wanted or self._looker.busy or not (self._closer or self._limited):
+        if not self._wanted or self._poller.busy or not (self._closer or self._limited):
             return []
         look, glance = bool(self._closer) and at >= self._look_at, at >= self._glance_at
         if not look and not glance:
@@ -98,7 +98,7 @@ class Closer:
         self._glance_at = at + GLANCE_S if glance else self._glance_at
         closer = tuple(one.container for one in self._closer.values()) if look else ()
         read = partial(self._look, closer, self._limited if glance else (), self._memory.keys())
-        return self._looker.look(read, self._read)
+        return self._poller.poll(read, self._read)
 
     def _look(
         self, closer: tuple[Container, ...], glanced: tuple[Container, ...], fills: Collection[str]
@@ -202,11 +202,11 @@ class Bursts:
         self._seen: dict[tuple[str, int], _Burst] = {}
         """By container and run."""
         self._due_at = 0.0
-        self._looker = Looker("bursts")
+        self._poller = Poller("bursts")
 
-    def seen(self, seen: Observation | Unseen) -> None:
+    def seen(self, seen: Observation | FailedObservation) -> None:
         """Learn from a usual look which containers there are."""
-        if isinstance(seen, Unseen):
+        if isinstance(seen, FailedObservation):
             return
         self._lenders = tuple(one.container for one in seen.looks if one.reading and self._lends(one.container))
         runs = {(one.id, one.pid) for one in self._lenders}
@@ -214,10 +214,10 @@ class Bursts:
 
     def tick(self, now: Instant) -> list[Output]:
         """Begin when due."""
-        if self._looker.busy or not self._lenders or now.monotonic < self._due_at:
+        if self._poller.busy or not self._lenders or now.monotonic < self._due_at:
             return []
         self._due_at = max(self._due_at + LOOK_S, now.monotonic + LOOK_S / 2)
-        return self._looker.look(partial(self._look, self._lenders), self._read)
+        return self._poller.poll(partial(self._look, self._lenders), self._read)
 
     def _look(self, lenders: tuple[Container, ...]) -> tuple[float, Mapping[tuple[str, int], int]]:
         """When they were read, and by run their CPU time so far, microseconds. Blocks."""

@@ -16,7 +16,7 @@ from schemas.limits import Amount
 
 
 @dataclass(frozen=True, slots=True)
-class Look:
+class ContainerSample:
     """One container, and what binds it; no reading: it is stopped, or cannot be read."""
 
     container: Container
@@ -30,7 +30,7 @@ class Observation:
     seq: int
     at: float
     """Seconds of the clock that never jumps."""
-    looks: tuple[Look, ...]
+    looks: tuple[ContainerSample, ...]
     total: Amount
     """What the machine has."""
     problem: str | None = None
@@ -45,7 +45,7 @@ class Observation:
 
 
 @dataclass(frozen=True, slots=True)
-class Unseen:
+class FailedObservation:
     """Nothing could be observed, and why."""
 
     reason: Reason
@@ -61,7 +61,7 @@ class Observer:
         self._stamp = stamp
         self._clock = clock
 
-    def all(self, *, fresh: bool) -> Observation | Unseen:
+    def all(self, *, fresh: bool) -> Observation | FailedObservation:
         """Every container. Not `fresh`: the runtime is asked only if what it said last turns out to be stale.
 
         While the runtime cannot be asked, the kernel still can: about the containers that were seen last.
@@ -74,11 +74,11 @@ class Observer:
             return self._last_seen(f"cannot tell which containers there are: {error}")
         return observation
 
-    def _last_seen(self, problem: str) -> Observation | Unseen:
+    def _last_seen(self, problem: str) -> Observation | FailedObservation:
         try:
             observation, _ = self._look(self._runtime.containers(fresh=False))
         except ContainerRuntimeError:
-            return Unseen(Reason.QUERY_FAILED, problem)
+            return FailedObservation(Reason.QUERY_FAILED, problem)
         living = tuple(look for look in observation.looks if look.reading is not None)
         return replace(observation, looks=living, problem=problem, complete=False)
 
@@ -86,15 +86,15 @@ class Observer:
         """These containers, as they were seen last; one that is gone has no reading."""
         return self._look(containers)[0]
 
-    def one(self, workload: str) -> Observation | Unseen:
+    def one(self, workload: str) -> Observation | FailedObservation:
         """One container, by exact name or full id."""
         try:
             observation, _ = self._look([self._runtime.resolve(workload)])
         except ContainerRuntimeError as error:
             unknown = error.reason is Reason.UNKNOWN_WORKLOAD
-            return Unseen(error.reason if unknown else Reason.QUERY_FAILED, str(error))
+            return FailedObservation(error.reason if unknown else Reason.QUERY_FAILED, str(error))
         if observation.problem is not None:
-            return Unseen(Reason.QUERY_FAILED, observation.problem)
+            return FailedObservation(Reason.QUERY_FAILED, observation.problem)
         return observation
 
     def _look(self, containers: Iterable[Container]) -> tuple[Observation, bool]:
@@ -103,11 +103,11 @@ class Observer:
         looks, stale, problem = [], False, None
         for container in containers:
             try:
-                look = Look(container, self._runtime.read(container) if container.alive else None)
+                look = ContainerSample(container, self._runtime.read(container) if container.alive else None)
             except NotRunningError:
                 state = ContainerState.RESTARTING if container.restarted else ContainerState.STOPPED
-                stale, look = True, Look(replace(container, state=state))
+                stale, look = True, ContainerSample(replace(container, state=state))
             except ContainerRuntimeError as error:
-                problem, look = str(error), Look(container)
+                problem, look = str(error), ContainerSample(container)
             looks.append(look)
         return Observation(seq, at, tuple(looks), self._runtime.host().total, problem), stale

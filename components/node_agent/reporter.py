@@ -7,7 +7,7 @@ from typing import Final, TypeVar
 
 from components.node_agent.labels import own_policy, pullpiris
 from components.node_agent.meters import StrainMeter, UsageMeter
-from components.node_agent.observe import Look, Observation
+from components.node_agent.observe import ContainerSample, Observation
 from components.node_agent.runtime import Container, Enforced
 from schemas.codec import MESSAGE_BYTES_MAX, pack
 from schemas.limits import Amount, Limits
@@ -75,7 +75,7 @@ class Reporter:
         fitting = self._fitting(reports)
         return tuple(fitting), len(fitting) == len(reports)
 
-    def _report(self, look: Look, at: float, asked_at: float, epoch_ms: int) -> ContainerReport:
+    def _report(self, look: ContainerSample, at: float, asked_at: float, epoch_ms: int) -> ContainerReport:
         container, reading = look.container, look.reading
         report = ContainerReport(
             workload_id=container.name,

@@ -7,9 +7,9 @@ from functools import partial
 from typing import Any, Final
 
 from components.common.component import Instant, Output
-from components.node_agent.observe import Observation, Observer, Unseen
+from components.node_agent.observe import FailedObservation, Observation, Observer
 from components.node_agent.reporter import Reporter
-from components.node_agent.work import Looker, call
+from components.node_agent.work import Poller, call
 from schemas.codec import BadRequest
 from schemas.enums import Reason, SnapshotTrigger
 from schemas.node import NodeSnapshot, RuntimeStatus, StatusReply, StatusRequest
@@ -40,7 +40,7 @@ class Snapshots:
         observer: Observer,
         reporter: Reporter,
         interval_s: float,
-        seen: Callable[[Observation | Unseen, Instant], list[Output]],
+        seen: Callable[[Observation | FailedObservation, Instant], list[Output]],
     ) -> None:
         """`here`: fields that tell whose a message is. `seen` is told what each look at all containers found."""
         self.last: NodeSnapshot | None = None
@@ -56,7 +56,7 @@ class Snapshots:
         self._wanted_fresh = False
         self._due_at = 0.0
         self._periodic_at = math.inf
-        self._looker = Looker("snapshot")
+        self._poller = Poller("snapshot")
 
     def start(self, now: Instant) -> list[Output]:
         """The first one, before which there is none, whoever asks; later it is no news."""
@@ -84,9 +84,9 @@ class Snapshots:
             return self.want(SnapshotTrigger.PERIODIC, now)
         return self._begin(now)
 
-    def compare(self, seen: Observation | Unseen, now: Instant) -> list[Output]:
+    def compare(self, seen: Observation | FailedObservation, now: Instant) -> list[Output]:
         """Look anew when a later observation shows other limits than were told: nobody tells who changed them."""
-        if self.last is None or isinstance(seen, Unseen) or seen.seq <= self.last.seq:
+        if self.last is None or isinstance(seen, FailedObservation) or seen.seq <= self.last.seq:
             return []
         told = {report.runtime_id: report.actual for report in self.last.containers}
         for look in seen.looks:
@@ -96,19 +96,19 @@ class Snapshots:
         return []
 
     def _begin(self, now: Instant) -> list[Output]:
-        if not self._started or self._looker.busy or self._wanted is None or now.monotonic < self._due_at:
+        if not self._started or self._poller.busy or self._wanted is None or now.monotonic < self._due_at:
             return []
         trigger, look = self._wanted, partial(self._observer.all, fresh=self._wanted_fresh)
         self._wanted, self._wanted_fresh = None, False
-        return self._looker.look(
+        return self._poller.poll(
             look, partial(self._read, trigger, now.monotonic), partial(self._crashed, trigger)
         )
 
     def _read(
-        self, trigger: SnapshotTrigger, asked_at: float, seen: Observation | Unseen, now: Instant
+        self, trigger: SnapshotTrigger, asked_at: float, seen: Observation | FailedObservation, now: Instant
     ) -> list[Output]:
         """Publish what was seen, and begin the next if one was asked for meanwhile."""
-        if isinstance(seen, Unseen):
+        if isinstance(seen, FailedObservation):
             return [*self._failed(trigger, seen.text, now), *self._seen(seen, now)]
         if seen.problem is not None and seen.problem != self.problem:
             _log.warning("%s", seen.problem)
@@ -164,10 +164,10 @@ class Questions:
         return [call("status", look, read, crashed)]
 
     def _read(
-        self, request: StatusRequest, asked_at: float, seen: Observation | Unseen, now: Instant
+        self, request: StatusRequest, asked_at: float, seen: Observation | FailedObservation, now: Instant
     ) -> list[Output]:
         self._open.discard(request.id)
-        if isinstance(seen, Unseen):
+        if isinstance(seen, FailedObservation):
             return [self._refusal(request, seen.reason, seen.text)]
         reports, whole = self._reporter.reports(seen, asked_at, now.epoch_ms)
         message, status = seen.problem or "", None

@@ -8,10 +8,10 @@ import psutil
 
 from components.common.component import Instant, Output
 from components.node_agent.closer import Closer
-from components.node_agent.observe import Observation, Observer, Unseen
+from components.node_agent.observe import FailedObservation, Observation, Observer
 from components.node_agent.reporter import Reporter
 from components.node_agent.runtime import ContainerRuntime, ContainerRuntimeError, RuntimeInfo
-from components.node_agent.work import Looker
+from components.node_agent.work import Poller
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, NodeMetrics
 from schemas.node import Capability, NodeInfo
@@ -63,7 +63,7 @@ class Metrics:
         node_use: Callable[[str], NodeMetrics],
         closer: Closer,
         interval_s: float,
-        seen: Callable[[Observation | Unseen, Instant], list[Output]],
+        seen: Callable[[Observation | FailedObservation, Instant], list[Output]],
     ) -> None:
         """`seen` is told what each look found."""
         self._node = node
@@ -75,22 +75,22 @@ class Metrics:
         self._interval_s = interval_s
         self._seen = seen
         self._due_at = 0.0
-        self._looker = Looker("metrics")
+        self._poller = Poller("metrics")
 
     def tick(self, now: Instant) -> list[Output]:
         """Begin when due."""
-        if self._looker.busy or now.monotonic < self._due_at:
+        if self._poller.busy or now.monotonic < self._due_at:
             return []
         self._due_at = max(self._due_at + self._interval_s, now.monotonic + self._interval_s / 2)
-        return self._looker.look(self._look, self._read)
+        return self._poller.poll(self._look, self._read)
 
-    def _look(self) -> tuple[NodeMetrics, Observation | Unseen, Mapping[str, int]]:
+    def _look(self) -> tuple[NodeMetrics, Observation | FailedObservation, Mapping[str, int]]:
         """The node, its containers, and those that ended by an OOM kill. Blocks."""
         seen = self._observer.all(fresh=False)
         return self._node_use(self._node), seen, self._runtime.oom_deaths()
 
     def _read(
-        self, found: tuple[NodeMetrics, Observation | Unseen, Mapping[str, int]], now: Instant
+        self, found: tuple[NodeMetrics, Observation | FailedObservation, Mapping[str, int]], now: Instant
     ) -> list[Output]:
         """The metrics; of the node alone, when the containers could not be seen."""
         node, seen, oom_deaths = found
@@ -120,7 +120,7 @@ class Info:
         self._runtime = runtime
         self._known = known
         self._wanted = True
-        self._looker = Looker("info")
+        self._poller = Poller("info")
         self._due_at = 0.0
         self._interval_s = interval_s
         self._again_at = 0.0
@@ -138,10 +138,10 @@ class Info:
         """Begin when due."""
         if self.last is not None and now.monotonic >= self._again_at:
             return self._say(self.last, now)
-        if self._looker.busy or not self._wanted or now.monotonic < self._due_at:
+        if self._poller.busy or not self._wanted or now.monotonic < self._due_at:
             return []
         self._wanted = False
-        return self._looker.look(self._ask, self._read, self._failed)
+        return self._poller.poll(self._ask, self._read, self._failed)
 
     def _ask(self) -> RuntimeInfo | str:
         """What the runtime is; or, as text, why it cannot be told. Blocks."""

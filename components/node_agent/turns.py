@@ -9,7 +9,7 @@ from components.common.component import Instant, Output
 from components.node_agent.runtime import ContainerRuntime
 from components.node_agent.store import IntentStore
 from components.node_agent.update import UpdateOrder
-from components.node_agent.work import Looker
+from components.node_agent.work import Poller
 from schemas.node import UpdateRequest
 
 ACTIVE_MAX: Final = 8
@@ -136,7 +136,7 @@ class Settling:
         self._until: dict[str, float] = {}
         self._elsewhere: set[str] = set()
         """Those whose call is of another origin than this agent, so that its end cannot be known."""
-        self._asker = Looker("orphans")
+        self._asker = Poller("orphans")
         self._ask_at = 0.0
 
     def start(self, now: float) -> None:
@@ -172,7 +172,7 @@ class Settling:
             self._end(ended, breaks, now.monotonic)
             return then(now)
 
-        return self._asker.look(partial(self._ended, breaks), answered)
+        return self._asker.poll(partial(self._ended, breaks), answered)
 
     def _ended(self, breaks: Mapping[str, float]) -> frozenset[str]:
         """Of which of these containers it is known that their call has ended. Blocks."""

@@ -55,14 +55,14 @@ def call(
     return Call(name, Work(name, run, take, failed, request), request.action_id if request else None)
 
 
-class Looker:
+class Poller:
     """Looks at something again and again, but not while it is still being looked at."""
 
     def __init__(self, name: str) -> None:
         self.busy = False
         self._name = name
 
-    def look(
+    def poll(
         self, read: Callable[[], Found], take: Take[Found], failed: Take[Exception] = lambda _error, _now: []
     ) -> list[Output]:
         """Begin. After a bug in `run` the next look tries again."""

@@ -1,19 +1,17 @@
 """PolicyManager: performance events in, scaling actions and outcomes out."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Any, Final
 
 from prometheus_client import Metric
 
-from broker.bus import Subscription
 from components.common.component import Component, Instant, Output
 from components.common.pauses import after, pause_of
 from components.common.settings import PolicySettings, Settings
 from components.common.storage import StorageError
 from components.policy_manager.decision import Facts, Scale, decide
 from components.policy_manager.episode import Episode
-from components.policy_manager.exposition import families
 from components.policy_manager.journal import Change, Journal
 from components.policy_manager.messages import effect, identity_of, key_of, outcome_of, scaling_action
 from components.policy_manager.scalings import Scalings
@@ -22,13 +20,12 @@ from components.policy_manager.startup import Starts
 from components.policy_manager.state import State
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import CauseType, EventOutcome, Phase, Reason
-from schemas.message import Message
 from schemas.metrics import ContainerMetrics
 from schemas.node import NodeSnapshot, StatusReply
 from schemas.performance import PerfDegraded, PerfEvent, PerfOutcome, PerfRecovered
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import NodeLoans, ScalingControl, ScalingStatus, VehicleMode
-from schemas.topics import Role, topic_of
+from schemas.topics import Role
 
 STATE_GRACE_S: Final = 2.0
 """After a connection an event of a workload without state waits so long: the retained states come behind it."""
@@ -66,12 +63,11 @@ class PolicyManager(Component):
         self._scalings = Scalings(self.state, journal)
         self._starts = Starts(self.state)
         self._settled_at = self._chore_at = self._prune_at = float("-inf")
-        self._handlers: dict[type, Callable[[Any, Instant], list[Output]]] = {
+        self.handlers = {
             PerfDegraded: self._event,
             PerfRecovered: self._event,
             ScalingStatus: self._status,
             ResourceState: self.state.heard,
-            ContainerMetrics: self.state.measured,
             NodeCapacity: self.state.room,
             NodeSnapshot: self._seen,
             StatusReply: self._scalings.lenders_told,
@@ -81,13 +77,8 @@ class PolicyManager(Component):
             Cleared: self._cleared,
             BadRequest: self._unreadable,
         }
-
-    def subscriptions(self) -> Sequence[Subscription]:
-        """Performance events, how actions go, what is in force, used and there, and the switch for people."""
-        restores = any(policy.restore_after_s for policy in self._settings.policy)
-        unheard = () if restores else (ContainerMetrics,)
-        heard = [topic_of(kind) for kind in self._handlers if issubclass(kind, Message) and kind not in unheard]
-        return [Subscription(topic.filter(), topic.qos) for topic in heard]
+        if any(policy.restore_after_s for policy in settings.policy):
+            self.handlers[ContainerMetrics] = self.state.measured
 
     def start(self, now: Instant) -> list[Output]:
         """Read the journal; open actions are said when connected."""
@@ -104,9 +95,8 @@ class PolicyManager(Component):
 
     def handle(self, item: Any, now: Instant) -> list[Output]:
         """Take an event, a status, a state, or the switch. Raises StorageError, and then nothing has changed."""
-        handler = self._handlers.get(type(item))
         try:
-            return handler(item, now) if handler else []
+            return super().handle(item, now)
         except StorageError as error:
             self._note(error)
             raise
@@ -145,7 +135,7 @@ class PolicyManager(Component):
 
     def samples(self) -> Iterable[Metric]:
         """Decisions, open actions and pauses."""
-        return [*families(self.state), *self._scalings.durations.collect()]
+        return [*self.state.samples(), *self._scalings.durations.collect()]
 
     # Events
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Final
 
 from components.common.component import Instant, Output
-from components.common.durations import durations
+from components.common.metrics import durations
 from components.policy_manager.decision import Scale, limits_in_force, raised_to
 from components.policy_manager.history import IN_FORCE, History, within
 from components.policy_manager.journal import Change, Journal

@@ -1,12 +1,14 @@
 """What PolicyManager knows: of workloads and nodes what others say, and what it decided itself."""
 
-from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+
 from components.common.component import Instant, Output
 from components.common.labelled import policy_for
+from components.common.metrics import counter, from_zero, gauges
 from components.common.pauses import Pause, pause_of
 from components.common.repeater import Repeater
 from components.common.settings import PolicySettings, Settings
@@ -69,9 +71,10 @@ class State:
         """Those whose latest event found them at the maximum of their policy."""
         self.refused = 0
         """States for which there was no room."""
-        self.decisions_total: Counter[str] = Counter(dict.fromkeys((*DECISIONS, *Reason), 0))
-        self.effects_total: Counter[bool] = Counter()
-        """Scalings by whether they helped."""
+        text = "Performance events by what was decided, and returns to the limits before"
+        self._decisions = counter("piriscale_policy_decisions", text, "decision")
+        text = "Scalings by whether what was degraded got better"
+        self._effects = counter("piriscale_scaling_effects", text, "helped")
         self._journal = journal
         self._identity = DECIDER if settings.broker.names_identities else ""
         """The name below which actions are said, where the broker proves names."""
@@ -87,6 +90,25 @@ class State:
             self._remember(key, history)
         for action in self._journal.open_actions():
             self._begin(action, now)
+
+    def samples(self) -> Iterator[Metric]:
+        """For Prometheus: decisions by kind, and which workloads may not grow any more."""
+        yield from from_zero(self._decisions, zip((*DECISIONS, *Reason)))
+        yield from from_zero(self._effects, [["true"], ["false"]])
+        yield gauges(
+            "piriscale_workload_at_maximum",
+            "1 for a workload whose latest degradation found it at the maximum of its policy",
+            ("node", "workload"),
+            ((key, 1) for key in sorted(self.at_maximum)),
+        )
+        paused = sum(pause.paused for pause in self.pauses)
+        yield GaugeMetricFamily("piriscale_policy_pauses", "Pauses of automatic scaling in force", paused)
+        yield GaugeMetricFamily(
+            "piriscale_policy_open_actions", "Actions of the policies that have not ended", len(self.open)
+        )
+        yield CounterMetricFamily(
+            "piriscale_policy_states_refused", "States of workloads for which there was no room", self.refused
+        )
 
     # What holds for a workload
 
@@ -183,12 +205,12 @@ class State:
             del self.histories[key]
             self._used.pop(key, None)
         if kind:
-            self.decisions_total[kind] += 1
+            self._decisions.labels(kind).inc()
         if change.ends is not None:
             self._end(change.ends)
         said: list[Output] = [*change.outcomes, *(self._begin(action, now) for action in change.begins)]
         if change.effect is not None:
-            self.effects_total[change.effect.helped] += 1
+            self._effects.labels(str(change.effect.helped).lower()).inc()
             said.insert(0, change.effect)
         if change.loans is not None:
             node, loans = change.loans.node, change.loans.loans

@@ -10,7 +10,7 @@ from components.common.component import Instant
 from components.common.presence import away, same_machine, supersedes
 from components.resource_manager.ending import container_gone, end_reconcile
 from components.resource_manager.records import NEVER, Ended, NodeRecord, Stamp, WorkloadRecord, replace
-from components.resource_manager.turn import Agent, Live, Turn, Word
+from components.resource_manager.turn import Agent, Heartbeat, Live, Turn
 from schemas.codec import Cleared
 from schemas.enums import Reason, Verdict
 from schemas.limits import ROOMS
@@ -64,7 +64,9 @@ def ask(turn: Turn, node: NodeRecord) -> None:
 def ask_all(turn: Turn) -> None:
     """Ask every agent that may be there. Nobody was silent before: we did not hear."""
     for name, agent in list(turn.live.agents.items()):
-        turn.live.agents[name] = replace(agent, word=agent.word and Word(turn.now.monotonic, agent.word.stamp))
+        turn.live.agents[name] = replace(
+            agent, heartbeat=agent.heartbeat and Heartbeat(turn.now.monotonic, agent.heartbeat.stamp)
+        )
     for node in turn.ledger.nodes.values():
         if not turn.agent(node.node).away:
             ask(turn, node)
@@ -136,18 +138,20 @@ def recognize_unlimited(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
 def heard(turn: Turn, node: str, stamp: Stamp) -> None:
     """An agent told what is in force. Said again, as what is retained is on every connection, it is no news."""
     if stamp > _latest(turn, node):
-        turn.live.agents[node] = replace(turn.agent(node), word=Word(turn.now.monotonic, stamp), silent=False)
+        turn.live.agents[node] = replace(
+            turn.agent(node), heartbeat=Heartbeat(turn.now.monotonic, stamp), silent=False
+        )
 
 
 def _latest(turn: Turn, node: str) -> Stamp:
     """Of all that is known of what is in force there."""
-    word = turn.agent(node).word
+    word = turn.agent(node).heartbeat
     return max((word.stamp if word else NEVER, *(record.stamp for record in turn.ledger.workloads_of(node))))
 
 
 def spoken_for(turn: Turn, told: StatusReply) -> bool:
     """Whether the answer to our question is older than what was known when we asked: that was another's word."""
-    word = turn.agent(told.node).word
+    word = turn.agent(told.node).heartbeat
     return word is not None and word.question == told.in_reply_to and (told.boot_id, told.seq) <= word.stamp
 
 
@@ -155,16 +159,16 @@ def look(turn: Turn) -> None:
     """Ask agents that were silent for long; those that do not answer either are as good as away."""
     now, interval_s = turn.now.monotonic, turn.settings.node_agent.sync_interval_s
     for name, agent in list(turn.live.agents.items()):
-        word = agent.word or Word(now)
+        word = agent.heartbeat or Heartbeat(now)
         if not agent.here or name not in turn.ledger.nodes:
-            turn.live.agents[name] = replace(agent, word=None, silent=False)
+            turn.live.agents[name] = replace(agent, heartbeat=None, silent=False)
         elif now - word.at < INTERVALS_MISSED * interval_s:
-            turn.live.agents[name] = replace(agent, word=word)
+            turn.live.agents[name] = replace(agent, heartbeat=word)
         elif word.asked_at is None or now - word.asked_at >= max(interval_s, 2 * ANSWER_WITHIN_S):
             question = StatusRequest(id=f"silent:{name}:{turn.now.epoch_ms}", node=name)
             turn.say(question)
-            asked = Word(word.at, _latest(turn, name), asked_at=now, question=question.id)
-            turn.live.agents[name] = replace(agent, word=asked)
+            asked = Heartbeat(word.at, _latest(turn, name), asked_at=now, question=question.id)
+            turn.live.agents[name] = replace(agent, heartbeat=asked)
         elif now - word.asked_at >= ANSWER_WITHIN_S and not agent.silent:
             turn.live.agents[name] = replace(agent, silent=True)
             text = f"the agent of {name} is connected, but did not tell what is in force for {now - word.at:.0f} s"

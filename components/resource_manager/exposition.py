@@ -4,11 +4,12 @@ Nothing is shown of what is gone: no workload that was removed, no node that was
 nodes and workloads that the ledger knows, and words of enums.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Final
 
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import Metric
 
+from components.common.metrics import gauges, totals
 from components.resource_manager.drift import ADOPTED
 from components.resource_manager.ledger import Ledger
 from components.resource_manager.turn import Live
@@ -16,8 +17,6 @@ from schemas.enums import ReconcileCause, SyncState, Verdict
 from schemas.limits import KINDS, Limits
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
-_Values = Iterable[tuple[tuple[str, ...], float]]
-"""Each with its labels."""
 _WORKLOAD: Final = ("node", "workload")
 
 
@@ -25,7 +24,7 @@ def families(ledger: Ledger, live: Live) -> Iterator[Metric]:
     """All metric families."""
     nodes, counts = list(ledger.nodes), live.counts
     present = [record for record in ledger.workloads.values() if not record.dormant]
-    yield _gauge(
+    yield gauges(
         "piriscale_sync_state",
         "1 for the present synchronization state of a workload, 0 for the others",
         (*_WORKLOAD, "state"),
@@ -36,7 +35,7 @@ def families(ledger: Ledger, live: Live) -> Iterator[Metric]:
     yield from _limits("desired", "desired", desired)
     yield from _limits("actual", "in force", actual)
     yield from _capacity(live)
-    yield _gauge(
+    yield gauges(
         "piriscale_node_up",
         "1 while the agent of a node can be reached and tells what is in force, 0 while it is away or silent; "
         "before it spoke it counts as there",
@@ -44,25 +43,25 @@ def families(ledger: Ledger, live: Live) -> Iterator[Metric]:
         (((node,), int(node not in live.agents or live.agents[node].reachable)) for node in nodes),
     )
     causes = (*ReconcileCause, ADOPTED)  # all from 0 on, or the first would be no increase
-    yield _counter(
+    yield totals(
         "piriscale_drift",
         "Times that limits in force were found to differ from those desired",
         ("node", "cause"),
         (((node, cause), counts["drift", node, cause]) for node in nodes for cause in causes),
     )
-    yield _counter(
+    yield totals(
         "piriscale_reconcile_attempts",
         "Reconciles that ended, by verdict",
         ("result",),
         (((verdict,), counts["reconcile", verdict]) for verdict in Verdict),
     )
-    yield _counter(
+    yield totals(
         "piriscale_states_overwritten",
         "Retained states that somebody else wrote, said again from the ledger",
         ("node",),
         (((node,), counts["overwritten", node]) for node in nodes),
     )
-    yield _gauge(
+    yield gauges(
         "piriscale_reservations",
         "Actions that hold room: open, or ended without it being known what is in force",
         (),
@@ -74,7 +73,7 @@ def _limits(which: str, text: str, told: list[tuple[tuple[str, str], Limits]]) -
     for name, kind in KINDS.items():
         if kind.gauge is not None:
             values = ((key, getattr(limits, name)) for key, limits in told)
-            yield _gauge(
+            yield gauges(
                 f"piriscale_{which}_{kind.gauge.name}",
                 f"{kind.title} {text}, {kind.gauge.unit}; absent: none",
                 _WORKLOAD,
@@ -85,29 +84,15 @@ def _limits(which: str, text: str, told: list[tuple[tuple[str, str], Limits]]) -
 def _capacity(live: Live) -> Iterator[Metric]:
     kinds = ("total", "allocated", "reserved", "available")
     amounts = [((node, kind), getattr(room, kind)) for node, room in live.capacities.items() for kind in kinds]
-    yield _gauge(
+    yield gauges(
         "piriscale_node_capacity_cores",
         "CPU of a node, cores: available is total without allocated and reserved",
         ("node", "kind"),
         ((labels, amount.cpu / MILLICORES_PER_CPU) for labels, amount in amounts),
     )
-    yield _gauge(
+    yield gauges(
         "piriscale_node_capacity_bytes",
         "Memory of a node, bytes: available is total without allocated and reserved",
         ("node", "kind"),
         ((labels, amount.memory * BYTES_PER_MIB) for labels, amount in amounts),
     )
-
-
-def _gauge(name: str, text: str, labels: tuple[str, ...], values: _Values) -> Metric:
-    family = GaugeMetricFamily(name, text, labels=labels)
-    for each, value in values:
-        family.add_metric(each, value)
-    return family
-
-
-def _counter(name: str, text: str, labels: tuple[str, ...], values: _Values) -> Metric:
-    family = CounterMetricFamily(name, text, labels=labels)
-    for each, value in values:
-        family.add_metric(each, value)
-    return family

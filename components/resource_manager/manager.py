@@ -1,12 +1,12 @@
 """ResourceManager: the component. Each message is one turn over the ledger; the steps are in modules beside."""
 
 import math
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any, Final
 
 from prometheus_client.core import Metric
 
-from broker.bus import Subscription
 from components.common.component import Component, Instant, Output
 from components.common.settings import Settings
 from components.common.storage import StorageError
@@ -26,7 +26,7 @@ from components.resource_manager.ledger import Ledger, tables_of
 from components.resource_manager.turn import Live, Turn
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
-from schemas.message import Message, Wire
+from schemas.message import Wire
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply
 from schemas.operations import ComponentStatus
 from schemas.resources import (
@@ -39,7 +39,7 @@ from schemas.resources import (
     ValidateRequest,
 )
 from schemas.scaling import VehicleMode
-from schemas.topics import Role, address_of, topic_of
+from schemas.topics import Role, address_of
 
 HOUSEKEEPING_S: Final = 0.25
 """How often leases, holds and withheld workloads are looked at."""
@@ -64,6 +64,7 @@ class ResourceManager(Component):
     """None, or why nothing can be granted."""
 
     def __init__(self, ledger: Ledger, settings: Settings, now: Instant) -> None:
+        self.only = {"component": Role.NODE_AGENT}
         self.ledger = ledger
         self.database = ledger.database
         self.live = Live(started=math.inf, term=now.epoch_ms * 1000)
@@ -77,7 +78,7 @@ class ResourceManager(Component):
         self._next_prune = now.monotonic + PRUNE_S
         self._next_probe = now.monotonic
         self._next_refresh = now.monotonic + REFRESH_S
-        self._steps: dict[type, Callable[[Turn, Any], None]] = {
+        steps: dict[type, Callable[[Turn, Any], None]] = {
             ValidateRequest: admission.validate,
             DesiredRequest: recording.decide,
             ActualReport: judgement.report,
@@ -90,7 +91,7 @@ class ResourceManager(Component):
             Cleared: self._cleared,
             BadRequest: _refuse,
         }
-        """What is done with each message."""
+        self.handlers = {kind: partial(self._handle, step) for kind, step in steps.items()}
 
     def misread(self, now: Instant) -> str | None:
         """Nodes whose name another machine has by now, in words; None: none."""
@@ -100,19 +101,14 @@ class ResourceManager(Component):
         """States, limits, capacity and drift, for Prometheus."""
         return families(self.ledger, self.live)
 
-    def subscriptions(self) -> Sequence[Subscription]:
-        """Every message that has a step; of components only agents."""
-        heard = (kind for kind in self._steps if issubclass(kind, Message))
-        return [Subscription(topic_of(kind).filter(component=Role.NODE_AGENT)) for kind in heard]
-
     def connected(self, now: Instant) -> list[Output]:
         """Say everything retained again, repeat what is open, and ask every agent what runs."""
         self.live.started = min(self.live.started, now.monotonic)
         return self._turn(now, _say_all)
 
-    def handle(self, item: Any, now: Instant) -> list[Output]:
+    def _handle(self, step: Callable[[Turn, Any], None], item: object, now: Instant) -> list[Output]:
         """Do one turn. Raises StorageError when its changes could not be written; then nothing changed."""
-        out = self._turn(now, lambda turn: self._steps[type(item)](turn, item))
+        out = self._turn(now, lambda turn: step(turn, item))
         if self._later and isinstance(item, Retained):
             self._later.pop(_address(item), None)
         return out

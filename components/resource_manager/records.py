@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 else:
 
     def replace(record, /, **changes):
-        """As `dataclasses.replace`, which takes ten times as long for a workload."""
+        """As `dataclasses.replace`, which takes over ten times as long for a workload."""
         changed = object.__new__(type(record))
         object.__setattr__(changed, "__dict__", vars(record) | changes)
         return changed

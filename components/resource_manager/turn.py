@@ -38,7 +38,7 @@ RESERVATIONS_TOLD: Final = 32
 
 
 @dataclass(frozen=True)
-class Word:
+class Heartbeat:
     """When an agent last told something new of what is in force, and what it was asked since."""
 
     at: float
@@ -59,7 +59,7 @@ class Agent:
     """Whether it told what runs since our own start."""
     counted: Stamp = NEVER
     """Its latest complete snapshot that was counted."""
-    word: Word | None = None
+    heartbeat: Heartbeat | None = None
     silent: bool = False
     """Connected, but it neither tells what is in force nor answers."""
 

@@ -6,11 +6,11 @@ from collections import defaultdict
 from collections.abc import Mapping
 from typing import Any, Final, Self
 
-from broker.plain import PlainClient
 from tests.bench.agents import node_name
 from tests.bench.plant import plant
 from tests.bench.report import Report, quantile
 from tests.bench.scale import Progress, Scale
+from tests.fixtures.plain import PlainClient
 from tests.system.foreign import ForeignClient
 
 COMPONENTS: Final = ("resource_manager", "action_controller", "policy_manager", "monitoring_server")

@@ -8,9 +8,9 @@ from contextlib import AbstractContextManager, ExitStack
 from types import TracebackType
 from typing import Final, Self
 
-from broker.plain import PlainClient
 from schemas.topics import Role
 from tests.bench.relay import PREFIX, Relay, Seen, rules_of
+from tests.fixtures.plain import PlainClient
 
 ROLES: Final = (Role.MONITORING_SERVER, Role.POLICY_MANAGER, Role.ACTION_CONTROLLER, Role.RESOURCE_MANAGER)
 NOISE: Final = ("metrics/", "component/", "debug/", "deadletter/")

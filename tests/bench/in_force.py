@@ -29,16 +29,16 @@ UNDER_THE_TOLERANCE: Final = 200
 LOOK_S: Final = 0.0002
 IN_FORCE_WITHIN_S: Final = 20.0
 COMMAND_EVERY: Final = 4
+EPISODE_S: Final = 1.0
+"""A workload begins at most one episode in so long."""
 REST_S: Final = 0.3
 """Before whatever is measured the machine is idle for so long: a change of limits comes out of a quiet."""
 
 HOPS: Final = (
     ("metric → degraded", "perf/degraded"),
     ("→ action", "scaling/action"),
-    ("→ validate", "resources/validate"),
-    ("→ granted", "resources/validate/reply"),
-    ("→ desired", "resources/desired"),
-    ("→ desired recorded", "resources/desired/reply"),
+    ("→ validate and RECORD", "resources/validate"),
+    ("→ granted and recorded", "resources/desired/reply"),
     ("→ update", f"node/{NODE}/update"),
     ("→ in force", "in force"),
     ("→ verified", f"node/{NODE}/update/reply"),
@@ -141,6 +141,7 @@ def _measure(podman: PrivatePodman, port: int, scale: Scale, progress: Progress)
             _back(port)
     for _ in progress.each(range(scale.of(30, short=2)), "hop by hop"):
         with Bystander(port) as bystander:
+            time.sleep(EPISODE_S)
             _hops(bystander, quota, taken)
         _back(port)
     os.close(quota)

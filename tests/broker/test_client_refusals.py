@@ -196,11 +196,11 @@ def test_a_packet_id_still_in_flight_is_not_used_again(scripted: ScriptedBroker,
     client.wait_connected()
     client.bus.publish(Frame("t", b"never acknowledged"))
     bus = bus_of(client)
-    bus._outbox._last_id = 0  # as after 65,534 frames more
+    bus._sending._last_id = 0  # as after 65,534 frames more
     client.bus.publish(Frame("t", b"next"))
     client.wait(lambda: scripted.published == 2)
     ids = [packet[5:7] for packet in scripted.packets if packet[0] == 0x32]
     assert ids == [b"\0\1", b"\0\2"]
-    bus._outbox._last_id = 0
+    bus._sending._last_id = 0
     client.bus.publish(Frame("t", b"a metric with the id of a request", qos=0))
-    assert bus._outbox.in_flight == 2
+    assert bus._sending.in_flight == 2

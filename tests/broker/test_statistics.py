@@ -9,9 +9,9 @@ from paho.mqtt.enums import CallbackAPIVersion
 from broker.access import BROKER_DROPPED
 from broker.configuration import MosquittoConfiguration
 from broker.options import BrokerOptions
-from broker.plain import PlainClient
 from broker.statistics import BrokerStatistics
 from tests.fixtures.broker import RunningBroker, free_port, running_broker
+from tests.fixtures.plain import PlainClient
 
 TELLS_EACH_SECOND = ("sys_interval 1", "max_queued_messages 10")
 

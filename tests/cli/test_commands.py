@@ -10,7 +10,6 @@ import pytest
 from broker.bus import Identity
 from broker.client import MqttBus
 from broker.options import BrokerOptions
-from broker.plain import PlainClient
 from components.common.pauses import PAUSES_MAX
 from schemas.codec import Frame, decode, encode
 from schemas.enums import ConnectionState, SyncState
@@ -22,6 +21,7 @@ from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import ScalingControl
 from tests.cli.system import NODE, Configuration, configuration, get, status, until, workload
 from tests.fixtures.broker import RunningBroker
+from tests.fixtures.plain import PlainClient
 
 
 @contextmanager

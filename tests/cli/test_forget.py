@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from broker.plain import PlainClient
 from schemas.codec import encode
 from schemas.enums import SyncState
 from schemas.limits import Amount, Limits
@@ -17,6 +16,7 @@ from schemas.resources import ResourceState
 from tests.broker.proxy import PUBLISH, Proxy
 from tests.cli.system import Configuration, configuration, retained
 from tests.fixtures.broker import RunningBroker
+from tests.fixtures.plain import PlainClient
 
 INFO = NodeInfo(node="gone", boot_id=1, total=Amount(cpu=1, memory=1))
 STATE = ResourceState(

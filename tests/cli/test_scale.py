@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from broker.plain import PlainClient
 from schemas.codec import decode, encode
 from schemas.enums import ActionOutcome, Phase, TaskState
 from schemas.limits import Limits
@@ -18,6 +17,7 @@ from schemas.message import Wire
 from schemas.scaling import ScalingAction, ScalingStatus
 from tests.cli.system import NODE, Configuration, configuration, until, workload
 from tests.fixtures.broker import RunningBroker, running_broker
+from tests.fixtures.plain import PlainClient
 
 Answer = Callable[[ScalingAction], list[ScalingStatus]]
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from broker.plain import PlainClient
 from schemas.codec import pack
 from schemas.message import Wire
 from tests.cli.system import Child, Configuration, configuration
 from tests.fixtures.broker import RunningBroker, running_broker
+from tests.fixtures.plain import PlainClient
 
 ACTION = {"action_id": "a-1", "node": "hpc-1", "workload_id": "cam", "target": {"cpu_limit": 2000}, "more": True}
 

@@ -9,10 +9,10 @@ from typing import Self
 import pytest
 
 from broker.configuration import MosquittoConfiguration
-from broker.plain import PlainClient
 from schemas.topics import TOPICS, Role
 from tests.broker.proxy import Proxy
 from tests.fixtures.broker import RunningBroker, running_broker
+from tests.fixtures.plain import PlainClient
 
 BRIDGE = Path(__file__).parents[2] / "compose" / "mosquitto" / "bridge.conf"
 VEHICLE = "vehicle-7"

@@ -10,13 +10,13 @@ import pytest
 
 from broker.client import MqttBus
 from broker.options import BrokerOptions
-from broker.plain import PlainClient
 from components.common.settings import Settings
 from components.common.shell.run import Process
 from components.tools.debug_tap import build
 from schemas.codec import pack
 from schemas.message import Wire
 from tests.fixtures.broker import RunningBroker, running_broker
+from tests.fixtures.plain import PlainClient
 
 PATIENCE_S = 10.0
 STATE = "resources/state/hpc-1/cam"

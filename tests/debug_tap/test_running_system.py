@@ -8,11 +8,11 @@ from contextlib import contextmanager
 
 import pytest
 
-from broker.plain import PlainClient
 from schemas.codec import MESSAGE_BYTES_MAX, Cleared, decode, pack, unpack
 from schemas.message import Wire
 from schemas.topics import DEBUG_PREFIX, TOPICS, lookup
 from tests.cli.system import NODE, Configuration, configuration, get
+from tests.fixtures.plain import PlainClient
 
 EXPLORER_CUTS_AT = 20_000
 """Bytes. It shows no JSON above that."""

@@ -9,6 +9,7 @@ from schemas.limits import Amount
 from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.node import NodeInfo
 from schemas.performance import PerfDegraded, PerfOutcome, PerfRecovered
+from tests.fixtures.samples import counted
 from tests.monitoring_server.car import Car
 
 ANY = ThresholdSettings(workload="*", latency_ms=300)
@@ -28,17 +29,17 @@ def test_an_event_is_repeated_as_it_was_until_its_outcome_comes() -> None:
 def test_an_outcome_is_counted_and_a_second_copy_changes_nothing() -> None:
     car = Car()
     (event,) = car.latency(450, 450, 450)
-    assert car.server.outcomes_total == {}
+    assert counted(car.server, "piriscale_perf_outcomes") == {}
     car.answer(event, EventOutcome.REJECTED)
     car.answer(event, EventOutcome.FAILED)
-    assert car.server.outcomes_total == {EventOutcome.REJECTED: 1}
+    assert counted(car.server, "piriscale_perf_outcomes") == {EventOutcome.REJECTED: 1}
 
 
 def test_the_outcome_of_somebody_elses_event_is_ignored() -> None:
     car = Car()
     stray = PerfOutcome(event_id="x", node="hpc-1", workload_id="nav", outcome=EventOutcome.FAILED)
     assert car.hear(stray) == []
-    assert car.server.outcomes_total == {}
+    assert counted(car.server, "piriscale_perf_outcomes") == {}
 
 
 def test_after_a_lost_connection_all_events_without_outcome_are_said_again() -> None:
@@ -75,7 +76,7 @@ def test_while_nobody_answers_a_workload_has_few_events_and_none_is_given_up() -
     said = {event.event_id for event in car.latency(*[450] * 120)}
     assert len(said) == server.OUTSTANDING_PER_WORKLOAD
     assert {event.event_id for event in car.wait(17)} == said
-    assert car.server.events_deferred > 0
+    assert counted(car.server, "piriscale_perf_events_deferred")
 
 
 def test_the_end_of_an_episode_is_told_however_many_events_wait() -> None:

@@ -13,6 +13,7 @@ from schemas.message import Message
 from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered
 from schemas.resources import NodeCapacity
 from schemas.scaling import ScalingAction, ScalingStatus
+from tests.fixtures.samples import counted
 from tests.policy_manager.desk import LIMITS, NAV, Desk, by_hand, final, state
 
 ROOMY = NodeCapacity(
@@ -201,7 +202,7 @@ class TestEffect:
         assert (effect.event_id, effect.action_id, effect.episode_id) == ("e-1", action.action_id, "episode")
         assert (effect.metric, effect.before, effect.after, effect.helped) == ("latency_ms", 450, 180, True)
         assert effect.message == "latency_ms 450 before, 180 after cpu 1000m → 2000m"
-        assert desk.manager.state.effects_total == {True: 1}
+        assert counted(desk.manager, "piriscale_scaling_effects") == {"true": 1}
 
     def test_after_two_that_did_not_help_there_is_no_third_and_both_are_given_back(self, desk: Desk) -> None:
         in_force(desk, desk.action(slow("e-1", 1000)))

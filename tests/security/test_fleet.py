@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from broker.configuration import MosquittoConfiguration
-from broker.plain import PlainClient
 from tests.cli.system import NODE, configuration, status
 from tests.fixtures.broker import RunningBroker, running_broker
+from tests.fixtures.plain import PlainClient
 from tests.security.secured import Foreign, Secured, secured, until
 
 BRIDGE = Path(__file__).parents[2] / "compose" / "mosquitto" / "bridge.conf"

@@ -18,9 +18,9 @@ import pytest
 
 from broker.configuration import CONNECTIONS_MAX, MEMORY_MAX, PACKET_MAX, MosquittoConfiguration
 from broker.options import TlsFiles
-from broker.plain import PlainClient
 from schemas.codec import MESSAGE_BYTES_MAX
 from tests.fixtures.broker import running_broker
+from tests.fixtures.plain import PlainClient
 from tests.requirements import require
 from tests.security.secured import Secured, secured, until
 

@@ -15,7 +15,6 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from broker.plain import PlainClient
 from components.tools.overview.attention import CONNECTION, Need, attention
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
@@ -24,6 +23,7 @@ from schemas.enums import SyncState
 from schemas.limits import Limits, mismatches
 from schemas.node import NodeSnapshot
 from schemas.topics import Role, topic_of
+from tests.fixtures.plain import PlainClient
 from tests.fixtures.podman import CGROUPS
 
 EVERY_S = 0.1

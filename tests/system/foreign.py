@@ -13,7 +13,7 @@ from typing import Any
 
 import msgpack
 
-from broker.plain import PlainClient
+from tests.fixtures.plain import PlainClient
 
 STORY_MAX = 6000
 """Characters of what was heard that a failure tells."""

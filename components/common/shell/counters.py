@@ -72,7 +72,7 @@ class ShellCollector:
 
     def collect(self) -> "Iterator[Metric]":
         """All families, each name once: two components of a process may offer the same family."""
-        from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
+        from components.common import metrics
 
         shells = tuple(self._shells)
         totals = [(shell.role, shell.totals) for shell in shells]
@@ -81,23 +81,15 @@ class ShellCollector:
             for role, told in totals:
                 for value, count in told[name].items():
                     sums[(role, value) if label else (role,)] += count
-            counter = CounterMetricFamily(name, text, labels=("component", label) if label else ("component",))
-            for labels, count in sums.items():
-                counter.add_metric(labels, count)
-            yield counter
-        up = GaugeMetricFamily(
-            "piriscale_component_up", "1 while the component runs and is connected", labels=("component",)
+            yield metrics.totals(name, text, ("component", label) if label else ("component",), sums.items())
+        roles = {(one.role,): [shell for shell in shells if shell.role == one.role] for one in shells}
+        up = ((role, all(shell.up for shell in members)) for role, members in roles.items())
+        yield metrics.gauges(
+            "piriscale_component_up", "1 while the component runs and is connected", ["component"], up
         )
-        healthy = GaugeMetricFamily(
-            "piriscale_component_healthy",
-            "1 while nothing is wrong; /healthz has the words",
-            labels=("component",),
-        )
-        for role in dict.fromkeys(shell.role for shell in shells):
-            members = [shell for shell in shells if shell.role == role]
-            up.add_metric([role], all(shell.up for shell in members))
-            healthy.add_metric([role], all(shell.problem is None for shell in members))
-        yield from (up, healthy)
+        healthy = ((role, all(shell.problem is None for shell in members)) for role, members in roles.items())
+        text = "1 while nothing is wrong; /healthz has the words"
+        yield metrics.gauges("piriscale_component_healthy", text, ["component"], healthy)
         own: dict[str, Metric] = {}
         for family in (family for shell in shells for family in shell.samples()):
             own.setdefault(family.name, family)

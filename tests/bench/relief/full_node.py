@@ -10,7 +10,6 @@ from itertools import product
 from pathlib import Path
 from typing import Any, Final
 
-from broker.plain import PlainClient
 from schemas.units import MILLICORES_PER_CPU
 from tests.bench.relief.competitor import start
 from tests.bench.relief.run import FIRST_MIB, START_S, piriscale
@@ -20,6 +19,7 @@ from tests.bench.relief.verdict import SLO_S, late_s
 from tests.bench.report import Report
 from tests.bench.scale import Progress, Scale
 from tests.fixtures.broker import running_broker
+from tests.fixtures.plain import PlainClient
 from tests.system.fleet import NODE
 
 Answers = list[tuple[float, float]]

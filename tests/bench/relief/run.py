@@ -8,7 +8,6 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from broker.plain import PlainClient
 from components.node_agent.podman.private import PrivatePodman
 from tests.bench.relief import controllers, steps
 from tests.bench.relief.competitor import Competitor, start
@@ -21,6 +20,7 @@ from tests.bench.relief.verdict import SLO_S, judge
 from tests.bench.report import Report
 from tests.bench.scale import Progress, Scale
 from tests.fixtures.broker import running_broker
+from tests.fixtures.plain import PlainClient
 from tests.system.fleet import NODE, Fleet
 from tests.system.foreign import ForeignClient
 

@@ -124,7 +124,7 @@ RULES: Final = (
         "endings-said-again",
         "endings that may not have been heard are not said again",
         _CONTROLLER + "start",
-        "self._journal.unsaid()",
+        "self._journal.unpublished()",
         "[]",
     ),
     rule(
