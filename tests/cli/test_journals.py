@@ -49,7 +49,7 @@ def test_an_action_that_waits_is_seen_by_who_comes_late(tmp_path: Path) -> None:
 
     (text,) = needs(picture([*well("hpc-1"), workload("cam")]), settings_of(tmp_path))
 
-    assert text == "cam · hpc-1 · waits for 9 s"
+    assert text == "cam · hpc-1 · waits 9 s"
 
 
 def test_a_general_pause_before_a_word_about_a_part_is_not_all_is_well(tmp_path: Path) -> None:
@@ -128,6 +128,6 @@ def test_status_shows_all_of_it(alone: Configuration, broker: RunningBroker, tmp
         publish(broker.port, *(Frame(one.topic, b"", retain=True) for one in messages))
 
     assert shown.startswith("✗ 2 things need attention\n")
-    assert "cam · hpc-1 · waits for" in shown
+    assert "cam · hpc-1 · waits" in shown
     assert "paused everywhere, except on hpc-1" in shown
     assert "3 CPU" in shown

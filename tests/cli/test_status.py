@@ -8,7 +8,7 @@ from rich.console import Console
 
 from components.common.settings import Settings
 from components.tools.cli.screen import console
-from components.tools.cli.status import ATTENTION_MAX, Wanted, show
+from components.tools.cli.status import Wanted, show
 from components.tools.overview.overview import Overview
 from schemas.enums import Phase, Reason, SyncState
 from schemas.labels import OwnPolicy
@@ -59,7 +59,7 @@ def test_a_storm_is_one_line_with_its_number_and_each_is_named_when_asked_for() 
     ]
     lines = printed(seen, wanted=Wanted(needs=True))
     assert lines[2].startswith("  w-1 · hpc-1 · FAILED"), "sorted as people do"
-    assert lines[ATTENTION_MAX + 1] == f"  and {51 - ATTENTION_MAX} more"
+    assert lines[51].startswith("  nav · hpc-1 · drifted"), "all of them"
     rows = lines[lines.index("workloads") + 2 :]
     assert len(rows) == 51, "what is well is left out, and so are the other tables"
 
@@ -161,3 +161,15 @@ def test_in_a_terminal_texts_are_broken_at_words_and_rows_of_workloads_are_not_b
     assert all(line.startswith("  ") for line in told)
     assert "".join(told).count("runtime") == 9, "no word is torn apart"
     assert [line for line in lines if "sim-2" in line and "250" not in line and "0.25 of 2" not in line] == []
+
+
+def test_on_a_terminal_a_fleet_is_short_and_ends_with_the_verdict() -> None:
+    fleet = [workload(f"w-{number}") for number in range(240)]
+    seen = picture([*well("hpc-1"), *fleet, workload("nav", SyncState.FAILED)])
+    lines = printed(seen, on_a_terminal())
+
+    assert len(lines) <= 24
+    assert any("240 workloads need no attention" in line for line in lines)
+    assert lines[-1].startswith("✗ 1 thing needs attention")
+    assert len(printed(seen)) > 240, "a pipe gets all"
+    assert len(printed(seen, on_a_terminal(), wanted=Wanted(node="hpc-1"))) > 240

@@ -189,6 +189,18 @@ def test_those_in_need_come_first_with_the_reason_in_their_row(
         until(lambda: bool(row(pane, "cam-39")), "the last workload")
 
 
+def test_enter_opens_the_one_that_came_into_need_while_no_key_was_pressed(
+    alone: Configuration, broker: RunningBroker
+) -> None:
+    with retained(broker.port, *well("hpc-1"), workload("cam"), workload("nav")), watching(alone) as pane:
+        pane.wait("2 workloads")
+        pane.wait(" open ")
+        publish(broker.port, encode(workload("nav", SyncState.FAILED)))
+        pane.wait("FAILED")
+        pane.press("Enter")
+        pane.wait("nav · hpc-1")
+
+
 @pytest.mark.slow
 def test_a_lost_broker_is_said_and_connected_to_again(tmp_path: Path) -> None:
     with running_broker() as broker:

@@ -106,8 +106,8 @@ def test_a_need_is_told_when_it_comes_and_when_it_is_over_but_not_each_second(
     said = [line.split("Z ", 1)[1] for line in capsys.readouterr().out.splitlines()]
     assert said == [
         "good  all is well",
-        "warn  needs attention: cam · hpc-1 · waits for 5 s",
-        "good  no longer: cam · hpc-1 · waits for 19 s",
+        "warn  needs attention: cam · hpc-1 · waits 5 s",
+        "good  no longer: cam · hpc-1 · waits 19 s",
     ]
 
 

@@ -11,6 +11,7 @@ from schemas.metrics import AppMetrics
 from schemas.performance import Indicator, PerfState
 from schemas.topics import Role
 from tests.cli.fleet import NOW_MS, component, picture, use, well, workload
+from tests.overview.test_shortage import shortage
 
 STUCK = PerfState(
     node="hpc-1",
@@ -64,3 +65,19 @@ def test_problems_that_are_no_workloads_stand_above_them() -> None:
 
     assert problems(attention(seen, NOW_MS)).plain == "✗ policy_manager is lost"
     assert problems([]) == Text("")
+
+
+def test_a_row_that_is_too_long_keeps_its_reason() -> None:
+    seen = picture([*well("hpc-1"), workload("cam"), *shortage()])
+    assert shown(seen, 80)[2] == "130 > 100 ms · stuck: no CPU left on its node"
+
+
+def test_a_workload_of_a_lost_node_says_so_at_any_width() -> None:
+    lost = component(Role.NODE_AGENT, "hpc-1", ConnectionState.LOST)
+    seen = picture([*well("hpc-1"), workload("cam"), use("hpc-1", cam=1500), lost])
+    assert shown(seen, 80)[-1] == shown(seen, 140)[-1] == "node lost"
+
+
+def test_a_latency_of_seconds_has_no_exponent() -> None:
+    measured = AppMetrics(node="hpc-1", workload_id="cam", latency_ms=1280)
+    assert "1280 ms" in shown(picture([*well("hpc-1"), workload("cam"), measured]), 140)

@@ -10,18 +10,20 @@ from components.common.shell.run import Process
 from components.tools.cli.identity import connector_for
 from components.tools.dashboard import build
 from schemas.codec import encode
-from schemas.enums import ActionOutcome, CauseType, ConnectionState, Phase, SyncState, TaskState
+from schemas.enums import ActionOutcome, CauseType, ConnectionState, Phase, Reason, SyncState, TaskState
 from schemas.limits import Limits
 from schemas.message import Message
 from schemas.operations import ComponentStatus
 from schemas.performance import Indicator, PerfDegraded, PerfState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from schemas.topics import Role
+from tests.cli.fleet import use
 from tests.cli.system import publish
 from tests.dashboard.browser import watched
 from tests.dashboard.desk import capacity, state
 from tests.dashboard.served import serving
 from tests.fixtures.broker import free_port, running_broker
+from tests.overview.test_shortage import shortage
 
 pytestmark = pytest.mark.slow
 
@@ -117,3 +119,42 @@ def test_a_killed_broker_is_told_at_once_and_no_agent_stays_green(browser: Brows
                 expect(one.page.locator("#need-list")).to_contain_text("there is no connection to the broker")
         finally:
             assert process.stop()
+
+
+def test_the_four_answers_are_whole_on_a_desk_and_on_a_phone(browser: Browser) -> None:
+    with serving() as site:
+        site.say(agent("hpc-1"), state("cam"), *shortage())
+        with watched(browser, f"http://127.0.0.1:{site.port}/") as one:
+            line = "cam · hpc-1 · 130 > 100 ms · CPU 1 → 1.8 of 2 asked · stuck: no CPU left on its node"
+            expect(one.page.get_by_role("link", name=line)).to_be_attached()
+            expect(one.page.locator("#past-list")).to_contain_text("CPU 1 → 1.8 of 2 asked · helped: 380 → 130 ms")
+            expect(one.page.get_by_text("times in ")).to_have_count(1)
+            for width in (1440, 390):
+                one.page.set_viewport_size({"width": width, "height": 900})
+                cut = one.page.locator("#past-list *, #workload-list td *").evaluate_all(
+                    """(all) => all.filter((one) => one.scrollWidth > one.clientWidth + 1
+                         || one.scrollHeight > one.clientHeight + 2).map((one) => one.textContent)"""
+                )
+                assert cut == [], width
+
+
+def test_stopped_and_node_lost_have_words_of_their_own(browser: Browser) -> None:
+    with serving() as site:
+        site.say(agent("hpc-1"), state("cam", actual=None, reason=Reason.NOT_RUNNING))
+        with watched(browser, f"http://127.0.0.1:{site.port}/") as one:
+            expect(one.page.locator("#workload-list .pill")).to_have_text("stopped")
+            site.say(agent("hpc-1").model_copy(update={"state": ConnectionState.LOST}))
+            expect(one.page.locator("#workload-list .pill")).to_have_text("node lost", timeout=3000)
+
+
+def test_without_samples_of_latency_there_is_no_empty_axis(browser: Browser) -> None:
+    with serving() as site:
+        site.say(agent("hpc-1"), state("cam"))
+        with watched(browser, f"http://127.0.0.1:{site.port}/") as one:
+            while not one.page.locator("#chart canvas").count():
+                site.say(use("hpc-1", cam=1500))
+                one.page.wait_for_timeout(200)
+            expect(one.page.locator("#chart")).to_contain_text("no latency comes from its application")
+            expect(one.page.locator("#chart canvas:visible")).to_have_count(1)
+            one.page.get_by_role("radio", name="Memory").check()
+            expect(one.page.locator("#chart-legend")).to_contain_text("use 150 MiB")

@@ -273,7 +273,7 @@ def test_texts_of_strangers_are_shown_and_never_obeyed(seen: Watched) -> None:
 
 def test_a_long_name_keeps_its_end_and_is_whole_below_the_mouse(seen: Watched) -> None:
     seen.resize(PHONE, "dark")
-    expect(seen.page.locator("#workload-list button", has_text="…")).to_have_text(f"{LONG[:12]}…{LONG[-13:]}")
+    expect(seen.page.locator("#workload-list button", has_text="…")).to_have_text(f"{LONG[:9]}…{LONG[-10:]}")
     expect(seen.page.get_by_title(LONG, exact=True)).to_be_visible()
     assert seen.overflow <= 0
 
@@ -313,5 +313,6 @@ def test_a_page_says_when_the_bus_has_fallen_silent(browser: Browser) -> None:
     with serving() as site:
         site.say(*everything(time.time_ns() // 1_000_000))
         with watched(browser, f"http://127.0.0.1:{site.port}/") as one:
+            expect(one.page.locator("#event-list")).to_contain_text("0.5 CPU → 1 CPU")  # the last message
             site.dashboard._heard_ms -= 60_000  # as if it were a minute later
             expect(one.page.locator("#live")).to_contain_text("nothing heard from the broker for 6")

@@ -221,7 +221,7 @@ def test_an_action_that_waits_for_long_is_called_to_attention() -> None:
 
     assert attention(overview, 11_000) == []
     (need,) = attention(overview, 19_000)
-    assert str(need) == "cam · hpc-1 · waits for 9 s since no CPU left on its node"
+    assert str(need) == "cam · hpc-1 · waits 9 s: no CPU left on its node"
     assert (need.node, need.workload) == ("hpc-1", "cam")
 
 

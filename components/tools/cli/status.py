@@ -27,6 +27,8 @@ from schemas.operations import DeadLetter
 from schemas.scaling import ScalingStatus
 
 ATTENTION_MAX: Final = 20
+WORKLOADS_MAX: Final = 30
+"""Of more, a terminal lists only those that need attention, unless a node or a workload is asked for."""
 MEASURED_WITHIN_S: Final = 1.2
 """Agents measure every second, by default."""
 
@@ -66,33 +68,38 @@ def show_status(settings: Settings, wanted: Wanted, *, as_json: bool) -> int:
 def show(seen: Overview, screen: Console, settings: Settings, wanted: Wanted) -> bool:
     """Print what needs attention first, then everything in tables. Whether all that is wanted is well."""
     wrong = [need for need in attention(seen, now_ms()) if wanted.has(need.node, need.workload)]
-    _say(wrong if wanted.needs else grouped(wrong), len(wrong), screen)
-    needy = {(need.node, need.workload) for need in wrong}
-    keys = [key for key in seen.workloads if wanted.has(*key) and (not wanted.needs or key in needy)]
+    verdict = f"✗ {len(wrong)} {'things need' if len(wrong) > 1 else 'thing needs'} attention"
+    screen.print(verdict if wrong else "✓ all is well", style="bold red" if wrong else "bold green")
+    _needs(wrong if wanted.needs else grouped(wrong)[:ATTENTION_MAX], len(wrong), screen)
+    brief = screen.is_terminal and wanted == Wanted() and len(seen.workloads) > WORKLOADS_MAX
+    listed = {(need.node, need.workload) for need in wrong} if wanted.needs or brief else seen.workloads
+    keys = [key for key in seen.workloads if wanted.has(*key) and key in listed]
     keys.sort(key=lambda key: (natural(key[0]), natural(key[1])))
     if not wanted.needs and wanted.workload is None:
         _nodes(seen, screen, wanted)
-    _workloads(seen, screen, keys)
-    if not wanted.needs:
+    if keys or not brief:
+        _workloads(seen, screen, keys)
+    if brief:
+        screen.print(
+            f"{len(seen.workloads) - len(keys)} workloads need no attention; --node lists them", style="dim"
+        )
+    elif not wanted.needs:
         show_policies({key: seen.workloads[key] for key in keys}, settings, screen)
+    if not wanted.needs:
         _actions(seen, screen, wanted)
-        if wanted == Wanted():
-            _components(seen, screen)
+    if wanted == Wanted() and not brief:
+        _components(seen, screen)
+    if wrong and screen.is_terminal and not wanted.needs:  # the first lines may have scrolled away
+        screen.print(f"{verdict}: see above, or `piriscale status --needs`", style="bold red")
     return not wrong
 
 
-def _say(needs: Sequence[Need], count: int, screen: Console) -> None:
+def _needs(needs: Sequence[Need], count: int, screen: Console) -> None:
     """What needs attention, a line each; in a terminal broken at words."""
-    if not needs:
-        screen.print("✓ all is well", style="bold green")
-        return
-    screen.print(f"✗ {count} {'things need' if count > 1 else 'thing needs'} attention", style="bold red")
-    for need in needs[:ATTENTION_MAX]:
+    for need in needs:
         text = Padding(Text(printable(need.text), STYLE_OF_LEVEL[need.level]), (0, 0, 0, 2), expand=False)
         screen.print(text if screen.is_terminal else f"  {need.text}", soft_wrap=not screen.is_terminal)
-    if len(needs) > ATTENTION_MAX:
-        screen.print(f"  and {len(needs) - ATTENTION_MAX} more")
-    if any(need.members for need in needs):
+    if len(needs) < count:
         screen.print("  `piriscale status --needs` names them all", style="dim")
 
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from itertools import islice
 from typing import Any, Final
 
 from components.common.http_settings import FormUse
@@ -13,14 +12,13 @@ from components.tools.overview.relief import changed, result_of
 from components.tools.overview.rows import node_rows, workload_row
 from components.tools.overview.standing import presence_of
 from components.tools.overview.timeline import Timeline, Timelines
-from components.tools.overview.words import dotted, for_people
+from components.tools.overview.words import dotted, for_people, root_reason
 from schemas.enums import SyncState
 from schemas.limits import KINDS
 
 WORKLOADS_SHOWN_MAX: Final = 2_000
 """Beyond, those that are well are left out first."""
 
-TIMELINES_SHOWN: Final = 100
 EVENTS_SHOWN: Final = 40
 ATTENTION_SHOWN: Final = 50
 MEMBERS_SHOWN: Final = 100
@@ -73,7 +71,7 @@ def sections_of(seen: Overview, timelines: Timelines, form_use: FormUse, now_ms:
         "attention": {"all": {"items": [_need(need) for need in grouped(needs)[:ATTENTION_SHOWN]]}},
         "nodes": {row.node: row for row in node_rows(seen)},
         "workloads": {"/".join(key): workload_row(seen, key, now_ms) for key in _shown(seen)},
-        "timelines": {line.key: timeline_row(line) for line in islice(timelines, TIMELINES_SHOWN)},
+        "timelines": {line.key: timeline_row(line) for line in timelines},
         "events": {"latest": {"items": list(seen.events)[-EVENTS_SHOWN:]}},
         "components": {
             f"{component}/{instance}": {
@@ -96,13 +94,16 @@ def _shown(seen: Overview) -> Iterable[Key]:
     if len(seen.workloads) <= WORKLOADS_SHOWN_MAX:
         return seen.workloads
     well = (SyncState.SYNCHRONIZED, SyncState.UNKNOWN)
-    ranked = sorted(seen.workloads, key=lambda key: seen.workloads[key].sync_state in well)
+    ranked = sorted(
+        seen.workloads, key=lambda key: seen.workloads[key].sync_state in well and key not in seen.degraded
+    )
     return ranked[:WORKLOADS_SHOWN_MAX]
 
 
 def timeline_row(line: Timeline) -> dict[str, Any]:
     """One scaling at a glance: what was changed and whether it helped, or why not. Its steps are asked for."""
     done, asked = changed(line.before, line.actual, line.target), changed(line.before, line.target, line.target)
+    reason = root_reason(line.reason, line.message)
     return {
         "key": line.key,
         "node": line.node,
@@ -112,8 +113,8 @@ def timeline_row(line: Timeline) -> dict[str, Any]:
         "took_ms": None if line.took_ms is None else round(line.took_ms, 2),
         "outcome": line.outcome,
         "level": line.level,
-        "reason": line.reason,
-        "why": line.reason.short if line.reason else "",
+        "reason": reason,
+        "why": reason.short if reason else "",
         "message": for_people(line.message),
         "dry_run": line.dry_run,
         "scaled": line.action_id is not None and not line.dry_run,

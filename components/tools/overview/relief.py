@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass, replace
 
-from components.tools.overview.words import compared, describe_effect, joined
-from schemas.enums import ActionOutcome, CauseType
+from components.tools.overview.words import compared, describe_effect, joined, root_reason
+from schemas.enums import ActionOutcome, CauseType, Reason
 from schemas.limits import KINDS, Limits
 from schemas.performance import PerfDegraded, PerfEffect
 from schemas.scaling import ScalingAction, ScalingStatus
@@ -25,6 +25,8 @@ class Relief:
     """What is in force since the last that was completed; None: none was."""
     outcome: ActionOutcome | None = None
     """How the last one ended; None: it has not, or there was none."""
+    reason: Reason | None = None
+    """Why the last one that ended was not completed."""
     effect: PerfEffect | None = None
 
     @property
@@ -75,7 +77,7 @@ def relieved(known: Relief, told: Told, in_force: Limits | None) -> Relief:
             if told.action_id != known.action_id:  # it began before we listened
                 known = Relief(known.episode_id, told.action_id, asked=told.desired)
             after = told.actual if told.outcome is ActionOutcome.COMPLETED else known.after
-            return replace(known, after=after, outcome=told.outcome)
+            return replace(known, after=after, outcome=told.outcome, reason=root_reason(told.reason, told.message))
         case PerfEffect() if told.episode_id == known.episode_id:
             return replace(known, effect=told)
     return known

@@ -14,6 +14,7 @@ from components.tools.overview.words import (
     describe_strain,
     dotted,
     natural,
+    number,
     part_of,
 )
 from schemas.limits import KINDS, Limits
@@ -107,7 +108,7 @@ def workload_row(seen: Overview, key: Key, now_ms: int) -> WorkloadRow:
         seen.degraded[key].since if standing.word == DEGRADED else state.since,
         _used("cpu_limit", use.usage.cpu if use else None, limits.cpu_limit),
         _used("memory_limit", use.usage.memory if use else None, limits.memory_limit),
-        f"{app.latency_ms:.3g} ms" if app is not None and app.latency_ms is not None else "",
+        f"{number(app.latency_ms)} ms" if app is not None and app.latency_ms is not None else "",
         standing.trouble,
         dotted(done, loans, strain, "paused" if seen.pause_of(key) else ""),
         describe(state.desired),

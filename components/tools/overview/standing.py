@@ -10,6 +10,7 @@ from components.tools.overview.actions import ActionSeen
 from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level, Standing
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
+from components.tools.overview.relief import Relief
 from components.tools.overview.words import (
     describe,
     describe_actual,
@@ -19,6 +20,7 @@ from components.tools.overview.words import (
     is_over,
     joined,
     lasting,
+    root_reason,
 )
 from schemas.enums import ActionOutcome, ConnectionState, Reason, SyncState
 from schemas.limits import mismatches
@@ -87,28 +89,31 @@ def _judged(seen: Overview, key: Key, now_ms: int) -> Standing:
 
 def _degraded(seen: Overview, key: Key, found: Standing, now_ms: int) -> Standing:
     """What is slow or short, what was done, whether it helped, and why no more is done."""
-    episode, relief, action = seen.degraded[key], seen.reliefs.get(key), seen.actions.on(key)
-    if relief is not None and relief.episode_id not in (None, episode.episode_id):
-        relief = None
-    common, reason = "", Reason.__members__.get(episode.message.partition("; ")[2].partition(":")[0])
+    episode, relief, action = seen.degraded[key], seen.reliefs.get(key, Relief()), seen.actions.on(key)
+    if relief.episode_id not in (None, episode.episode_id):
+        relief = Relief()
+    decided = Reason.__members__.get(episode.message.partition("; ")[2].partition(":")[0])
+    common, reason = "", root_reason(decided, episode.message)
+    if reason is Reason.COOLDOWN:  # it passes; what counts is how the last action ended
+        reason = relief.reason
     recovers = bool(episode.indicators) and not any(map(is_over, episode.indicators))
     if action is not None:
-        why = _waits(action, now_ms) if action.waiting else f"being scaled: {action.status.phase}"
+        why = _waits(action, now_ms, reason) if action.waiting else f"being scaled: {action.status.phase}"
     elif reason is not None and not recovers:
         why = common = f"stuck: {reason.short}"
     else:
-        why = relief.result if relief is not None else ""
+        why = relief.result or (decided.short if decided is Reason.COOLDOWN else "")
     over = describe_indicators(episode.indicators) or "no new samples"
     over = f"recovering: {over}" if recovers else over  # it must stay so for a while
-    line = dotted(over, relief.change if relief is not None else "", why, found.trouble)
+    line = dotted(over, relief.change, why, found.trouble)
     if found.trouble:
         return replace(found, trouble=line)
     return Standing(DEGRADED, Level.WARN, line, dotted(DEGRADED, common))
 
 
-def _waits(action: ActionSeen, now_ms: int) -> str:
-    reason = action.status.reason
-    return joined(f"waits for {lasting(now_ms - action.began_ms)}", reason and f"since {reason.short}")
+def _waits(action: ActionSeen, now_ms: int, earlier: Reason | None = None) -> str:
+    reason = action.status.reason or earlier
+    return f"waits {lasting(now_ms - action.began_ms)}" + (f": {reason.short}" if reason else "")
 
 
 def _of_state(state: ResourceState, now_ms: int) -> Standing:

@@ -12,7 +12,7 @@ from typing import Final
 from components.tools.overview.events import LEVEL_OF_OUTCOME, Level
 from components.tools.overview.steps import ChainMessage, Told, ids_of, tell
 from schemas.codec import Decoded
-from schemas.enums import EventOutcome, Phase, Reason
+from schemas.enums import ActionOutcome, EventOutcome, Phase, Reason
 from schemas.limits import Limits
 from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered
 from schemas.resources import Reconcile, ResourceState
@@ -73,6 +73,8 @@ class Timeline:
     @property
     def level(self) -> Level:
         """What its end means."""
+        if self.effect is not None and not self.effect.helped:
+            return Level.WARN
         return Level.BUSY if self.outcome is None else LEVEL_OF_OUTCOME[EventOutcome(self.outcome)]
 
     @property
@@ -176,8 +178,9 @@ class Timelines:
 
     def _drop(self) -> None:
         newest = next(reversed(self._lines))
-        ended = (key for key, line in self._lines.items() if line.outcome is not None and key != newest)
-        self._forget(next(ended, next(iter(self._lines))))
+        ended = [key for key, line in self._lines.items() if line.outcome is not None and key != newest]
+        idle = [key for key in ended if self._lines[key].action_id is None]  # a stuck workload makes many
+        self._forget(next(iter(idle if len(idle) > self._most // 2 else ended or self._lines)))
 
     def _forget(self, key: str) -> None:
         line = self._lines.pop(key)
@@ -197,7 +200,8 @@ class Timelines:
             case PerfDegraded() | PerfRecovered():
                 line.event_id = message.event_id
             case ScalingAction():
-                line.action_id, line.target, line.dry_run = message.action_id, message.target, message.dry_run
+                if line.outcome is None:  # after a refusal it asks for a part of the same target
+                    line.action_id, line.target, line.dry_run = message.action_id, message.target, message.dry_run
                 line.event_id = message.cause.event_id or line.event_id
                 line.before = line.before or message.current
             case Reconcile():
@@ -217,7 +221,8 @@ class Timelines:
         line.target = line.target or status.desired
         if status.phase not in (Phase.ACCEPTED, Phase.WAITING, Phase.DONE):
             self._running[line.node, line.workload] = line.key
-        if status.outcome is not None and line.outcome is None:
+        got_more = status.outcome is ActionOutcome.COMPLETED and status.actual != line.actual
+        if status.outcome is not None and (line.outcome is None or got_more):
             line.actual = status.actual
             self._end(line, str(status.outcome), status, now_ms)
 

@@ -6,6 +6,7 @@ from functools import lru_cache
 from types import MappingProxyType
 from typing import Final
 
+from schemas.enums import Reason
 from schemas.limits import KINDS, ROOMS, Amount, Limits
 from schemas.metrics import Strain
 from schemas.performance import Indicator, PerfEffect
@@ -15,6 +16,9 @@ from schemas.units import MIB_PER_GIB, cpus, memory
 _DIGITS: Final = re.compile(r"([0-9]{1,18})")
 _QUANTITY: Final = re.compile(r"\b([0-9]{1,15})(m|Mi)\b")
 """As components write them in their messages, exact and ready for `--cpu` and `--memory`."""
+
+_LACK: Final = re.compile(r"needs \S+ more (CPU|memory), node")
+"""How ResourceManager words a shortage. Whoever waits for room quotes it."""
 
 _MEASURE: Final[Mapping[str, tuple[str, str]]] = MappingProxyType(
     {
@@ -40,6 +44,12 @@ def part_of(limit: str, part: int, whole: int) -> str:
 def for_people(message: str) -> str:
     """The message of a component with its quantities as everywhere in a view: "needs 3 more CPU"."""
     return _QUANTITY.sub(lambda found: (cpus if found[2] == "m" else memory)(int(found[1])), message)
+
+
+def root_reason(reason: Reason | None, message: str) -> Reason | None:
+    """The reason that people need. Behind a COOLDOWN or an EXPIRED there may be a full node."""
+    lack = _LACK.search(message) if reason in (Reason.COOLDOWN, Reason.EXPIRED) else None
+    return Reason(f"INSUFFICIENT_{lack[1].upper()}") if lack else reason
 
 
 def describe(limits: Limits | None) -> str:
@@ -95,7 +105,7 @@ def describe_strain(strain: Strain) -> str | None:
 def compared(metric: str, value: float, sign: str, other: float) -> str:
     """Two values of a metric with its unit: "451 > 100 ms", "CPU 98 > 80 %"."""
     before, after = _MEASURE.get(metric, (f"{metric} ", ""))
-    return f"{before}{_number(value)} {sign} {_number(other)}{after}"
+    return f"{before}{number(value)} {sign} {number(other)}{after}"
 
 
 def describe_indicators(indicators: Iterable[Indicator]) -> str:
@@ -111,7 +121,8 @@ def is_over(one: Indicator) -> bool:
     return one.value < one.threshold if one.metric == "throughput" else one.value >= one.threshold
 
 
-def _number(value: float) -> str:
+def number(value: float) -> str:
+    """Three digits, or all before the point."""
     return f"{value:.0f}" if abs(value) >= 100 else f"{value:.3g}"
 
 

@@ -31,7 +31,7 @@ from components.tools.cli.watch.watching import Watching
 from components.tools.overview.attention import attention
 from components.tools.overview.newest import Key
 from components.tools.overview.rows import node_rows, workload_row
-from components.tools.overview.words import dotted, lasting, natural
+from components.tools.overview.words import dotted, lasting, natural, number
 from schemas.enums import CauseType
 from schemas.limits import KINDS
 from schemas.scaling import ScalingControl
@@ -101,11 +101,16 @@ class View(Screen[None]):
             self.notify(f"automatic scaling of {workload} on {node} is {'paused' if paused else 'resumed'}")
 
 
+class Table(DataTable[Text]):
+    """A table whose Enter is named in the footer."""
+
+    BINDINGS: ClassVar[list[BindingType]] = [Binding("enter", "select_cursor", "open", key_display="enter")]
+
+
 class Fleet(View):
     """What needs attention, the nodes, and the workloads, those in need first."""
 
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("enter", "open", "open", priority=False),
         Binding("slash", "find", "find"),
         Binding("a", "needs", "only needs"),
         Binding("escape", "all", "all", show=False),
@@ -116,7 +121,7 @@ class Fleet(View):
         super().__init__(watching)
         self._only_needs = False
         self._keys: list[Key] = []
-        self._table: DataTable[Text] = DataTable(cursor_type="row", cell_padding=0)
+        self._table = Table(cursor_type="row", cell_padding=0)
         self._find = Input(placeholder="a part of the name of a workload or its node; esc shows all")
 
     def compose(self) -> ComposeResult:
@@ -145,7 +150,7 @@ class Fleet(View):
         super().on_resize(event)
 
     def draw(self, now_ms: int) -> None:
-        """The cursor stays on its workload."""
+        """The cursor stays on its workload. In the first row it stays with the greatest need."""
         seen, width, text = self.watching.seen, self.size.width, self._find.value.lower()
         needs = attention(seen, now_ms)
         rows = [workload_row(seen, key, now_ms) for key in seen.workloads if text in " ".join(key).lower()]
@@ -157,12 +162,12 @@ class Fleet(View):
         self.query_one("#problems", Static).update(problems(needs))
         self.query_one("#nodes", Static).update(node_list(node_rows(seen), width))
         del rows[ROWS_MAX:]
-        keys, chosen = [(row.node, row.workload) for row in rows], self.chosen
+        keys, chosen = [(row.node, row.workload) for row in rows], self.chosen if self._table.cursor_row else None
         if keys == self._keys:
-            for number, row in enumerate(rows):
+            for index, row in enumerate(rows):
                 for column, cell in enumerate(cells(row, width)):
-                    if self._table.get_cell_at(Coordinate(number, column)) != cell:
-                        self._table.update_cell_at(Coordinate(number, column), cell)
+                    if self._table.get_cell_at(Coordinate(index, column)) != cell:
+                        self._table.update_cell_at(Coordinate(index, column), cell)
             return
         self._table.clear(columns=True)
         for label, size in columns(width):
@@ -244,9 +249,11 @@ class One(View):
         values = [value for value in series.measured.since()["latency_ms"] if value is not None]
         threshold = series.thresholds.get("latency_ms")
         limit = f"threshold {threshold:g} ms" if threshold is not None else ""
-        spread = f"{min(values):.3g} to {max(values):.3g} ms" if values else "not measured since this began"
+        spread = (
+            f"{number(min(values))} to {number(max(values))} ms" if values else "not measured since this began"
+        )
         self.query_one("#latency", Static).update(Text(dotted(f"latency {row.latency}".strip(), spread, limit)))
-        self._line.data = values
+        self._line.data, self._line.display = values, bool(values)
         about = [event for event in reversed(seen.events) if (event.node, event.workload) == self._key]
         lines = [event_line(event) for event in about[:EVENTS_SHOWN]]
         self.query_one("#events", Static).update(Text("\n").join(lines or [Text("nothing happened yet", "dim")]))

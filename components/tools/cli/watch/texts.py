@@ -33,20 +33,15 @@ def columns(width: int) -> list[tuple[str, int]]:
 
 def cells(row: WorkloadRow, width: int) -> list[Text]:
     """A workload in these columns: what is wrong, else what was done or is measured."""
-    style = STYLE_OF_LEVEL[row.level]
-    name = Text(f"{SIGN_OF_LEVEL[row.level]} ", style).append(
-        middle(row.workload, columns(width)[0][1] - 3), "bold"
-    )
-    node = Text(middle(row.node, columns(width)[1][1] - 1), "dim")
-    if width >= WIDE:
-        what = Text(printable(row.trouble or row.note), style if row.trouble else "dim")
-        return [name, node, Text(row.cpu.text), Text(row.memory.text), Text(row.latency), what]
-    use = f"CPU {row.cpu.text}" if row.cpu.share or row.cpu.text != "–" else row.state
-    return [
-        name,
-        node,
-        Text(printable(row.trouble or dotted(row.latency, use, row.note)), style if row.trouble else "dim"),
-    ]
+    style, widths = STYLE_OF_LEVEL[row.level], [size for _, size in columns(width)]
+    name = Text(f"{SIGN_OF_LEVEL[row.level]} ", style).append(middle(row.workload, widths[0] - 3), "bold")
+    measures = (row.cpu.text, row.memory.text, row.latency) if width >= WIDE else ()
+    use = "" if measures else dotted(row.latency, f"CPU {row.cpu.text}")
+    parts = (row.trouble or (row.state if row.in_force == "–" else dotted(use, row.note))).split(" · ")
+    while len(parts) > 2 and len(dotted(*parts)) > widths[-1]:
+        del parts[1]  # what is wrong comes first, and why last; Enter shows all
+    what = Text(printable(dotted(*parts)), style if row.trouble else "dim")
+    return [name, Text(middle(row.node, widths[1] - 1), "dim"), *map(Text, measures), what]
 
 
 def middle(name: str, width: int) -> str:

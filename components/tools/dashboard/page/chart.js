@@ -87,11 +87,12 @@ function draw() {
     byId('chart').replaceChildren(h('p', { class: 'waiting' }, 'waiting for measures …'));
     return tell();
   }
-  const wantedPlot = `${measure[0]} ${kind} ${wanted.node}/${wanted.workload}`;
+  const silent = !table[1].some(Number.isFinite);
+  const wantedPlot = `${silent} ${measure[0]} ${kind} ${wanted.node}/${wanted.workload}`;
   const parts = [[table[0], table[1], table[2]], [table[0], table[3], table[4]]];
   if (plotted !== wantedPlot) {
     clear();
-    byId('chart').replaceChildren();
+    byId('chart').replaceChildren(silent ? h('p', { class: 'waiting' }, 'no latency comes from its application') : '');
     plots = parts.map((part, at) => new window.uPlot(options(at, measure, kind), part, byId('chart')));
     plotted = wantedPlot;
   } else plots.forEach((plot, at) => plot.setData(parts[at]));
@@ -132,7 +133,7 @@ function options(at, [, label, unit], kind) {
     series: at
       ? [{}, line('use', 'chart-use'), line('limit', 'chart-limit', stepped)]
       : [{}, line(label, 'chart-measure'), line('threshold', 'bad', { width: 1, dash: [5, 5] })],
-    hooks: { draw: [(plot) => drawMarks(plot, colour, at === 0)], setCursor: [(plot) => at || hover(plot.cursor.idx)] },
+    hooks: { draw: [(plot) => drawMarks(plot, colour, at === 0)], setCursor: [(plot) => at && hover(plot.cursor.idx)] },
   };
 }
 
@@ -185,7 +186,11 @@ function tell() {
     const values = table?.[column] ?? [];
     return values.slice(0, (at ?? POINTS_MAX * 2) + 1).findLast((one) => one !== null && one !== undefined);
   };
-  const amount = (one) => (one === undefined ? '–' : `${Number(one.toFixed(2))}${resource() === 'cpu' ? ' CPU' : ' GiB'}`);
+  const amount = (one) => {
+    if (one === undefined) return '–';
+    if (resource() === 'memory' && one < 1) return `${Math.round(one * 1024)} MiB`;
+    return `${Number(one.toFixed(2))} ${resource() === 'cpu' ? 'CPU' : 'GiB'}`;
+  };
   const measured = (one) => (one === undefined ? '–' : `${Number(one.toPrecision(4))}${unit}`);
   const items = [
     ['measure', label, measured(value(1))], ['threshold', 'threshold', measured(value(2))],

@@ -37,7 +37,7 @@ function fields() {
   if (!place.querySelector('input')) {
     const plain = { inputmode: 'text', autocomplete: 'off', spellcheck: 'false', maxlength: 32 };
     place.prepend(...(about().limits ?? []).map(({ option, title, write }) =>
-      h('label', {}, title, h('input', { id: `form-${option}`, name: option, placeholder: write, ...plain }))));
+      h('label', {}, title, h('input', { id: `form-${option}`, name: option, placeholder: write, title: write, ...plain }))));
   }
   return [...place.querySelectorAll('input')];
 }

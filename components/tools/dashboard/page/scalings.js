@@ -6,7 +6,7 @@ import { ago, middle } from './words.js';
 
 const LISTED_MAX = 50;
 const CAUSES = { PERF: '', CLI: 'by hand', EXTERNAL: 'by request', RECONCILE: 'to restore what is desired',
-  RESTORE: 'back after recovery', LEND: 'lends its room', RETURN: 'has its room back', STARTUP_BOOST: 'while it starts',
+  RESTORE: 'taken back', LEND: 'lends its room', RETURN: 'has its room back', STARTUP_BOOST: 'while it starts',
   MODE: 'by the mode of the vehicle' };
 
 let chosen = null;
@@ -36,7 +36,7 @@ export function drawPast() {
 function makePast(row) {
   const parts = { text: h('span', { class: 'text' }), since: h('span', { class: 'since', 'data-since': row.began }) };
   const name = h('b', { title: `${row.workload} on ${row.node}` }, middle(row.workload, 24));
-  const button = h('button', { type: 'button', onclick: () => onChoose(row.key) }, name, parts.text, parts.since);
+  const button = h('button', { type: 'button', onclick: () => onChoose(row.key) }, h('span', { class: 'line' }, name, parts.text), parts.since);
   return { ...parts, button, element: h('li', {}, button) };
 }
 
@@ -46,7 +46,6 @@ function updatePast(made, row) {
   const ended = row.outcome === 'COMPLETED' ? '' : (row.outcome ?? 'under way');
   const said = [row.node, row.dry_run && 'dry run', row.text, ended, row.why, CAUSES[row.cause] ?? row.cause];
   say(made.text, ` · ${said.filter(Boolean).join(' · ')}`);
-  set(made.button, 'title', made.text.textContent);
   say(made.since, ago(row.began));
 }
 

@@ -97,17 +97,16 @@ function make(row) {
   const name = { type: 'button', class: 'plain', title: row.workload, onclick: () => onChoose(key) };
   const parts = {
     pill: h('span', { class: 'pill' }),
-    latency: h('span', { class: 'muted' }),
     why: h('span', { class: 'why' }),
     cpu: meter(),
     memory: meter(),
-    button: h('button', name, middle(row.workload, 26)),
+    button: h('button', name, middle(row.workload, 20)),
   };
   const cell = (label, ...children) => h('td', { role: 'cell', 'data-label': label }, ...children);
   const element = h(
     'tr', { role: 'row' },
     cell('Workload', parts.button, h('span', { class: 'sub', title: row.node }, middle(row.node, 26))),
-    cell('State', parts.pill, ' ', parts.latency, parts.why),
+    cell('State', h('span', { class: 'state' }, parts.pill, ' ', parts.why)),
     cell('CPU', parts.cpu.text, parts.cpu.bar),
     cell('Memory', parts.memory.text, parts.memory.bar),
   );
@@ -124,8 +123,7 @@ function update(made, row) {
   set(made.element, 'data-chosen', keyOf(row) === chosen ? 'true' : null);
   set(made.button, 'aria-pressed', keyOf(row) === chosen ? 'true' : 'false');
   say(made.pill, row.state);
-  say(made.latency, row.trouble ? '' : row.latency);
-  say(made.why, row.trouble || row.note);
+  say(made.why, row.trouble || [row.latency, row.note].filter(Boolean).join(' · '));
   set(made.why, 'title', row.trouble || row.note);
   set(made.why, 'data-quiet', !row.trouble);
   for (const resource of ['cpu', 'memory']) {
