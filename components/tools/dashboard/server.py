@@ -4,6 +4,7 @@ import asyncio
 import logging
 import socket
 import threading
+from concurrent.futures import Future
 from pathlib import Path
 from typing import Final
 
@@ -77,40 +78,52 @@ class PortTakenError(OSError):
     """The port cannot be opened; the text says which and what to do."""
 
 
+class _Server(uvicorn.Server):
+    """Sleeps until it is ended. Uvicorn itself would wake up ten times a second."""
+
+    def __init__(self, config: uvicorn.Config, app: Guarded) -> None:
+        super().__init__(config)
+        self.ended: Future[None] = Future()
+        self._app = app
+
+    async def main_loop(self) -> None:
+        await asyncio.wrap_future(self.ended)
+        self._app.streams.end()
+
+
 class PageServer:
     """Serves one application until it is stopped."""
 
     def __init__(self, place: Path | tuple[str, int], app: Guarded) -> None:
         """Open a Unix socket, or a host's port (0: a free one). Raises PortTakenError."""
-        self._app = app
-        self._loop: asyncio.AbstractEventLoop | None = None
         self._file = place if isinstance(place, Path) else None
         self._socket = _unix_socket(place) if isinstance(place, Path) else _port(*place)
-        self._server = uvicorn.Server(
-            uvicorn.Config(
-                app,
-                loop="asyncio",
-                http=_Patience,
-                ws="none",
-                lifespan="off",
-                interface="asgi3",
-                log_config=None,
-                access_log=False,
-                proxy_headers=False,
-                server_header=False,
-                limit_concurrency=CONNECTIONS_MAX,
-                h11_max_incomplete_event_size=HEADER_BYTES_MAX,
-                timeout_keep_alive=KEEP_ALIVE_S,
-                timeout_graceful_shutdown=1,
-            )
+        config = uvicorn.Config(
+            app,
+            loop="none",
+            http=_Patience,
+            ws="none",
+            lifespan="off",
+            interface="asgi3",
+            log_config=None,
+            access_log=False,
+            proxy_headers=False,
+            server_header=False,
+            limit_concurrency=CONNECTIONS_MAX,
+            h11_max_incomplete_event_size=HEADER_BYTES_MAX,
+            timeout_keep_alive=KEEP_ALIVE_S,
+            timeout_graceful_shutdown=1,
         )
-        self._thread = threading.Thread(target=self._run, name="dashboard-http", daemon=True)
+        self._server = _Server(config, app)
+        self._thread = threading.Thread(
+            target=self._server.run, args=([self._socket],), name="dashboard-http", daemon=True
+        )
 
     @property
     def problem(self) -> str | None:
         """What is wrong, in words; None when all is well."""
         ended = self._thread.ident is not None and not self._thread.is_alive()
-        return "the web server has ended, see the log" if ended and not self._server.should_exit else None
+        return "the web server has ended, see the log" if ended and not self._server.ended.done() else None
 
     def start(self) -> None:
         """Answer requests from now on."""
@@ -119,20 +132,13 @@ class PageServer:
 
     def stop(self) -> None:
         """Let go of all browsers, and close the port."""
-        self._server.should_exit = True
-        if self._loop is not None and self._thread.is_alive():
-            self._loop.call_soon_threadsafe(self._app.streams.end)
+        if not self._server.ended.done():
+            self._server.ended.set_result(None)
+        if self._thread.is_alive():
             self._thread.join(END_WITHIN_S)
         self._socket.close()
         if self._file is not None:
             self._file.unlink(missing_ok=True)
-
-    def _run(self) -> None:
-        asyncio.run(self._serve())
-
-    async def _serve(self) -> None:
-        self._loop = asyncio.get_running_loop()
-        await self._server.serve(sockets=[self._socket])
 
 
 def _port(host: str, port: int) -> socket.socket:
