@@ -26,7 +26,7 @@ GATHER_S: Final = 0.005
 GATHER_AFTER: Final = 100
 """After so many messages of QoS 0 in a row, each within `GATHER_S`, more gather in the socket for that long.
 
-To wake up for each of them would cost a third of all the work.
+To wake up for each of them would be a fifth of all the work.
 """
 REFUSED_MAX: Final = 100
 """Topics that are remembered as refused, and told once in the log."""

@@ -279,10 +279,13 @@ class MonitoringServer(Component):
         if (node := self.fleet.node(message.node)) is None:
             return []
         node.aliases.learn(message)
+        watched = self.fleet.workloads
         said = self._end_all(self.fleet.relabelled(node, message), now)
         self.fleet.compare(node, message)
         self.unread.compare(message, node.workloads)
-        return [*said, *self._open.sweep(self.fleet, now.monotonic)]
+        if self.fleet.workloads < watched:  # a sweep looks at the episodes of all nodes
+            said += self._open.sweep(self.fleet, now.monotonic)
+        return said
 
     def _loans(self, message: NodeLoans, now: Instant) -> list[Output]:
         node = self.fleet.node(message.node)

@@ -1,5 +1,6 @@
 """Everything degrades at once: how soon each event has its outcome, and whether the bus still answers others."""
 
+import subprocess
 import threading
 import time
 from collections import defaultdict
@@ -69,23 +70,37 @@ def run(scale: Scale, progress: Progress) -> Report:
     count = nodes * WORKLOADS
     with plant(COMPONENTS, SECTIONS) as running:
         running.add_nodes(nodes, WORKLOADS, metrics_s=2.0)
-        with ForeignClient(running.broker.port, subscribe=("perf/#", "resources/#", "scaling/#")) as client:
+        with ForeignClient(running.broker.port, subscribe=("resources/state/#",)) as client:
             running.await_states(client, count)
-            with Heart(running.broker.port) as heart:
-                time.sleep(QUIET_S)
-                quiet = heart.taken()
-                for _ in progress.each(range(1), f"{count} workloads degrade at once"):
-                    took = _burst(client, nodes, count, report)
-                loud = heart.taken()
+        # It shares Python's lock with the heart, so it hears no more than it needs.
+        with (
+            ForeignClient(running.broker.port, subscribe=("perf/degraded", "perf/outcome")) as client,
+            Heart(running.broker.port) as heart,
+        ):
+            time.sleep(QUIET_S)
+            quiet = heart.taken()
+            for _ in progress.each(range(1), f"{count} workloads degrade at once"):
+                took = _burst(client, nodes, count, report)
+            loud = heart.taken()
+            _keep_busy(len(running.processes))
+            floor = heart.taken()
     report.add("event → outcome, p50", quantile(took, 0.5), "s")
     report.add("event → outcome, p99", quantile(took, 0.99), "s")
     report.add("event → outcome, the last", max(took), "s", most=4, absolute=True)
     report.add("outcomes a second", count / max(took), "/s")
     report.add("heartbeat, p99", quantile(loud, 0.99) * 1000, "ms", baseline=quantile(quiet, 0.99) * 1000, most=3)
+    text = "heartbeat beside as many processes that only compute, p99"
+    report.add(text, quantile(floor, 0.99) * 1000, "ms", baseline=quantile(quiet, 0.99) * 1000)
     report.remarks.append(
         f"{nodes} nodes × {WORKLOADS} workloads; baseline of the heartbeat: the same bus before the burst"
     )
     return report
+
+
+def _keep_busy(processes: int) -> None:
+    command = ["timeout", str(QUIET_S), "sh", "-c", "while :; do :; done"]
+    for process in [subprocess.Popen(command) for _ in range(processes)]:
+        process.wait()
 
 
 def _burst(client: ForeignClient, nodes: int, count: int, report: Report) -> list[float]:

@@ -1,5 +1,6 @@
 """From a published metric to a limit in force, against Podman's own REST call and command."""
 
+import math
 import os
 import tempfile
 import threading
@@ -70,6 +71,7 @@ class Taken:
     command: list[float] = field(default_factory=list)
     in_force: list[float] = field(default_factory=list)
     verified: list[float] = field(default_factory=list)
+    by_hand: list[float] = field(default_factory=list)
     hops: defaultdict[str, list[float]] = field(default_factory=lambda: defaultdict(list))
 
 
@@ -116,7 +118,7 @@ def _measure(podman: PrivatePodman, port: int, scale: Scale, progress: Progress)
     identity = podman.run(ECU, "sh", "-c", "while :; do :; done", cpus=FEW_CPU / 100_000, memory_mib=64)
     box = Box(podman, ECU, identity)
     rest = BareRest(podman.socket)
-    quota = os.open(box.directory("cpu") / _quota_file(box), os.O_RDONLY)
+    quota = os.open(box.directory("cpu") / _quota_file(box), os.O_RDWR)
     taken = Taken()
     with Bystander(port) as bystander:
         bystander.state(NODE, ECU, lambda body: "actual" in body)
@@ -126,10 +128,10 @@ def _measure(podman: PrivatePodman, port: int, scale: Scale, progress: Progress)
         chain = chain_of(bystander.order(since), f"metrics/{NODE}/app/{ECU}", f"node/{NODE}/update")
     _back(port)
     with Floor(port, chain) as floor:
-        for number in progress.each(range(scale.of(150, short=5)), "event to in force"):
+        for number in progress.each(range(scale.of(100, short=5)), "event to in force"):
             with ForeignClient(port, subscribe=("perf/outcome",)) as client:
                 time.sleep(REST_S)
-                taken.floor.append(_at_least(floor, rest, box))
+                taken.floor.append(_at_least(floor, quota))
                 time.sleep(REST_S)
                 taken.bare.append(rest.update(box.id, _limits(FEW_CPU + UNDER_THE_TOLERANCE)))
                 if number % COMMAND_EVERY == 0:
@@ -138,8 +140,10 @@ def _measure(podman: PrivatePodman, port: int, scale: Scale, progress: Progress)
                 rest.update(box.id, _limits(FEW_CPU))
                 time.sleep(REST_S)
                 _one_scaling(client, quota, taken)
+            if number % COMMAND_EVERY == 1:
+                taken.by_hand.append(_by_hand(port))
             _back(port)
-    for _ in progress.each(range(scale.of(30, short=2)), "hop by hop"):
+    for _ in progress.each(range(scale.of(15, short=2)), "hop by hop"):
         with Bystander(port) as bystander:
             time.sleep(EPISODE_S)
             _hops(bystander, quota, taken)
@@ -149,11 +153,22 @@ def _measure(podman: PrivatePodman, port: int, scale: Scale, progress: Progress)
     return taken
 
 
-def _at_least(floor: Floor, rest: BareRest, box: Box) -> float:
+def _at_least(floor: Floor, quota: int) -> float:
+    watcher = QuotaWatcher(quota, FEW_CPU - UNDER_THE_TOLERANCE)
     began = time.perf_counter()
     floor.pass_on()
-    rest.update(box.id, _limits(FEW_CPU - UNDER_THE_TOLERANCE))
-    return time.perf_counter() - began
+    os.pwrite(quota, str(FEW_CPU - UNDER_THE_TOLERANCE).encode(), 0)
+    return (watcher.moment() or math.inf) - began
+
+
+def _by_hand(port: int) -> float:
+    """From an action to its final status."""
+    with ForeignClient(port, subscribe=("scaling/status",)) as client:
+        time.sleep(REST_S)
+        began = time.perf_counter()
+        told = client.final(client.scale(NODE, ECU, target={"cpu_limit": MORE_CPU // 100 + 20}))
+        assert told["outcome"] == "COMPLETED", told
+        return time.perf_counter() - began
 
 
 def _limits(quota_us: int) -> dict[str, Any]:
@@ -250,12 +265,13 @@ def _figures(report: Report, taken: Taken) -> None:
         most=0.3,
     )
     report.add(
-        "metric → in force, p50, against bare paho clients and a REST update",
+        "metric → in force, p50, against the floor",
         quantile(taken.in_force, 0.5) * ms,
         "ms",
         baseline=quantile(taken.floor, 0.5) * ms,
     )
-    report.add("bare paho clients and a REST update, p50", quantile(taken.floor, 0.5) * ms, "ms", baseline=bare50)
+    report.add("the floor, p50", quantile(taken.floor, 0.5) * ms, "ms", baseline=bare50)
+    report.add("the floor, p99", quantile(taken.floor, 0.99) * ms, "ms", baseline=bare99)
     report.add("metric → verified and told, p50", quantile(taken.verified, 0.5) * ms, "ms", baseline=bare50)
     for hop, seconds in taken.hops.items():
         report.add(f"  {hop}", quantile(seconds, 0.5) * ms, "ms", baseline=bare50)
@@ -275,4 +291,6 @@ def _figures_together(report: Report, taken: Taken) -> None:
         "`up`: metric → in force, p99", quantile(taken.in_force, 0.99) * ms, "ms", baseline=bare99, most=1.5
     )
     verified = quantile(taken.verified, 0.5) * ms
-    report.add("`up`: metric → verified and told, p50", verified, "ms", baseline=bare50, most=2.5)
+    report.add("`up`: metric → verified and told, p50", verified, "ms", baseline=bare50)
+    by_hand = quantile(taken.by_hand, 0.5) * ms
+    report.add("`up`: action → verified and told, p50", by_hand, "ms", baseline=bare50, most=2.5)

@@ -5,9 +5,11 @@ it and piriscale is decoding, deciding, and writing to disk.
 """
 
 import json
+import os
 import socket
 import subprocess
 import sys
+import tempfile
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
@@ -25,6 +27,10 @@ NUMBER_BYTES = 8
 PREFIX = "relay/"
 PREFIX_5 = "relay5/"
 """For the relay that speaks MQTT 5, as the components do; beside the other one."""
+
+PREFIX_DURABLE = "relay-durable/"
+"""For a relay that waits for the disk wherever the protocol demands it of a component."""
+WRITTEN_DOWN = ("perf/degraded", "scaling/action", "resources/desired")
 
 Rules = dict[str, dict[str, list[tuple[str, int]]]]
 """Role → topic it hears → messages it says then, each with its size in bytes; empty: it only hears it."""
@@ -101,11 +107,20 @@ def no_delay(_client: Client, _data: Any, opened: Any) -> None:
     opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
 
+def write_down(file: int) -> None:
+    """The least that durability costs: one sector, over an older one."""
+    os.pwrite(file, bytes(512), 0)
+    os.fdatasync(file)
+
+
 def main(port: str, prefix: str, role: str, rules: str) -> None:
     """Pass on, until SIGTERM."""
     said: dict[str, list[tuple[str, int]]] = json.loads(rules)
+    durable = {PREFIX_DURABLE + topic for topic in said if topic.rpartition("/")[0] in WRITTEN_DOWN}
 
     def pass_on(client: Client, _data: Any, message: MQTTMessage) -> None:
+        if message.topic in durable:
+            write_down(disk.fileno())
         for topic, size in said[message.topic[len(prefix) :]]:
             client.publish(prefix + topic, message.payload[:NUMBER_BYTES].ljust(size, b"."), 1)
 
@@ -119,7 +134,8 @@ def main(port: str, prefix: str, role: str, rules: str) -> None:
     client.on_connect = subscribe
     client.on_subscribe = lambda *_: print("ready", flush=True)
     client.connect("127.0.0.1", int(port))
-    client.loop_forever()
+    with tempfile.TemporaryFile() as disk:
+        client.loop_forever()
 
 
 if __name__ == "__main__":

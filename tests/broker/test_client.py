@@ -10,6 +10,9 @@ import time
 from dataclasses import replace
 from typing import Final
 
+import pytest
+
+from broker import connection
 from broker.bus import Identity, Subscription
 from broker.loop import on_loop
 from broker.options import BrokerOptions
@@ -44,6 +47,24 @@ class TestLatency:
             one.wait(lambda number=number: len(one.deliveries) == number)  # type: ignore[misc] # bound at once
             times.append(time.perf_counter() - began)
         assert statistics.median(times) < 0.02  # with Nagle it is above 0.04
+
+    def test_a_steady_stream_of_metrics_gathers_and_all_of_it_arrives_in_order(
+        self, broker: RunningBroker, started: Started, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setattr(connection, "GATHER_S", 1.0)
+        sender, listener = started.client(broker, Identity("sender")), started.client(broker, LISTENER)
+        sender.wait_connected()
+        listener.wait_connected()
+        *stream, last = [b"%d" % number for number in range(connection.GATHER_AFTER + 2)]
+        sender.bus.publish(Frame("m", stream[0], 1))
+        listener.wait_messages(stream[0])
+        began = time.monotonic()
+        for payload in stream[1:]:
+            sender.bus.publish(Frame("m", payload, 0))
+        listener.wait_messages(*stream)
+        sender.bus.publish(Frame("m", last, 0))
+        listener.wait_messages(*stream, last)
+        assert time.monotonic() - began > 0.9
 
 
 class TestWindow:

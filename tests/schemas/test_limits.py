@@ -4,6 +4,7 @@ import pytest
 from pydantic import ValidationError
 
 from schemas.limits import Amount, Limits, amount_of, mismatches, parse_cpuset, rooms
+from schemas.metrics import ContainerUse
 
 
 @pytest.mark.parametrize(
@@ -102,3 +103,13 @@ def test_an_amount_is_what_limits_take() -> None:
     some = Amount(cpu=500, memory=100)
     assert rooms(some) == {"cpu_limit": 500, "memory_limit": 100}
     assert amount_of(rooms(some)) == some
+
+
+@pytest.mark.parametrize("wrong", [True, 1.0, [1]])
+def test_limits_that_come_again_are_shared_and_what_only_equals_them_is_still_refused(wrong: object) -> None:
+    def read(cpu: object) -> Limits:
+        return ContainerUse.model_validate({"workload_id": "w", "usage": {}, "limits": {"cpu_limit": cpu}}).limits
+
+    assert read(1) is read(1)
+    with pytest.raises(ValueError, match=r"limits\.cpu_limit"):
+        read(wrong)

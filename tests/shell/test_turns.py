@@ -2,17 +2,21 @@
 
 import errno
 import os
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from components.common.component import Output
+from broker.loop import on_loop
+from components.common.component import Instant, Output
+from components.common.shell.shell import ONLOOKER_S
 from components.common.storage import Database, StorageError
 from schemas.enums import Phase, TaskState
 from schemas.scaling import ScalingStatus
 from tests.shell.bench import VALIDATE, Bench, capacity_of
-from tests.shell.doubles import delivery
+from tests.shell.doubles import Probe, delivery
+from tests.shell.stage import running, until
 
 THREE = [delivery("resources/validate", VALIDATE, packet_id=number) for number in (1, 2, 3)]
 
@@ -69,3 +73,27 @@ def test_after_a_failed_sync_nothing_is_said_any_more(bench: Bench, monkeypatch:
         with pytest.raises(StorageError, match="Input/output error; check the disk"):
             take_three(bench)
     assert bench.bus.log == []
+
+
+def test_a_running_shell_takes_in_one_turn_what_arrived_together() -> None:
+    with running(Probe()) as stage:
+        on_loop(lambda: list(map(stage.bus.deliver, THREE)))
+        until(lambda: len(stage.bus.acked) == 3, "acknowledged")
+    first = stage.bus.log.index(THREE[0])
+    assert [at - first for at in stage.bus.flushed_at if first < at <= first + 3] == [3]
+
+
+def test_an_onlooker_gets_a_message_later_with_the_time_at_which_it_came() -> None:
+    late_s = []
+
+    class Onlooker(Probe):
+        onlooker = True
+
+        def handle(self, item: object, now: Instant) -> list[Output]:
+            late_s.append(time.monotonic() - now.monotonic)
+            return []
+
+    with running(Onlooker()) as stage:
+        stage.bus.deliver(THREE[0])
+        until(lambda: bool(late_s), "handled")
+    assert late_s[0] > ONLOOKER_S / 2
