@@ -19,8 +19,13 @@ from components.tools.overview.words import describe
 from schemas.enums import CauseType
 from schemas.limits import Amount, Limits, mismatches
 from tests.cli.system import Configuration
+from tests.fixtures.podman import MakeBox
+from tests.fixtures.podman import box as box
+from tests.fixtures.podman import private_podman as private_podman
+from tests.node_agent.conftest import update as update
 from tests.node_agent.test_cgroups import CONTAINER, ID, SYSTEMD, Tree, crun_with_systemd, hybrid
 from tests.node_agent.test_plan import HOST, OWN, UNLIMITED
+from tests.node_agent.updater import Updater
 
 
 class Value(NamedTuple):
@@ -134,6 +139,18 @@ def test_podman_is_told_what_was_before_even_if_that_was_no_limit(tmp_path: Path
     reader = unlimited(tmp_path, version).reader()
     own, shown = reader.own_values(CONTAINER), reader.read(CONTAINER).limits
     assert before(some(kind), own, shown, HOST) != {}
+
+
+@each_kind
+def test_a_real_container_gets_it_and_nothing_else(box: MakeBox, update: Updater, kind: str) -> None:
+    container, told = box(cpus=0.7, memory_mib=48), SOME_VALUE[kind]
+    had = update.runtime.read(update.runtime.resolve(container.name)).limits
+    result = update(container, **{kind: told.value})
+    assert result.success and result.actual, result.message
+    assert set(result.actual.unlike(had).asked) == {kind}
+    directory = container.directory(CGROUP_KINDS[kind].controller)
+    file, text = told.v2 if (directory / "cgroup.controllers").exists() else told.v1[1:]
+    assert (directory / file).read_text().strip() == text or file == "cpu.weight"  # runtimes differ in its formula
 
 
 @each_kind

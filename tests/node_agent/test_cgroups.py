@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from components.node_agent.podman.kernel import Kernel
+from components.node_agent.podman.kinds import CGROUP_KINDS, CONTROLLERS
 from components.node_agent.runtime import Container, ContainerState, NotRunningError, QueryFailedError
 from schemas.limits import KINDS, Amount
 
@@ -15,13 +16,11 @@ MIB = 1024 * 1024
 UNLIMITED_V1 = "9223372036854771712"
 
 V2_MOUNT = "30 23 0:26 / /sys/fs/cgroup rw,nosuid - cgroup2 cgroup2 rw,nsdelegate"
+HIERARCHIES = {name: "cpu,cpuacct" if name in ("cpu", "cpuacct") else name for name in sorted(CONTROLLERS)}
 V1_MOUNTS = "\n".join(
     [
         "31 23 0:28 / /sys/fs/cgroup rw - tmpfs tmpfs rw,mode=755",
-        "32 31 0:29 / /sys/fs/cgroup/cpu,cpuacct rw - cgroup cgroup rw,cpu,cpuacct",
-        "34 31 0:31 / /sys/fs/cgroup/cpuset rw - cgroup cgroup rw,cpuset",
-        "35 31 0:32 / /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory",
-        "36 31 0:33 / /sys/fs/cgroup/pids rw - cgroup cgroup rw,pids",
+        *(f"32 31 0:29 / /sys/fs/cgroup/{name} rw - cgroup cgroup rw,{name}" for name in HIERARCHIES.values()),
         "40 31 0:37 / /sys/fs/cgroup/systemd rw - cgroup cgroup rw,name=systemd",
         "41 31 0:38 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw",
     ]
@@ -66,8 +65,8 @@ V2_USE = {
     f"slab_reclaimable {5 * MIB}\nslab_unreclaimable {3 * MIB}\nfile_dirty {8 * MIB}\nfile_writeback {2 * MIB}",
     "cpu__stat": "usage_usec 5000000\nuser_usec 1",
 }
-V2_FREE = {"cpu__max": "max 100000", "memory__max": "max", "cpu__weight": "100", "cpuset__cpus": ""}
-V2_FREE |= {"cpu__max__burst": "0", "pids__max": "max"}
+V2_FREE = {kind.files[1].replace(".", "__"): "" for kind in CGROUP_KINDS.values()}
+V2_FREE |= {"cpu__max": "max 100000", "memory__max": "max", "cpu__weight": "100", "cpu__max__burst": "0"}
 V2_ALL = {"cpuset__cpus__effective": "0-7"}
 
 
@@ -235,16 +234,11 @@ class TestUnified:
 
 
 def hybrid(root: Path, path: str = f"libpod_parent/libpod-{ID}") -> Tree:
-    lines = [
-        f"5:pids:/{path}",
-        f"4:memory:/{path}",
-        f"3:cpuset:/{path}",
-        f"2:cpu,cpuacct:/{path}",
-        "1:name=systemd:/x",
-        "0::/y",
-    ]
+    lines = [*(f"2:{name}:/{path}" for name in sorted(set(HIERARCHIES.values()))), "1:name=systemd:/x", "0::/y"]
     tree = Tree(root, V1_MOUNTS, "\n".join(lines) + "\n")
     for part in ("", "libpod_parent", path):
+        for kind in CGROUP_KINDS.values():
+            tree.cgroup(f"{HIERARCHIES[kind.controller]}/{part}", **{kind.files[0]: ""})
         tree.cgroup(f"cpu,cpuacct/{part}", **V1_CPU)
         tree.cgroup(f"memory/{part}", **V1_MEMORY)
         tree.cgroup(f"pids/{part}", pids__max="max")

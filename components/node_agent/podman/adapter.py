@@ -293,5 +293,6 @@ def _unsupported(version: str, controllers: Sequence[str]) -> dict[str, str]:
     return {
         limit: no_file(kind)
         for limit, kind in CGROUP_KINDS.items()
-        if kind.controller not in controllers or version_in(platform.release()) < kind.since
+        if {kind.controller, kind.files[1].partition(".")[0]}.isdisjoint(controllers)
+        or version_in(platform.release()) < kind.since
     }

@@ -62,6 +62,7 @@ class CgroupKind:
     """Where a kind of limit lies, and how Podman is told of it."""
 
     controller: str
+    """Its name in cgroup v1. In v2 it is the first word of the file."""
     files: tuple[str, str]
     """Of cgroup v1 and v2. Where the file is absent the limit cannot be changed."""
     value: Callable[[Format, str], Any] | None = None
@@ -219,6 +220,6 @@ def full_set(body: Resources, own: OwnValues, stored: Mapping[str, Any]) -> Reso
         "blockIO": {"weight": stored.get("BlkioWeight")},
     }
     for part, values in body.items():
-        whole[part] |= values
+        whole.setdefault(part, {}).update(values)
     kept = {part: {key: value for key, value in values.items() if value} for part, values in whole.items()}
     return {part: values for part, values in kept.items() if values}
