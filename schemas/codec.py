@@ -228,13 +228,13 @@ def _load_json(text: str) -> Any:
 
 
 def _check_values(root: dict[str, Any]) -> None:
-    """Raise ValueError for NaN, infinities, kinds of values that JSON lacks, keys that are no text, deep nesting.
+    """Raise ValueError for NaN, infinities, kinds of values that JSON lacks, binary keys, deep nesting.
 
     Level by level and in few steps of Python each, since this meets every value of every message.
     """
     members: list[Any] = [root]
     for _ in range(NESTING_MAX):
-        members = gc.get_referents(*members)  # all that these maps and lists hold, keys that are no text included
+        members = gc.get_referents(*members)  # all that these maps and lists hold, binary keys included
         kinds = set(map(type, members))
         if not kinds <= _KINDS:
             raise ValueError("keys of a map are text, and binary values and time stamps are not allowed")

@@ -35,6 +35,8 @@ class Node:
 
     def seems_to_fit(self, action: ScalingAction) -> bool:
         """Whether a grant is likely. It is a guess that saves time: ResourceManager decides."""
+        if action.workload_id not in self.aliases.known.values():
+            return False
         has, wants = action.current.asked if action.current else {}, action.target.asked
         return all(wants.get(name, 0) - has.get(name, 0) <= free for name, free in rooms(self.available).items())
 

@@ -44,7 +44,7 @@ class Task:
     attempt: int = 1
     refusals: int = 0
     """Retryable refusals in a row."""
-    ahead: DesiredRequest | None = None
+    record_ahead: DesiredRequest | None = None
     """The RECORD that went with its first validation."""
     record_sent: bool = False
     abandoned: bool = False

@@ -55,8 +55,8 @@ class Workflow:
         """
         if task.reconcile is not None:
             return self._update(task, now)
-        task.ahead = self._decision(task, DesiredOperation.RECORD, term) if term else None
-        return [*self._validate(task, now), *filter(None, [task.ahead])]
+        task.record_ahead = self._decision(task, DesiredOperation.RECORD, term) if term else None
+        return [*self._validate(task, now), *filter(None, [task.record_ahead])]
 
     def _validate(self, task: Task, now: Instant) -> list[Message]:
         action = task.action
@@ -134,10 +134,14 @@ class Workflow:
 
     def _record(self, task: Task, now: Instant) -> Step:
         task.record_sent = True
-        if task.ahead and task.ahead.attempt == task.attempt and now.monotonic < task.entered + FIRST_REPEAT_S:
-            status, _sent_already = self._ask(task, Phase.RECORDING, task.ahead, now)
+        if (
+            task.record_ahead
+            and task.record_ahead.attempt == task.attempt
+            and now.monotonic < task.entered + FIRST_REPEAT_S
+        ):
+            status, _sent_already = self._ask(task, Phase.RECORDING, task.record_ahead, now)
             return [status]
-        task.ahead = None  # its answer came long ago, if there was one
+        task.record_ahead = None  # its answer came long ago, if there was one
         return self._ask(task, Phase.RECORDING, self._decision(task, DesiredOperation.RECORD), now)
 
     def _decision(self, task: Task, operation: DesiredOperation, term: str | None = None) -> DesiredRequest:
@@ -153,7 +157,7 @@ class Workflow:
         )
 
     def _recorded(self, task: Task, reply: DesiredReply, now: Instant) -> Step:
-        ahead, task.ahead = task.ahead, None
+        ahead, task.record_ahead = task.record_ahead, None
         if ahead and not reply.success:
             return self._record(task, now)
         if task.abandoned and reply.generation == 0:

@@ -19,7 +19,7 @@ PRIVATE: Final = 0o600
 
 
 class StorageError(Exception):
-    """The database cannot be written (full or read-only disk, for example). Nothing was changed."""
+    """The database cannot be written (full or read-only disk, for example). The transaction was undone."""
 
 
 def _keep_private(path: Path) -> None:

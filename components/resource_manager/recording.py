@@ -12,10 +12,11 @@ from schemas.limits import KINDS, ROOMS, Amount, Limits
 from schemas.resources import DesiredReply, DesiredRequest
 
 _OVER: Final = Refusal(Reason.EXPIRED, "the reservation has ended; validate again")
-_TOO_EARLY: Final = Refusal(Reason.EXPIRED, "this RECORD did not wait for its grant; send it again after that")
-"""In another term it may be a late copy, of an action that was refused with STORAGE_ERROR and has ended.
+_NOT_AHEAD: Final = Refusal(Reason.EXPIRED, "this RECORD did not wait for a grant, and does not hold")
+"""It holds only with a reservation, in its term, and under the container's own name.
 
-Under another name ActionController has yet to see whether it is this action's turn.
+From another term it may be a late copy, of an action that was refused with STORAGE_ERROR and has ended. With an
+alias, ActionController must first see whether another action on that container goes before it.
 """
 
 
@@ -47,13 +48,13 @@ def _record(turn: Turn, request: DesiredRequest) -> Refusal | Ended | None:
     """Record a target. Returns why that is not done; None: it is."""
     row = turn.ledger.row(request.action_id)
     if row is None or row.stage is Stage.CLOSED or row.ended is not None:
-        return row.ended if row and row.ended else _OVER
+        return row.ended if row and row.ended else _NOT_AHEAD if request.term else _OVER
     if row.stage is Stage.RECORDED:
         if request.attempt > row.attempt:
             turn.ledger.keep_row(replace(row, attempt=request.attempt))
         return None
     if request.term is not None and (request.term != str(turn.live.term) or request.workload_id != row.workload):
-        return _TOO_EARLY
+        return _NOT_AHEAD
     lease = turn.live.leases.get(row.action_id)
     if lease is not None and lease.until <= turn.now.monotonic:
         return close(turn, row, _OVER)  # housekeeping will not be waited for

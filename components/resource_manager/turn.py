@@ -127,7 +127,7 @@ class Live:
     started: float
     """When it was first connected to the bus."""
     term: int = 0
-    """Grows with each request that was refused without a trace on disk. Each start begins with another one."""
+    """Grows with each request that was refused without a trace on disk. It begins at the start's epoch µs."""
     repeater: Repeater = field(default_factory=Repeater)
     agents: Table[str, Agent] = field(default_factory=Table)
     moved: Table[str, tuple[float, str]] = field(default_factory=Table)

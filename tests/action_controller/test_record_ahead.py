@@ -1,17 +1,21 @@
 """Where a grant is likely, RECORD does not wait for it."""
 
+from typing import Any
+
 import pytest
 
-from schemas.enums import ActionOutcome, Reason
-from schemas.node import UpdateRequest
+from schemas.enums import ActionOutcome, Reason, SnapshotTrigger
+from schemas.node import ContainerReport, NodeSnapshot, UpdateRequest
 from schemas.resources import DesiredRequest, ValidateRequest
 from schemas.scaling import ScalingStatus
-from tests.action_controller.bench import Bench
+from tests.action_controller.bench import NODE, Bench
 
 
 @pytest.fixture(autouse=True)
 def room(bench: Bench) -> None:
     bench.capacity(4000, term="t1")
+    cam = ContainerReport(workload_id="cam", runtime_id="cam-id-1", running=True)
+    bench.hear(NodeSnapshot(node=NODE, boot_id=1, seq=1, trigger=SnapshotTrigger.START, containers=(cam,)))
 
 
 def requests(bench: Bench) -> list[type]:
@@ -28,9 +32,9 @@ def test_record_follows_validate_at_once_and_each_phase_is_still_told(bench: Ben
     assert requests(bench) == [UpdateRequest]
 
 
-@pytest.mark.parametrize(("cpu", "dry_run"), [(4001, False), (4000, True)])
-def test_a_dry_run_and_what_hardly_fits_are_only_validated(bench: Bench, cpu: int, dry_run: bool) -> None:
-    bench.act(cpu=cpu, dry_run=dry_run)
+@pytest.mark.parametrize("asked", [{"cpu": 4001}, {"workload": "mistyped"}, {"dry_run": True}])
+def test_a_dry_run_and_what_is_hardly_granted_are_only_validated(bench: Bench, asked: dict[str, Any]) -> None:
+    bench.act(**asked)
     assert requests(bench) == [ValidateRequest]
 
 

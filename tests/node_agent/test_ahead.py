@@ -57,7 +57,7 @@ class TestRealPodman:
     ) -> None:
         box = Box(own_podman, "app", own_podman.run("app", cpus=0.5))
         update = Updater(own_podman.url, timeout_s=2.0)
-        update.runtime.info()
+        update.runtime._rest.version()
         update.runtime.resolve("app")
         os.kill(own_podman.service_pid, signal.SIGSTOP)
         results: list[Updated] = []
@@ -81,7 +81,7 @@ class TestRealPodman:
     def test_what_falls_waits_for_podman(self, own_podman: PrivatePodman) -> None:
         box = Box(own_podman, "app", own_podman.run("app", cpus=0.5))
         update = Updater(own_podman.url, timeout_s=1.0)
-        update.runtime.info()
+        update.runtime._rest.version()
         update.runtime.resolve("app")
         os.kill(own_podman.service_pid, signal.SIGSTOP)
         thread = threading.Thread(target=update, args=("app",), kwargs={"cpu_limit": 200})

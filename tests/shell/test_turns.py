@@ -10,6 +10,7 @@ import pytest
 
 from broker.loop import on_loop
 from components.common.component import Instant, Output
+from components.common.shell import shell
 from components.common.shell.shell import ONLOOKER_S
 from components.common.storage import Database, StorageError
 from schemas.enums import Phase, TaskState
@@ -55,10 +56,10 @@ def test_the_disk_is_synced_once_before_anything_leaves(
     assert synced == [((tmp_path / "state-wal").stat(), 0)]
 
 
-def test_answers_leave_before_statuses_and_acknowledgements_in_one_write(bench: Bench) -> None:
+def test_messages_in_their_order_and_then_acknowledgements_leave_in_one_write(bench: Bench) -> None:
     take_three(bench)
     about = [vars(said).get("action_id", vars(said)["node"]) for said in bench.bus.said]
-    assert about == ["n1", "n2", "n3", "a1", "a2", "a3"]
+    assert about == ["a1", "n1", "a2", "n2", "a3", "n3"]
     assert bench.bus.log[6:] == THREE
     assert bench.bus.flushed_at == [9]
 
@@ -97,3 +98,11 @@ def test_an_onlooker_gets_a_message_later_with_the_time_at_which_it_came() -> No
         stage.bus.deliver(THREE[0])
         until(lambda: bool(late_s), "handled")
     assert late_s[0] > ONLOOKER_S / 2
+
+
+def test_an_onlooker_does_not_wait_while_the_broker_would_stop_sending(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(shell, "ONLOOKER_S", 600)
+    with running(Probe()) as stage:
+        stage.probe.onlooker = True
+        on_loop(lambda: list(map(stage.bus.deliver, THREE * 20)))
+        until(lambda: len(stage.bus.acked) == 60, "acknowledged")

@@ -10,7 +10,6 @@ from components.common.shell.counters import Counters
 from components.common.shell.happened import Happened
 from schemas.codec import Cleared, Frame, clear, encode
 from schemas.message import Message, Wire
-from schemas.scaling import ScalingStatus
 
 _log = logging.getLogger(__name__)
 
@@ -41,14 +40,13 @@ class Outbox:
     def send(self) -> None:
         """One sync of the disk, then one write to the broker, then calls and the log.
 
-        What the next step of a scaling waits for goes before `scaling/status`. Each topic keeps its order.
+        Messages keep their order: PolicyManager must hear how an action ended before it hears of the next one.
         Raises StorageError when the disk fails; then nothing was sent.
         """
         outputs, handled, self.outputs, self.handled = self.outputs, self.handled, [], []
         if not outputs and not handled:
             return
         self._component.sync()
-        outputs.sort(key=lambda output: type(output) is ScalingStatus)
         topics = [None if isinstance(output, Call) else self._publish(output) for output in outputs]
         for delivery in handled:
             self._bus.ack(delivery)

@@ -34,6 +34,8 @@ TURN_S: Final = 0.005
 """So long a component handles metrics that wait; then it is another's turn."""
 ONLOOKER_S: Final = 0.03
 """So long messages wait for a component that only looks. Most scalings have ended by then."""
+ONLOOKER_WAITING: Final = 50
+"""So many wait no longer: the broker stops sending at 100 that are not acknowledged."""
 TICK_S: Final = 0.05
 IDLE_TICK_S: Final = 0.25
 """The longest pause between two ticks, after a while in which nothing came: 200 idle agents are to cost little."""
@@ -202,6 +204,8 @@ class Shell:
         later = self.component.onlooker
         self._events.append((event, self._now() if later else None))
         self._want_turn(ONLOOKER_S if later else 0.0)
+        if later and len(self._events) == ONLOOKER_WAITING:
+            soon(self._turn, self._take_all)
 
     def _want_turn(self, after_s: float) -> None:
         if not self._turn_due:
@@ -212,7 +216,7 @@ class Shell:
     def _take_all(self) -> None:
         """Handle what has arrived, in its order. Messages of QoS 0 for which the turn is too short wait."""
         self._turn_due = False
-        until = time.monotonic() + TURN_S
+        until = time.monotonic() + (ONLOOKER_S if self.component.onlooker else TURN_S)
         for _ in range(len(self._events)):
             event, came = self._events.popleft()
             match event:
