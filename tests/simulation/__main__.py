@@ -15,7 +15,9 @@ from tests.simulation.rules.weave import leave_out, watch
 def main() -> int:
     """Run, report, and return 1 when something is not as it must be."""
     options = _parse()
-    watch(list(RULES.values()))
+    options.unwatched = options.unwatched or bool(options.without or options.seed)
+    if not options.unwatched:
+        watch(list(RULES.values()))
     if options.without:
         leave_out(RULES[options.without])
     if options.mutations is not None:
@@ -30,6 +32,7 @@ def _parse() -> argparse.Namespace:
     parser.add_argument("--first", type=int, default=1, help="the first of them")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
     parser.add_argument("--keep-going", action="store_true", help="do not stop at the first violation")
+    parser.add_argument("--unwatched", action="store_true", help="do not count where rules decide")
     parser.add_argument("--without", choices=sorted(RULES), metavar="RULE", help="without this rule")
     parser.add_argument(
         "--mutations",

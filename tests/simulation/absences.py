@@ -1,5 +1,6 @@
 """What is said of containers that do not run, and of nodes that are away: nothing of them is in force for sure."""
 
+from collections import defaultdict
 from typing import Any
 
 from components.resource_manager.records import NEVER, Key, Stamp, WorkloadRecord
@@ -19,6 +20,8 @@ class Absences:
         self._told: dict[Key, Stamp] = {}
         """When an agent told last that it does not run, as far as that was news."""
         self._away: set[str] = set()
+        self._lacked: defaultdict[Key, set[Stamp]] = defaultdict(set)
+        """Complete snapshots that did not name it."""
 
     def judge(
         self, ledger: Any, item: object, before: dict[Key, WorkloadRecord], away: set[str], *, written: bool
@@ -27,13 +30,15 @@ class Absences:
         if written:
             _of_nodes_away(ledger, before, away, away - self._away)
             self._away = away
+        if type(item) is NodeSnapshot:
+            self._gone_by_two(ledger, item, before)
         if written and isinstance(item, NodeSnapshot | StatusReply):
             for key in _told_absent(ledger, item, before):
                 self._told[key] = item.boot_id, item.seq
                 record = ledger.workloads.get(key)
                 if record is not None and record.running:
                     raise Violation(INVARIANT, f"{key}: runs, though its agent told that it does not")
-        for key, record in ledger.workloads.items():
+        for key, record in ledger.workloads.data.items():
             # A report that is newer saw it run (again), only the snapshot that says so is not here yet.
             absent = not record.running and record.stamp <= self._told.get(key, NEVER)
             wanted = record.running or record.managed or ledger.active.get(key)
@@ -43,6 +48,16 @@ class Absences:
                 _claims_no_less(record)
             if absent and record.sync_state is SyncState.SYNCHRONIZED and record.actual_known:
                 raise Violation(INVARIANT, f"{key} does not run, and is SYNCHRONIZED with {record.actual}")
+
+    def _gone_by_two(self, ledger: Any, told: NodeSnapshot, before: dict[Key, WorkloadRecord]) -> None:
+        """Vanished means an event, or two complete snapshots without it."""
+        named = {one.workload_id for one in told.containers}
+        for key in [key for key in before if key[0] == told.node and key[1] not in named]:
+            if not told.truncated:
+                self._lacked[key].add((told.boot_id, told.seq))
+            vanished = before[key].running and key in ledger.workloads and not ledger.workloads[key].running
+            if vanished and told.trigger is not SnapshotTrigger.CONTAINER and len(self._lacked[key]) < 2:
+                raise Violation("12 (gone is gone)", f"{key}: only {self._lacked[key]} lacked it")
 
 
 def _claims_no_less(record: WorkloadRecord) -> None:
@@ -55,7 +70,7 @@ def _claims_no_less(record: WorkloadRecord) -> None:
 
 def _of_nodes_away(ledger: Any, before: dict[Key, WorkloadRecord], away: set[str], news: set[str]) -> None:
     """What is in force there is not known, and what ran there is not gone."""
-    for key, record in ledger.workloads.items():
+    for key, record in ledger.workloads.data.items() if away else ():
         if key[0] not in away:
             continue
         old = before.get(key)

@@ -53,7 +53,9 @@ def overfull(ledger: Any, settings: Settings, key: Key) -> Iterator[str]:
     record, rows, total = ledger.workloads[key], rows_of(ledger, key), ledger.nodes[key[0]].total
     has, gets = allocation(replace(record, withheld=True), rows), allocation(record, rows)
     reserved = settings.resource_manager.reserved.of(total)
-    here = [allocation(one, rows_of(ledger, one.key)) for one in ledger.workloads.values() if one.node == key[0]]
+    here = [
+        allocation(one, rows_of(ledger, one.key)) for one in ledger.workloads.data.values() if one.node == key[0]
+    ]
     for place, what in enumerate(("cpu", "memory")):
         taken = sum(amounts[place] for amounts in here) + getattr(reserved, what)
         if gets[place] > has[place] and taken > getattr(total, what):
@@ -72,7 +74,7 @@ def uncovered(kernels: Mapping[str, Kernel], ledger: Any) -> Iterator[str]:
 
 def known_as(ledger: Any, node: str, truth: Truth) -> Key:
     """The workload that a container is for ResourceManager, which may not have heard yet of a new name."""
-    names = [key for key, one in ledger.workloads.items() if one.node == node and one.runtime_id == truth.id]
+    names = [key for key, one in ledger.workloads.data.items() if one.node == node and one.runtime_id == truth.id]
     return (node, truth.name) if (node, truth.name) in names or not names else names[0]
 
 

@@ -13,6 +13,7 @@ from typing import Any, Final
 from broker.bus import BusEvent, Connected, Delivery, Disconnected, Identity
 from schemas.codec import Frame, decode
 from tests.simulation.rules.weave import decided
+from tests.simulation.weather import Weather
 from tests.simulation.world import Violation, World
 
 UNSURE_S: Final = 1.0
@@ -21,37 +22,6 @@ UNSURE_S: Final = 1.0
 
 once = lru_cache(maxsize=1024)(decode)
 """What a frame says, read once."""
-
-
-@dataclass
-class Aim:
-    """Trouble for the frames of one topic, or of one exchange."""
-
-    about: bytes
-    """In the topic or in what is said."""
-    until: float
-    late_s: float
-    """By at most so much each hop is late."""
-
-    def takes(self, frame: Frame) -> bool:
-        """Whether it strikes this frame."""
-        return self.about in frame.topic.encode() or self.about in frame.payload
-
-
-@dataclass
-class Weather:
-    """How badly frames travel."""
-
-    slow: float = 0.02
-    """Share of frames that take long."""
-    slow_s: float = 2.0
-    doubled: float = 0.02
-    aims: list[Aim] = field(default_factory=list)
-
-    def late(self, frame: Frame, now: float) -> float:
-        """How late a frame may be because somebody aims at it."""
-        self.aims = [aim for aim in self.aims if aim.until > now]
-        return max((aim.late_s for aim in self.aims if aim.takes(frame)), default=0.0)
 
 
 @dataclass(eq=False)
@@ -110,8 +80,10 @@ class Broker:
         self.saved: tuple[dict[str, tuple[str, Frame]], dict[str, Session]] = ({}, {})
         self._packets = itertools.count(1)
         self.connections = itertools.count(1)
-        self.witness: Callable[[str, Frame], None] = lambda _sender, _frame: None
-        """Sees what arrives."""
+        self.witnesses: list[Callable[[Frame], None]] = []
+        """They see what arrives."""
+        self._holds: tuple[str, ...] = ()
+        self._held: list[tuple[Link, int, int, Frame, bool]] = []
 
     def delay(self, frame: Frame) -> float:
         """Seconds one frame takes on one hop."""
@@ -138,8 +110,8 @@ class Broker:
             self.sessions[identity.client_id] = session
         session.link, link.session = link, session
         session.channels.clear()
-        for packet, (sender, frame) in session.waiting.items():
-            self._send(session, packet, sender, frame, retained=False)
+        for packet, (_, frame) in session.waiting.items():
+            self._send(session, packet, frame, retained=False)
         for topic, (sender, frame) in list(self.retained.items()):
             if session.wants(topic):
                 self._enqueue(session, sender, frame, retained=True)
@@ -153,7 +125,8 @@ class Broker:
             else:
                 self.retained.pop(frame.topic, None)
         topic = frame.topic
-        self.witness(sender, frame)
+        for witness in self.witnesses:
+            witness(frame)
         sessions = [s for s in self.sessions.values() if s.topics.get(topic, True) and s.wants(topic)]
         for session in sessions:
             self._enqueue(session, sender, frame, retained=False)
@@ -186,11 +159,14 @@ class Broker:
         if frame.qos and (session.persistent or session.link is not None):
             session.waiting[packet] = (sender, frame)
         if session.link is not None:
-            self._send(session, packet, sender, frame, retained=retained)
+            self._send(session, packet, frame, retained=retained)
 
-    def _send(self, session: Session, packet: int, sender: str, frame: Frame, *, retained: bool) -> None:
+    def _send(self, session: Session, packet: int, frame: Frame, *, retained: bool) -> None:
         link = session.link
         if link is None:
+            return
+        if frame.topic.endswith(self._holds):
+            self._held.append((link, link.connection, packet, frame, retained))
             return
         channel = frame.topic  # a broker keeps the order of one topic towards one subscriber
         for copy in range(2 if frame.qos and self.world.chance(self.weather.doubled) else 1):
@@ -200,6 +176,20 @@ class Broker:
             self.world.at(when, link.receive, link.connection, number, frame, retained)
 
     # Faults.
+
+    def hold(self, *topics: str) -> None:
+        """Deliver nothing, for now, on topics that end so."""
+        self.world.note("FAULT {} is held up", topics)
+        self._holds += topics
+
+    def let_through(self, *topics: str) -> None:
+        """Deliver what was held up, of these topics or of all, on connections that still stand."""
+        self.world.note("{} is let through", topics or "all")
+        self._holds = tuple(one for one in self._holds if topics and one not in topics)
+        held, self._held = self._held, []
+        for link, connection, packet, frame, retained in held:
+            if link.connected and link.connection == connection and link.session is not None:
+                self._send(link.session, packet, frame, retained=retained)
 
     def save(self) -> None:
         """Write state to disk, as a broker does every few seconds."""

@@ -3,10 +3,11 @@
 from typing import TYPE_CHECKING, Any, Final
 
 from components.action_controller.controller import ActionController
-from components.resource_manager.manager import ResourceManager
-from components.resource_manager.records import Key
+from components.action_controller.task import Task
+from components.resource_manager.records import ActionRow, Key
 from schemas.codec import Frame
-from schemas.enums import Phase
+from schemas.enums import Phase, Reason
+from schemas.limits import Limits
 from schemas.node import NodeSnapshot, UpdateReply, UpdateRequest
 from schemas.resources import DesiredReply, Reconcile
 from tests.simulation.truth import Write
@@ -19,8 +20,8 @@ if TYPE_CHECKING:
 USED_SINCE_S: Final = 1.0
 """An agent looks at what is used just before it writes."""
 _WORKING: Final = (Phase.RECORDING, Phase.UPDATING, Phase.CONFIRMING)
-Named = tuple[str, int, int, str]
-"""action_id, generation, boot_id, runtime_id."""
+Named = tuple[str, int, int, str, Limits | None]
+"""action_id, generation, boot_id, runtime_id, and the whole desired state."""
 
 
 class Carried:
@@ -35,33 +36,46 @@ class Carried:
         """The stamp of the newest snapshot of each node."""
         self._written: set[tuple[str, int | None, int | None, str]] = set()
         """Node, boot, generation and name of what was written to."""
+        self._begun: set[tuple[str | None, int | None]] = set()
+        """Action and generation of the same."""
         self._at_work: tuple[set[Key], set[Key]] = set(), set()
         """Workloads on which ActionController was last at work: for an action, and for a reconcile."""
 
     def said(self, process: "Process", frame: Frame, message: Any) -> None:
         """Invariant 15: a command carries what ResourceManager named, and nothing else."""
-        if isinstance(process.component, ResourceManager):
+        if process.name == "resource_manager":
             if isinstance(message, DesiredReply) and message.success:
                 action_id = message.in_reply_to.rsplit(":", 2)[0]
-                self._named.add((action_id, message.generation, message.boot_id, message.runtime_id))
+                self._named.add(
+                    (action_id, message.generation, message.boot_id, message.runtime_id, message.desired)
+                )
             elif isinstance(message, Reconcile):
-                self._named.add((message.action_id, message.generation, message.boot_id, message.runtime_id))
-        elif isinstance(process.component, ActionController) and isinstance(message, UpdateRequest):
+                self._named.add(
+                    (message.action_id, message.generation, message.boot_id, message.runtime_id, message.desired)
+                )
+        elif process.name == "action_controller" and isinstance(message, UpdateRequest):
             named = (
                 message.action_id or "",
                 message.generation or 0,
                 message.boot_id or 0,
                 message.runtime_id or "",
+                message.limits,
             )
             if named not in self._named:
                 raise Violation("15 (commands as they were named)", f"{named} was never named by ResourceManager")
-
-        elif isinstance(message, UpdateReply) and message.written is False:
-            if (message.node, message.boot_id, message.generation, message.workload_id) in self._written:
-                text = f"{message.workload_id}: {message.generation} is said not to have been written"
-                raise Violation("8 (a write is not denied)", text)
+        elif isinstance(message, UpdateReply):
+            self._answers(message)
         elif isinstance(message, NodeSnapshot):
             self._remembers(message)
+
+    def _answers(self, told: UpdateReply) -> None:
+        """No write is denied. One that meets another waits, unless they know the container by two names."""
+        if told.written is False and (told.node, told.boot_id, told.generation, told.workload_id) in self._written:
+            text = f"{told.workload_id}: {told.generation} is said not to have been written"
+            raise Violation("8 (a write is not denied)", text)
+        truth = self._system.kernels[told.node].containers_by_name.get(told.workload_id)
+        if told.reason is Reason.OVERLOADED and truth and truth.id == told.runtime_id and not truth.names:
+            raise Violation("4 (a write waits its turn)", f"{told.in_reply_to}: {told.message}")
 
     def _remembers(self, told: NodeSnapshot) -> None:
         """Invariant 3: agents tell what a name was sent, also before its container was created anew."""
@@ -79,6 +93,8 @@ class Carried:
 
     def at_work(self, controller: ActionController) -> None:
         """Invariant 5, whether actions name the container or gave its id."""
+        for lane in controller._lanes.values():
+            _in_turn(lane)
         for key, task in controller._reconciling.items():
             lane = controller._lanes.get(key)
             if lane is None or not lane[0].waits_for_turn or task.ending is not None:
@@ -97,10 +113,15 @@ class Carried:
             raise Violation("5 (no reconcile begins beside an action)", f"{sorted(both)}")
         self._at_work = set(actions), begun
 
+    def was_written(self, row: ActionRow) -> bool:
+        """Whether any boot of its agent began a write for this action."""
+        return (row.action_id, row.generation) in self._begun
+
     def begins(self, write: Write, *, first: bool) -> None:
         """A write enters the runtime; `first` of its command."""
         now, order = self._system.world.now, write.order
         if order is not None:
+            self._begun.add((order.action_id, order.generation))
             self._written.add((write.node, order.boot_id, order.generation, write.truth.name))
         if first and write.deadline is not None and write.deadline < now:
             text = f"{write.truth.name}: began {now - write.deadline:.1f} s after its deadline"
@@ -110,3 +131,11 @@ class Carried:
         if memory is not None and falls and memory < truth.usage.memory and truth.used_since < now - USED_SINCE_S:
             text = f"{truth.name}: {memory} MiB, {truth.usage.memory} are in use"
             raise Violation("17 (memory not below use)", text)
+
+
+def _in_turn(lane: list[Task]) -> None:
+    """Nobody overtakes, and of those that hold nothing only the newest waits."""
+    if ahead := [task.id for task in lane[1:] if task.phase is not Phase.ACCEPTED and task.ending is None]:
+        raise Violation("5 (actions take turns)", f"{ahead} began before {lane[0].id} has ended")
+    if stale := [task.id for task in lane[1:-1] if task.waits_for_turn and not task.resumed_ms]:
+        raise Violation("5 (actions take turns)", f"{stale} wait though {lane[-1].id} came")

@@ -59,11 +59,19 @@ def _chunk(seeds: range) -> list[Result]:
 def many(options: argparse.Namespace) -> int:
     """Look for trouble; 1 when an invariant is violated, or a rule never decided that had to."""
     decided, failed = survey(options)
+    if decided and not failed:
+        rarest_first = sorted(RULES, key=lambda name: len(decided[name]))
+        print("decided in so many seeds:", ", ".join(f"{name} {len(decided[name])}" for name in rarest_first))
+    return judge(options, decided, failed)
+
+
+def judge(options: argparse.Namespace, decided: Decided, failed: list[Result]) -> int:
+    """Tell what a survey found wrong; 1 if there is any."""
     if failed:
         _tell(min(failed, key=lambda result: result.seed), options.lines, options.without)
         return 1
-    idle = [one for one in RULES.values() if one.name not in decided and not one.why]
-    if options.without or options.seeds < ALL_DECIDE_IN or not idle:
+    idle = [one for one in RULES.values() if not decided[one.name] and not one.why]
+    if options.unwatched or options.seeds < ALL_DECIDE_IN or not idle:
         return 0
     for one in idle:
         print(f"rule {one.name} never decided: no history needs it, or one is missing. Without it {one.says}")
@@ -80,7 +88,7 @@ def survey(options: argparse.Namespace) -> tuple[Decided, list[Result]]:
         for part in as_completed(parts):
             for result in part.result():
                 done, steps = done + 1, steps + result.steps
-                for name in result.decided:
+                for name in result.decided if result.violation is None and not options.unwatched else ():
                     decided[name].append(result.seed)
                 if result.violation is not None:
                     failed.append(result)

@@ -6,41 +6,36 @@ Each check derives its truth anew, from the kernel, the records and the frames; 
 from collections import defaultdict
 from typing import TYPE_CHECKING, Any, Final
 
-from components.action_controller.controller import ActionController
 from components.common.component import Output
-from components.policy_manager.manager import PolicyManager
 from components.resource_manager import drift
-from components.resource_manager.manager import ResourceManager
 from components.resource_manager.records import NEVER, ActionRow, Key, Stage, Stamp, WorkloadRecord
 from schemas.codec import Cleared, Frame
-from schemas.enums import DesiredOperation, SyncState, Verdict
+from schemas.enums import SyncState, Verdict
 from schemas.limits import Limits, mismatches
 from schemas.node import NodeSnapshot, StatusReply
 from schemas.resources import (
     ActualReport,
-    DesiredReply,
-    DesiredRequest,
     ResourceState,
-    ValidateReply,
-    ValidateRequest,
 )
 from tests.simulation import renames
-from tests.simulation.allocation import allocation, overfull, rows_of, uncovered, waits
+from tests.simulation.allocation import overfull, rows_of, uncovered, waits
 from tests.simulation.bus import once
 from tests.simulation.carried import Carried
 from tests.simulation.episodes import Episodes
-from tests.simulation.processes import IDLE_TICK_S, Life, Process
+from tests.simulation.fences import Fences
+from tests.simulation.grants import Grants
+from tests.simulation.processes import Process
+from tests.simulation.retained import Retained
 from tests.simulation.spoken import Spoken
+from tests.simulation.step import Step
 from tests.simulation.transitions import Transitions
 from tests.simulation.truth import Truth, Write
-from tests.simulation.uses import Uses
+from tests.simulation.verdicts import Verdicts
 from tests.simulation.world import Violation
 
 if TYPE_CHECKING:
     from tests.simulation.system import System
 
-LATE_S: Final = 2 * IDLE_TICK_S
-"""How late a lease may be ended: ticks are not exact."""
 _ABOUT_COMMANDS: Final = ("node/", "resources/desired/reply", "resources/reconcile")
 
 
@@ -67,12 +62,14 @@ class Monitor:
         self.transitions = Transitions(system)
         self.carried = Carried(system)
         self.released: set[Key] = set()  # a person deleted what was desired: what is in force is nobody's wish
-        self._late: set[str] = set()  # topics of deletions heard while the disk was full: a tick carries them out
+        self._late: dict[str, object] = {}  # by topic, what was heard while the disk was full: a tick takes it in
         self.ledger_lost_at: float | None = None
         self.checked, self.old_copy = 0, False
         self._last_write: dict[tuple[str, str, int], tuple[tuple[int, int], Any]] = {}
-        self._leases: dict[tuple[Life, str], float] = {}
-        self.uses = Uses()
+        self.grants = Grants(system)
+        self.verdicts = Verdicts(system)
+        self.retained = Retained(system)
+        self.fences = Fences()
         self.episodes = Episodes()
         self._before: tuple[dict[Key, WorkloadRecord], dict[str, ActionRow]] = ({}, {})
         self._returned: set[Key] = set()
@@ -86,50 +83,49 @@ class Monitor:
 
     def before(self, process: Process, item: object) -> None:
         """Keep what a turn of ResourceManager may change."""
-        if isinstance(process.component, ResourceManager):
+        if process.name == "resource_manager":
             self.ledger = process.component.ledger
-            self._before = dict(self.ledger.workloads), dict(self.ledger._active_rows)
-            self.transitions.known = dict(self.ledger.generations)
-            self._late = {topic for topic, one in process.component._later.items() if isinstance(one, Cleared)}
-        elif isinstance(process.component, PolicyManager):
+            self._before = dict(self.ledger.workloads.data), dict(self.ledger._active_rows.data)
+            self.transitions.known = dict(self.ledger.generations.data)
+            self._late = dict(process.component._later)
+        elif process.name == "policy_manager":
             self.episodes.before(item)
 
     def after(self, process: Process, item: object, outputs: list[Output]) -> None:
         """Judge what a step changed."""
         self.checked += 1
-        if isinstance(process.component, ResourceManager):
+        if process.name == "resource_manager":
             self._after_turn(process, item, outputs)
-        elif isinstance(process.component, ActionController):
+        elif process.name == "action_controller":
             self.carried.at_work(process.component)
             self.spoken.heard(item, outputs)
-        elif isinstance(process.component, PolicyManager):
+        elif process.name == "policy_manager":
             self.episodes.after(process.component, item)
+        elif process.name != "client":
+            self.fences.take(process.component, item, outputs)
 
     def _after_turn(self, process: Process, item: object, outputs: list[Output]) -> None:
-        workloads, rows = self._before
+        step = Step(process, item, outputs, self.ledger, *self._before)
         if self._life != process.this_life:
             self._life = process.this_life
             self._corrections.clear()  # a new process knows of none
-        self.uses.take(process, item, self.ledger)
-        changed = False
-        renames.follow(self, workloads)
-        for key, record in self.ledger.workloads.items():
-            old = workloads.get(key)
-            if record is not old:
-                changed = True
-                self._record_changed(key, old, record, item)
-        active = self.ledger._active_rows
-        for action_id in {*rows, *active}:
-            if active.get(action_id) is not rows.get(action_id):
-                changed = True
-                self._row_changed(rows.get(action_id), active.get(action_id) or self.ledger.row(action_id))
-        self._grants(process, item, outputs)
+        if item == "tick":
+            self.grants.reservations_end(step)
+        self.retained.take(step)
+        changed = step.changed_records or step.changed_rows or len(step.records) != len(self.ledger.workloads)
+        if not (changed or self._late) and (item == "tick" or type(item) is ResourceState):
+            return  # as most turns do
+        renames.follow(self, step.records)
+        for old, record in step.changed_records:
+            self._record_changed(record.key, old, record, item)
+        for before, row in step.changed_rows:
+            self._row_changed(before, row)
+        self.grants.take(step)
         while self._returned:
             for text in overfull(self.ledger, self.system.settings, self._returned.pop()):
                 self.fail("1 (who returns fits)", text)
-        self.transitions.take(process, item, outputs, workloads, rows)
-        if item == "tick":
-            self._reservations_end(process)
+        self.transitions.take(step)
+        self.verdicts.take(step)
         if changed:
             self._kernel_is_covered()
 
@@ -169,7 +165,7 @@ class Monitor:
     ) -> None:
         dropped = self.wished[key] & (set(old.asked) - set((new.desired or Limits()).asked))
         self.wished[key] -= dropped
-        late = item == "tick" and f"resources/state/{key[0]}/{key[1]}" in self._late
+        late = item == "tick" and isinstance(self._late.get(f"resources/state/{key[0]}/{key[1]}"), Cleared)
         if dropped and not (late or isinstance(item, Cleared)) and same_intention:
             self.fail("12 (desired limits return)", f"{key}: {sorted(dropped)} were dropped by {item!r}")
 
@@ -223,53 +219,6 @@ class Monitor:
         if new.stage is Stage.CLOSED and new.verdict is Verdict.SYNCHRONIZED:
             self.wished[new.key].update(new.target.asked)
 
-    def _grants(self, process: Process, item: object, outputs: list[Output]) -> None:
-        """Invariant 1: whoever rises fits."""
-        granted = any(
-            (isinstance(o, ValidateReply) and o.allowed and isinstance(item, ValidateRequest) and item.reserve)
-            or (
-                isinstance(o, DesiredReply)
-                and o.success
-                and isinstance(item, DesiredRequest)
-                and item.operation is DesiredOperation.RECORD
-            )
-            for o in outputs
-        )
-        if not granted or not isinstance(item, ValidateRequest | DesiredRequest):
-            return
-        node = self.ledger.nodes[item.node]
-        keys = [key for key in self.ledger.workloads if key[0] == item.node]
-        uses = {key: self.uses.of(process, key) for key in keys}
-        now = {key: allocation(self.ledger.workloads[key], rows_of(self.ledger, key), uses[key]) for key in keys}
-        workloads, rows = self._before
-        fresh = item.action_id in self.ledger._active_rows and item.action_id not in rows
-        if fresh and (untold := self.uses.untold(process, item.node, self.ledger)):
-            self.fail("1 (grants fit)", f"granted beside {untold}, whose use nobody has told this process")
-        for key in keys:
-            held = [row for row in rows.values() if row.key == key and row.counts]
-            then = allocation(workloads[key], held, uses[key]) if key in workloads else (0, 0)
-            reserved = self.system.settings.resource_manager.reserved.of(node.total)
-            for place, what in enumerate(("cpu", "memory")):
-                total = sum(amounts[place] for amounts in now.values()) + getattr(reserved, what)
-                if now[key][place] > then[place] and total > getattr(node.total, what):
-                    self.fail("1 (grants fit)", f"{key}: {what} {total} of {getattr(node.total, what)} allocated")
-
-    def _reservations_end(self, process: Process) -> None:
-        """Invariant 9."""
-        if self.system.storage_broken:
-            self._leases.clear()  # that a reservation ended cannot be written down
-            return
-        now = self.system.world.now
-        lease = self.system.settings.resource_manager.lease_s
-        for ids in self.ledger.active.values():
-            for action_id in ids:
-                row = self.ledger._active_rows[action_id]
-                if row.stage is not Stage.RESERVED:
-                    continue
-                since = self._leases.setdefault((process.this_life, f"{action_id}:{row.attempt}"), now)
-                if now - since > lease + LATE_S:
-                    self.fail("9 (reservations end)", f"{action_id} holds room for {now - since:.0f} s")
-
     def said(self, process: Process, frame: Frame) -> None:
         """Judge a frame as it leaves."""
         self.spoken.said(process, frame)
@@ -289,6 +238,8 @@ class Monitor:
             self.wished.clear()  # an old copy may not know that what was wished came true
             self.spoken.ledger_lost = True
             self.transitions.ledger_lost()
+            self.grants.refused.clear()
+            self.retained.new_since = None if old_copy else self.system.world.now
             self.ledger = None
         if self.ledger_lost_at is None or not self.system.central.set_back:
             return

@@ -44,6 +44,8 @@ class Kernel(ContainerRuntime):
         self.node = node
         self.total = total
         self.mood = Mood.WELL
+        self.moody = 0.8
+        """Share of writes that meet its mood."""
         self.containers_by_name: dict[str, Truth] = {}
         self.process: Process | None = None
         self.events: Callable[[], None] = lambda: None
@@ -54,6 +56,8 @@ class Kernel(ContainerRuntime):
         self.timeout_s = timeout_s
         self.origin = node
         self.tells_ends = world.chance(0.7)
+        self.tells_late = False
+        """Whether the proof that a call has ended is on its way until another has broken."""
         self._monitor = monitor
         self._ids = 0
         self._alive_until: dict[str, float] = {}
@@ -201,7 +205,7 @@ class Kernel(ContainerRuntime):
         write = Write(self.node, truth, changes, order, self.origin, deadline)
         self.writing.append(write)
         self._monitor.write_begins(write)
-        mood = self.mood if self.world.chance(0.8) else Mood.WELL
+        mood = self.mood if self.world.chance(self.moody) else Mood.WELL
         if mood is Mood.HANGING:
             self._hang(write)
         took = self.world.rng.random() * (self.timeout_s * 0.9 if mood is Mood.SLOW else 0.05)
@@ -244,7 +248,10 @@ class Kernel(ContainerRuntime):
         self._takes(0.001)
         known = self.tells_ends and self.world.chance(0.8)
         ours = [write for write in self.writing if write.origin == self.origin]
-        return known and all(write.truth.id != container_id for write in ours)
+        ended = known and all(write.truth.id != container_id for write in ours)
+        while ended and self.tells_late and all(write.waits for write in self.writing):
+            self._takes(0.5)
+        return ended
 
     def watch(self, tell: Callable[[Notice], None]) -> None:
         """Changes are told to the agent directly."""

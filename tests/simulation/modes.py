@@ -25,7 +25,7 @@ class Modes:
     def __init__(self, system: "System") -> None:
         self._system = system
         self._rng = Random(f"modes {system.world.seed}")
-        self.drawn = self._rng.random() < MODED
+        self.drawn = not system.staged and self._rng.random() < MODED
         self.parked = False
         """Whether the vehicle parks now."""
         self._before: dict[tuple[str, str], int] = {}

@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from tests.simulation.command import run, survey
+from tests.simulation.command import judge, run, survey
 from tests.simulation.rules import RULES
 from tests.simulation.rules.rule import Rule
 from tests.simulation.rules.weave import leave_out
@@ -41,8 +41,9 @@ class Found:
 
 def table(options: argparse.Namespace) -> int:
     """Print the table, and keep it if it is of all rules; 1 when nothing noticed a rule that does not say why."""
-    decided, _ = survey(options)
-
+    decided, failed = survey(options)
+    if judge(options, decided, failed) and not options.keep_going:
+        return 1
     asked = [(name, decided[name]) for name in options.mutations or RULES]
     found = []
     with multiprocessing.get_context("fork").Pool(options.jobs, maxtasksperchild=1) as pool:
@@ -56,7 +57,7 @@ def table(options: argparse.Namespace) -> int:
         README.write_text(text[: text.index(HEAD)] + HEAD + rows, encoding="utf-8")
     missed = [one.rule.name for one in found if one.seed is None and not one.rule.why]
     print(f"{len(found)} rules, {sum(one.seed is not None for one in found)} noticed; missed: {missed or 'none'}")
-    return 1 if missed else 0
+    return 1 if missed or failed else 0
 
 
 def _hunt(most: int | None, asked: tuple[str, list[int]]) -> Found:

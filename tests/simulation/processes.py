@@ -40,6 +40,7 @@ class _Watched:
     def __init__(self, inner: Component, process: "Process") -> None:
         self._inner = inner
         self._process = process
+        self.concerns, self.raw, self.misread = inner.concerns, inner.raw, inner.misread  # asked at each step
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._inner, name)
@@ -246,7 +247,7 @@ class Process:
         if not self.alive or life != self.life:
             return
         idle = self._work_done == self._work_seen
-        self._interval = min(IDLE_TICK_S, self._interval * 1.5) if idle else TICK_S
+        self._interval = min(IDLE_TICK_S, self._interval * 2) if idle else TICK_S
         self._work_seen = self._work_done
         if not self.paused:
             self.perform(self.dispatcher.tick)
@@ -268,6 +269,7 @@ class Process:
         """Acknowledge a delivery."""
         self.step()
         self._is_synced()
+        self.monitor.spoken.acknowledged(self, delivery)
         self.link.ack(delivery)
         self.step()
 
@@ -308,7 +310,6 @@ class Process:
         self.dispatcher.turn(lambda: list(map(self._delivered, arrived)))
 
     def _delivered(self, delivery: Delivery) -> None:
-        self._work_done += 1
         self.world.note("{} hears {}", self.name, delivery)
         self.dispatcher.delivered(delivery)
 

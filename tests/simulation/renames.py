@@ -14,7 +14,7 @@ def follow(monitor: "Monitor", before: dict[Key, WorkloadRecord]) -> None:
     was = {record.runtime_id: key for key, record in before.items() if record.runtime_id}
     here: dict[str, Key] = {}
     moved = []
-    for key, record in monitor.ledger.workloads.items():
+    for key, record in monitor.ledger.workloads.data.items():
         if record.running and record.runtime_id:
             other = here.setdefault(record.runtime_id, key)
             if other != key:

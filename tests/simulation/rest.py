@@ -4,8 +4,9 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from components.resource_manager.records import Key, WorkloadRecord
-from schemas.enums import Reason, SyncState
+from schemas.enums import ConnectionState, Reason, SyncState
 from schemas.limits import Amount, Limits, mismatches
+from schemas.operations import ComponentStatus
 from schemas.resources import ResourceState
 from schemas.scaling import NodeLoans
 from tests.simulation.allocation import allocation
@@ -30,6 +31,7 @@ def unrest(system: "System") -> Iterator[str]:
             if (node, name) not in ledger.workloads:
                 yield f"11: {node}/{name} is not known to ResourceManager"
     yield from _retained(system)
+    yield from _present(system)
     yield from _loans(system)
     yield from system.modes.unrest()
 
@@ -107,6 +109,20 @@ def _true_reason(system: "System", record: WorkloadRecord, truth: Truth) -> bool
         wanted: int = getattr(desired, f"{what}_limit") or 0
         return bool(taken + reserved + wanted > getattr(node.total, what))
     return False
+
+
+def _present(system: "System") -> Iterator[str]:
+    """Who lives is not called lost, and the broker keeps requests for those in the centre."""
+    for process in system.processes:
+        if not (process.alive and process.link.connected):
+            continue
+        identity = process.link.identity
+        kept = system.broker.retained.get(identity.will.topic) if identity.will else None
+        told = once(kept[1].topic, kept[1].payload) if kept else None
+        if not isinstance(told, ComponentStatus) or told.state is not ConnectionState.READY:
+            yield f"11: {process.name} lives, and is not told to be ready"
+        if process.machine is system.central and not identity.persistent:
+            yield f"18: nothing would wait for {process.name}"
 
 
 def _loans(system: "System") -> Iterator[str]:

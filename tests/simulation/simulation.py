@@ -1,5 +1,6 @@
 """One seed from beginning to end."""
 
+import contextlib
 import itertools
 import logging
 import shutil
@@ -19,6 +20,8 @@ from tests.simulation.bus import once
 from tests.simulation.faults import Faults
 from tests.simulation.rest import unrest
 from tests.simulation.rules.weave import decided
+from tests.simulation.scenes import scene_of
+from tests.simulation.scenes.stage import Scene, Stage
 from tests.simulation.system import System
 from tests.simulation.world import Note, Violation, World
 
@@ -33,6 +36,7 @@ REST_WITHIN_S: Final = 600.0
 _LOOK_EVERY_S: Final = 5.0
 _RESTFUL_LOOKS: Final = 3
 """So many looks in a row without unrest: it will stay so."""
+_NO_CONTEXT: Final = contextlib.nullcontext()
 
 
 @dataclass(frozen=True)
@@ -57,9 +61,10 @@ def simulate(seed: int, *, listener: Callable[[Note], None] | None = None) -> Re
     decided.clear()
     _prepare()
     violation = None
-    system = System(world, directory)
+    scene = scene_of(seed)
+    system = System(world, directory, scene.drift if scene else ())
     try:
-        _run(system)
+        _run(system, scene)
     except Violation as found:
         violation = str(found)
         world.note("VIOLATION {}", violation)
@@ -83,6 +88,8 @@ class _Numbers:
 def _prepare() -> None:
     """Have nothing random or of this machine, each frame read once for all, and times that fit a history."""
     vars(dispatch).update(_decode=once, uuid=_Numbers())
+    # Nobody reads the log.
+    vars(dispatch).update(about=lambda **_: _NO_CONTEXT, Happened=lambda _: SimpleNamespace(sent=lambda *_: None))
     vars(status)["version"] = lambda: "simulated"
     vars(drift).update(AGAIN_WITHIN_S=CONTEST_S[0], QUIET_S=CONTEST_S[1])
     vars(meters)["REMEMBERED_S"] = LENT_AFTER_S
@@ -90,13 +97,15 @@ def _prepare() -> None:
     vars(closer).update(REMEMBERED_S=LENT_AFTER_S, LOOK_S=1.0, USUAL_MAX_S=0.0)
 
 
-def _run(system: System) -> None:
-    world = system.world
+def _run(system: System, scene: Scene | None) -> None:
     faults = Faults(system)
-    faults.plan()
-    system.modes.plan(faults.until)
     system.start()
-    world.run(faults.until)
+    if scene is None:
+        faults.plan()
+        system.modes.plan(faults.until)
+        system.world.run(faults.until)
+    else:
+        Stage(faults).play(scene)
     faults.heal()
     _come_to_rest(system)
     system.modes.come_and_go(_come_to_rest)

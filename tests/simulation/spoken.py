@@ -1,17 +1,17 @@
 """What may be said: invariants 1 (on disk first), 6 and 7, judged by every frame as it leaves its process."""
 
-import sqlite3
 from typing import TYPE_CHECKING, Final
 
 from pydantic import TypeAdapter
 
+from broker.bus import Delivery
 from components.common.component import Output
 from components.resource_manager.records import ActionRow, Stage
 from schemas.codec import Frame
 from schemas.enums import ActionOutcome, Reason, Verdict
 from schemas.performance import PerfOutcome
-from schemas.resources import DesiredReply, ValidateReply
-from schemas.scaling import ScalingStatus
+from schemas.resources import DesiredReply, ValidateReply, ValidateRequest
+from schemas.scaling import ScalingAction, ScalingStatus
 from tests.simulation.bus import once
 from tests.simulation.processes import Process
 from tests.simulation.world import Violation
@@ -46,7 +46,9 @@ class Spoken:
         """By request: why a validation was refused."""
         self._answered: dict[str, float] = {}
         """When each answer to a validation was said."""
-        self._judged: dict[tuple[str, int], float] = {}
+        self._asked: dict[tuple[str, int], float] = {}
+        """When each attempt at a validation was said first."""
+        self._requests: set[str] = set()
         self._began = 0.0
         """When ActionController last started."""
 
@@ -66,6 +68,10 @@ class Spoken:
             if isinstance(reply, ValidateReply):
                 self._answered[reply.id] = self._system.world.now
                 self._same_refusal(reply)
+        elif frame.topic == "resources/validate":
+            asked = once(frame.topic, frame.payload)
+            assert isinstance(asked, ValidateRequest)
+            self._asks_anew(asked)
         elif frame.topic == "perf/outcome":
             outcome = once(frame.topic, frame.payload)
             if isinstance(outcome, PerfOutcome):
@@ -80,6 +86,14 @@ class Spoken:
                 if status.action_id not in self.excused:
                     self._one_final(status)
 
+    def acknowledged(self, process: Process, delivery: Delivery) -> None:
+        """The broker forgets what is acknowledged: by then an action is on disk, or was answered."""
+        if delivery.topic == "scaling/action" and process.name == "action_controller":
+            action = once(delivery.topic, delivery.payload)
+            new = isinstance(action, ScalingAction) and action.action_id not in self.heard_of and action.action_id
+            if new and self._system.disk.action("action_controller", new) is None:
+                self._fail("24 (acknowledged after its effect)", f"{new}: a crash would lose it")
+
     def heard(self, item: object, outputs: list[Output]) -> None:
         """A turn of ActionController: what was answered to an earlier life of it moves nothing."""
         now = self._system.world.now
@@ -89,14 +103,15 @@ class Spoken:
         if outputs and self._answered.get(item.id, now) < self._began:
             self._fail("14 (decided on the present)", f"{item.in_reply_to}: its answer is of an earlier life")
 
-    def _judged_anew(self, reply: ValidateReply) -> None:
-        """Who asks again after a crash is not refused for what was so before it."""
-        action_id, _, asked = reply.in_reply_to.rsplit(":", 2)
-        attempt = int(asked.partition(".")[0])
-        judged = self._judged.setdefault((action_id, attempt), self._system.world.now)
-        excused = action_id in self.excused or self._system.central.set_back
-        if attempt > 1 and judged < self._began and not excused:
-            self._fail("14 (decided on the present)", f"{reply.in_reply_to}: was judged before the crash")
+    def _asks_anew(self, asked: ValidateRequest) -> None:
+        """Who asks again after a crash does not use an attempt of long before it: its refusal would be stale."""
+        now, action_id = self._system.world.now, str(asked.action_id)
+        first = self._asked.setdefault((action_id, asked.attempt), now)
+        waited = now - self._asked.get((action_id, 1), now)
+        excused = asked.id in self._requests or action_id in self.excused or self._system.central.set_back
+        self._requests.add(asked.id)
+        if 1 < asked.attempt < waited - 2 and first < self._began and not excused:
+            self._fail("14 (decided on the present)", f"{asked.id}: was judged before the crash")
 
     def _same_refusal(self, reply: ValidateReply) -> None:
         """The same attempt is refused for the same reason, unless a later one came, or a verdict."""
@@ -106,7 +121,6 @@ class Spoken:
         )
         if passing or self.ledger_lost or asked is None or asked.dry_run:
             return
-        self._judged_anew(reply)
         known = self._refused.setdefault(reply.in_reply_to, reply.reason)
         if known is not reply.reason:
             self._fail("6 (a repeat gets the same answer)", f"{reply.in_reply_to}: {known}, then {reply.reason}")
@@ -140,13 +154,8 @@ class Spoken:
         asked = self._system.requester.asked.get(action_id)
         if asked is not None and asked.dry_run:
             return
-        path = self._system.path("resource_manager")
-        disk = sqlite3.connect(f"file:{path}?mode=ro", uri=True)
-        try:
-            found = disk.execute("SELECT body FROM actions WHERE action_id = ?", (action_id,)).fetchone()
-        finally:
-            disk.close()
-        row = _ROW.validate_json(found[0]) if found else None
+        found = self._system.disk.action("resource_manager", action_id)
+        row = _ROW.validate_json(found["body"]) if found else None
         if row is None or (isinstance(reply, DesiredReply) and row.stage is Stage.RESERVED):
             self._fail("1 (on disk before it is said)", f"{action_id}: granted, on disk is {row and row.stage}")
 
@@ -160,6 +169,9 @@ class Spoken:
         if known is not None and not same_final(known, status):
             text = f"{status.action_id}: {known.outcome} {known.reason}, then {status.outcome} {status.reason}"
             self._fail("6 (one final status)", text)
+        kept = self._system.disk.action("action_controller", status.action_id) if known is None else None
+        if kept is not None and kept["final"] is None:
+            self._fail("6 (on disk before it is said)", f"{status.action_id}: a crash would begin it again")
         self._finals.setdefault(status.action_id, status)
         self._final_is_verdict(status)
 

@@ -32,6 +32,7 @@ from schemas.scaling import ScalingAction
 from schemas.topics import Role
 from tests.fixtures.store import MemoryStore
 from tests.simulation.bus import Broker, once
+from tests.simulation.disk import Disk
 from tests.simulation.invariants import Monitor
 from tests.simulation.kernel import Kernel
 from tests.simulation.modes import PARKING, Modes
@@ -45,6 +46,8 @@ SETTINGS = Settings(
     action_controller=ActionControllerSettings(retries=2, retry_interval_s=1, deadline_ms=5000),
 )
 
+BORN_WITH: Final = Limits(cpu_limit=1000, memory_limit=512)
+"""The containers of a scene."""
 SMALL_CPU: Final = 2000
 LENDING: Final = 0.3
 """In so many seeds everybody lends room. Drawn apart, so that the others are the histories they were."""
@@ -53,9 +56,12 @@ LENDING: Final = 0.3
 class System:
     """All processes and nodes of one simulation."""
 
-    def __init__(self, world: World, directory: Path) -> None:
+    def __init__(self, world: World, directory: Path, staged: tuple[str, ...] = ()) -> None:
+        """`staged`: what may be done about drift in a scene, for which the system is plain; none: all is drawn."""
+        self.staged = bool(staged)
         self.world = world
         self.directory = directory
+        self.disk = Disk(self.path)
         self.settings = SETTINGS
         self.broker = Broker(world)
         self.monitor = Monitor(self)
@@ -65,18 +71,18 @@ class System:
         self.requester = Requester()
         self.storage_broken = False
         self._ids = 0
-        self.broker.witness = self._arrived
+        self.broker.witnesses.append(self._arrived)
         rng = world.rng
-        drift = rng.choice(("enforce", "enforce", "enforce", "report", "adopt"))
+        drift = rng.choice(staged or ("enforce", "enforce", "enforce", "report", "adopt"))
         ledger = self.settings.resource_manager.model_copy(update={"drift": drift})
         agent = self.settings.node_agent.model_copy(update={"settle_s": rng.choice((8.0, 8.0, 25.0))})
         self.settings = self.settings.model_copy(update={"resource_manager": ledger, "node_agent": agent})
-        self.lends = Random(f"lends {world.seed}").random() < LENDING
+        self.lends = not staged and Random(f"lends {world.seed}").random() < LENDING
         self.modes = Modes(self)
         lending = (PolicySettings(lend=True),) if self.lends else ()
         parking = (PARKING.model_copy(update={"lend": self.lends}),) if self.modes.drawn else ()
         self.settings = self.settings.model_copy(update={"policy": (*lending, *parking)})
-        for number in range(1, rng.randint(1, 2) + 1):
+        for number in range(1, 2 if staged else rng.randint(2, 3)):
             self._add_node(f"n{number}")
         self.resource_managers = [self._process("resource_manager", self.central, self._build_resource_manager)]
         self.action_controllers = [self._process("action_controller", self.central, self._build_action_controller)]
@@ -106,6 +112,7 @@ class System:
             process.starts_again = False
             process.kill()
             process.release()
+        self.disk.close()
 
     def path(self, name: str) -> Path:
         """Of a database."""
@@ -152,6 +159,7 @@ class System:
 
     def replace_database(self, name: str, *, old_copy: bool) -> None:
         """Lose a database, or put the old copy in its place. Its process must be dead."""
+        self.disk.close()
         for suffix in ("", "-wal", "-shm"):
             path = self.path(name).with_name(self.path(name).name + suffix)
             path.unlink(missing_ok=True)
@@ -159,7 +167,7 @@ class System:
             if old_copy and copy.exists():
                 shutil.copy(copy, path)
 
-    def lose_database(self, name: str, *, old_copy: bool, away_s: float) -> None:
+    def lose_database(self, name: str, *, old_copy: bool, away_s: float = 0.5) -> None:
         """End a process, take its database away, and start it again."""
         process: Process = getattr(self, name)
         what = "restored from an old copy" if old_copy else "lost"
@@ -193,7 +201,7 @@ class System:
         state = self.retained_state(*record.key)
         return state is not None and (state.generation, state.desired) == (record.generation, record.desired)
 
-    def _arrived(self, sender: str, frame: Frame) -> None:
+    def _arrived(self, frame: Frame) -> None:
         """Note that an action that is said once is at the broker, and that ActionController will get it."""
         if (
             frame.topic == "scaling/action"
@@ -228,14 +236,18 @@ class System:
     def _add_node(self, node: str) -> None:
         rng = self.world.rng
         total = Amount(cpu=rng.choice((4000, 6000, 8000)), memory=rng.choice((4096, 8192)))
-        if self.lends:
+        if self.staged:
+            total = Amount(cpu=4000, memory=4096)
+        elif self.lends:
             total = Amount(cpu=SMALL_CPU, memory=total.memory)  # else nobody would be short of it
         agent = self.settings.node_agent
         kernel = Kernel(self.world, node, total, agent.settle_s, agent.call_timeout_s, self.monitor)
         self.kernels[node] = kernel
-        for number in range(1, rng.randint(1, 3) + 1):
+        for number in range(1, 3 if self.staged else rng.randint(2, 4)):
             born_with = Limits(cpu_limit=rng.choice((500, 1000)), memory_limit=rng.choice((256, 512)))
-            if rng.random() < 0.15:
+            if self.staged:
+                born_with = BORN_WITH
+            elif rng.random() < 0.15:
                 born_with = born_with.only({rng.choice(("cpu_limit", "memory_limit", ""))})
             kernel.create(f"w{number}", "image-a", born_with, Amount(cpu=rng.choice((100, 300)), memory=100))
         store = MemoryStore()

@@ -3,6 +3,7 @@
 Like all invariants derived from what was heard and said, not from the code that is looked at.
 """
 
+import math
 from typing import TYPE_CHECKING, Any, Final
 
 from components.common.component import Output
@@ -14,6 +15,7 @@ from schemas.node import NodeInfo, NodeSnapshot, StatusReply
 from schemas.resources import ActualReport, ResourceState, ValidateReply, ValidateRequest
 from tests.simulation.absences import Absences
 from tests.simulation.processes import Life, Process
+from tests.simulation.step import Step
 from tests.simulation.world import Violation
 
 if TYPE_CHECKING:
@@ -69,31 +71,32 @@ class Transitions:
         if isinstance(message, NodeSnapshot):
             self._seen[message.node, (message.boot_id, message.seq)] = self._system.world.now
         elif frame.topic.endswith("status/get") and message.id.startswith("lease:"):
-            self._asked.setdefault((process.this_life, message.id.partition(":")[2]), self._system.world.now)
+            about, now = (process.this_life, message.id.partition(":")[2]), self._system.world.now
+            self._asked.setdefault(about, now)
+            lasted = now - self._recorded.get(about, -math.inf)
+            if lasted < self._system.settings.resource_manager.lease_s:
+                self._fail("9 (a lease lasts)", f"{about[1]}: over {lasted:.1f} s after the last news")
 
-    def take(self, process: Process, item: object, outputs: list[Output], records: Records, rows: Rows) -> None:
+    def take(self, step: Step) -> None:
         """Judge what a turn did to what was there before."""
+        process, item, records, rows = step.process, step.item, step.records, step.rows
         life = process.this_life
         began = self._began.setdefault(life, self._system.world.now)
         ledger = self._system.monitor.ledger
         if self._system.monitor.ledger_lost_at is not None and self._is_learning(item):
             self._learnt.add(life)
-        self._waits_when_lost(life, began, item, outputs, rows)
+        self._waits_when_lost(life, began, item, step.outputs, rows)
         away_now = {node for node, agent in process.component.live.agents.items() if agent.away}
         self._absences.judge(ledger, item, records, away_now, written=not self._system.storage_broken)
-        for key, record in ledger.workloads.items():
-            old = records.get(key)
-            if record is not old:
-                self._record(key, old, record, item)
-        for action_id in {*rows, *ledger._active_rows}:
-            if ledger._active_rows.get(action_id) is not rows.get(action_id):
-                now = ledger._active_rows.get(action_id) or ledger.row(action_id)
-                self._row(life, rows.get(action_id), now, item, records)
+        for old, record in step.changed_records:
+            self._record(record.key, old, record, item)
+        for before, row in step.changed_rows:
+            self._row(life, before, row, item, records)
         if isinstance(item, ActualReport):
             self._repeat_changes_nothing(item, rows)
         if isinstance(item, NodeInfo | NodeSnapshot | StatusReply):
             self._boots[item.node] = max(item.boot_id, self._boots.get(item.node, 0))
-            for record in ledger.workloads.values():
+            for record in ledger.workloads.data.values():
                 begun = record.reconcile if record.node == item.node else None
                 if begun is not None and begun.boot_id < item.boot_id:
                     self._fail("15 (earlier boots do nothing)", f"{begun} goes on in boot {item.boot_id}")
@@ -285,6 +288,7 @@ class Transitions:
         if self._system.monitor.ledger_lost_at is not None:
             return  # it may take what an action gave that it forgot for given by somebody else
         observed = isinstance(item, NodeSnapshot | StatusReply) or item == "tick"
+        observed = observed or (isinstance(item, ActualReport) and new.last_failure is old.last_failure)
         if not observed or new.generation == old.generation or new.sync_state is SyncState.FAILED:
             return
         before, given = (old.desired or Limits()).asked, self._system.kernels[key[0]].given

@@ -30,7 +30,7 @@ class Uses:
                 news = record is not None and record.stamp == (told.boot_id, told.seq)
                 if news and container.actual is not None:
                     self._measured[life][key] = container.usage
-        for key in self._measured[life].keys() - ledger.workloads.keys():
+        for key in self._measured[life].keys() - ledger.workloads.data.keys():
             del self._measured[life][key]  # let go; one that comes back under its name is another
 
     def of(self, process: Process, key: Key) -> Amount | None:
@@ -41,7 +41,7 @@ class Uses:
         """A running container without a limit, on a node that has not spoken in this life; "": there is none."""
         if node in self._spoken[process.this_life]:
             return ""
-        for record in ledger.workloads.values():
+        for record in ledger.workloads.data.values():
             limits = record.actual
             open_ended = limits is not None and (limits.cpu_limit is None or limits.memory_limit is None)
             if record.node == node and record.running and not record.dormant and open_ended:

@@ -60,6 +60,7 @@ class World:
     def __post_init__(self) -> None:
         self.rng = random.Random(self.seed)
         self._heap: list[tuple[float, int, Callable[..., None], tuple[Any, ...]]] = []
+        self._until = 0.0
         self._order = itertools.count()
         self._notes = itertools.count(1)
 
@@ -73,10 +74,15 @@ class World:
 
     def run(self, until: float) -> None:
         """Let time pass, doing everything that is due in between. Raises Violation."""
-        while self._heap and self._heap[0][0] <= until:
+        self._until = until
+        while self._heap and self._heap[0][0] <= self._until:
             self.now, _, what, args = heapq.heappop(self._heap)
             what(*args)
-        self.now = until
+        self.now = self._until
+
+    def interrupt(self) -> None:
+        """Have `run` return at the present moment."""
+        self._until = self.now
 
     def note(self, text: str, *things: Any) -> None:
         """Write a line of history; `text` is a format for `things`."""

@@ -75,7 +75,6 @@ RULES: Final = (
         _CONTROLLER + "_begin_next",
         "self._lanes[key][0]",
         "self._lanes[key][-1]",
-        why="whoever waits comes to an end in any order; this one is only fair",
     ),
     rule(
         "validation-of-this-life",

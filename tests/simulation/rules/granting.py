@@ -96,7 +96,6 @@ RULES: Final = (
         _RECORDING + "_misfit",
         "why_no_room(turn, record, row.target) if record.withheld else None",
         "None",
-        why="a container has to come back without room between its validation and its RECORD",
     ),
     rule(
         "record-again-same-answer",
@@ -160,7 +159,6 @@ RULES: Final = (
         _ENDING + "lease_answered",
         "here is not None and here.busy",
         "False",
-        why="a call has to hang at the end of a lease, and its action has to be recorded still",
     ),
     rule(
         "generations-stay",
@@ -168,7 +166,6 @@ RULES: Final = (
         _LEDGER + "Ledger.keep",
         "record.generation > self.generations.get(record.key, 0)",
         "False",
-        why="a workload must be released, removed, and come back after its agent alone was started again",
     ),
     rule(
         "generations-begin-late",
@@ -181,9 +178,8 @@ RULES: Final = (
         "generation-above-fence",
         "generations do not heed what an agent was sent before the ledger was lost",
         _LEDGER + "Ledger.next_generation",
-        "record.fence.generation if record.fence else 0",
-        "0",
-        why="new generations begin at the clock, which must have been set back when the ledger was lost",
+        "max(base, record.generation, self.generations.get(record.key, 0), fenced)",
+        "max(base, record.generation, self.generations.get(record.key, 0) * (fenced <= record.generation))",
     ),
     rule(
         "kept-before-said",
@@ -216,5 +212,33 @@ RULES: Final = (
         _MANAGER + "failed",
         "isinstance(item, Retained) and len(self._later) < LATER_MAX",
         "False",
+    ),
+    rule(
+        "abandon-leaves-row",
+        "the ABANDON of an unknown action leaves no row",
+        _RECORDING + "_abandon",
+        "row = ActionRow(request.action_id, request.node, request.workload_id, Stage.CLOSED)",
+        "return Ended(Verdict.FAILED, Reason.SUPERSEDED)",
+    ),
+    rule(
+        "refusal-leaves-row",
+        "a refused validation leaves no row",
+        _ADMISSION + "_judge",
+        "free(turn, replace(fresh, reason=refusal.reason, message=refusal.message))",
+        "pass",
+    ),
+    rule(
+        "no-rise-no-room",
+        "on an overfull node even less is refused",
+        "components.resource_manager.room:_short",
+        "more <= max(0, free)",
+        "more <= free",
+    ),
+    rule(
+        "whole-desired-answered",
+        "a RECORD is answered with its target alone",
+        _RECORDING + "decide",
+        "record.desired if record else None",
+        "request.target if record else None",
     ),
 )

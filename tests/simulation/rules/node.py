@@ -174,7 +174,6 @@ RULES: Final = (
         _SETTLING + "_end",
         "self._until.get(container_id) == breaks[container_id]",
         "True",
-        why="a look into /proc would have to take longer than a call may take effect late",
     ),
     rule(
         "writes-remembered",

@@ -135,7 +135,7 @@ RULES: Final = (
     ),
     rule(
         "unlimited-recognized",
-        "a rebuilt limit that stands for unlimited counts whole",
+        "a limit that stands for unlimited counts whole",
         _AGENTS + "recognize_unlimited",
         "value is not None and (value > total or (value == total and share > 0))",
         "False",

@@ -56,6 +56,7 @@ class RuleGoneError(Exception):
             f"rule {rule.name}: {edit.old!r} is {found} times in {edit.where}, not once. Its code has changed: "
             "tell in tests/simulation/rules what it is now, or remove the rule together with its code."
         )
+        self.rule = rule
 
 
 def rule(
@@ -130,7 +131,7 @@ def _woven(tree: ast.Module, edits: Iterable[tuple[Rule, Edit]], weave: Weave) -
         new = ast.parse(edit.new).body
         if isinstance(old, ast.Expr) and isinstance(new[0], ast.Expr):
             old = old.value
-        same = [_whole(node, tree) for node in _walk(tree, edit.where) if _same(node, old)]
+        same = [_whole(node, _walk(tree, edit.where)) for node in _walk(tree, edit.where) if _same(node, old)]
         if len(same) != 1:
             raise RuleGoneError(one, edit, len(same))
         makes[id(same[0])].append(partial(_make, weave, one, edit, new))
@@ -143,9 +144,9 @@ def _same(one: ast.AST, other: ast.AST) -> bool:
     return type(one) is type(other) and ast.dump(one) == ast.dump(other)
 
 
-def _whole(node: ast.AST, tree: ast.Module) -> ast.AST:
+def _whole(node: ast.AST, near: Iterable[ast.AST]) -> ast.AST:
     """The statement, if the expression is all of one: it is there for what it does."""
-    around = (n for n in ast.walk(tree) if isinstance(n, ast.Expr) and n.value is node)
+    around = (n for n in near if isinstance(n, ast.Expr) and n.value is node)
     return next(around, node)
 
 

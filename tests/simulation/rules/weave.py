@@ -9,17 +9,25 @@ from collections.abc import Callable, Iterator, Sequence
 from types import CodeType, FunctionType
 from typing import Any
 
-from tests.simulation.rules.rule import WEIGH, Rule, path_of, watched, without
+from tests.simulation.rules.rule import WEIGH, Rule, RuleGoneError, path_of, watched, without
 
 decided: set[str] = set()
 """Rules that changed what came of them since this was last emptied."""
 
 
 def watch(rules: Sequence[Rule]) -> None:
-    """Have rules tell from now on when they decide."""
+    """Have rules tell from now on when they decide. One whose code is gone is named, and never decides."""
     vars(builtins)[WEIGH] = _weigh
     modules = {edit.module for one in rules for edit in one.edits}
-    _replace({name: watched(_read(name), rules, name) for name in modules})
+    _replace({name: _watched(name, rules) for name in modules})
+
+
+def _watched(module: str, rules: Sequence[Rule]) -> ast.Module:
+    try:
+        return watched(_read(module), rules, module)
+    except RuleGoneError as error:
+        print(error)
+        return _watched(module, [one for one in rules if one is not error.rule])
 
 
 def leave_out(gone: Rule) -> None:
