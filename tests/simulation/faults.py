@@ -64,6 +64,7 @@ class Faults:
     def plan_few(self, count: int) -> None:
         """Draw so many faults beside a scene. Only the scene loses a database."""
         self.until = BESIDE_S if count else 0.0
+        self.system.broker.weather.slow = 0.02 * count
         self.system.broker.weather.doubled = self.rng.choice((0.0, 0.1))
         kinds = [kind for kind in KINDS if kind.name != "database"]
         for _ in range(count):

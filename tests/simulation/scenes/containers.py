@@ -27,8 +27,10 @@ def restart_before_the_report(stage: Stage) -> Script:
 def created_anew_in_an_action(stage: Stage) -> Script:
     """A container is created anew before a failure is reported: as it was, with other limits, of another image."""
     yield from stage.scale(cpu=1500)
+    stage.create(Limits(cpu_limit=800, memory_limit=512))  # and once when nothing is under way
+    yield 5
     stage.runtime(Mood.FAILING)
-    for cpu, image in ((1000, "image-a"), (600, "image-a"), (600, "image-b")):
+    for cpu, image in ((800, "image-a"), (600, "image-a"), (600, "image-b")):
         stage.hold("resources/actual")
         yield from stage.scale(cpu=2000)
         stage.create(Limits(cpu_limit=cpu, memory_limit=512), image)
