@@ -93,7 +93,7 @@ class Broker:
             return rng.random() * late
         if rng.random() < self.weather.slow:
             return rng.random() * self.weather.slow_s
-        return 0.001 + rng.random() * 0.01
+        return 0.001 + rng.random() * self.weather.jitter_s
 
     def attach(self, link: "Link") -> bool:
         """Open the session of a client; whether it was there before. Another holder of its id is thrown out."""

@@ -15,7 +15,7 @@ from tests.simulation.simulation import Result, simulate
 
 _CHUNK: Final = 10
 ALL_DECIDE_IN: Final = 2000
-"""In so many seeds every rule has to decide something, unless it says why not."""
+"""In so many seeds every rule has to decide something."""
 
 Decided = defaultdict[str, list[int]]
 """By rule: the seeds in which it decided, in order."""
@@ -57,7 +57,7 @@ def _chunk(seeds: range) -> list[Result]:
 
 
 def many(options: argparse.Namespace) -> int:
-    """Look for trouble; 1 when an invariant is violated, or a rule never decided that had to."""
+    """Look for trouble; 1 when an invariant is violated, or a rule never decided."""
     decided, failed = survey(options)
     if decided and not failed:
         rarest_first = sorted(RULES, key=lambda name: len(decided[name]))
@@ -70,7 +70,7 @@ def judge(options: argparse.Namespace, decided: Decided, failed: list[Result]) -
     if failed:
         _tell(min(failed, key=lambda result: result.seed), options.lines, options.without)
         return 1
-    idle = [one for one in RULES.values() if not decided[one.name] and not one.why]
+    idle = [one for one in RULES.values() if not decided[one.name]]
     if options.unwatched or options.seeds < ALL_DECIDE_IN or not idle:
         return 0
     for one in idle:

@@ -8,7 +8,7 @@ from tests.simulation.container_faults import ContainerFaults
 from tests.simulation.moments import MOMENTS
 from tests.simulation.people import People
 from tests.simulation.truth import Mood
-from tests.simulation.weather import EXCHANGES, OBSERVATIONS, Aim
+from tests.simulation.weather import EXCHANGES, OBSERVATIONS, Aim, Weather
 from tests.simulation.world import some
 
 if TYPE_CHECKING:
@@ -64,8 +64,7 @@ class Faults:
     def plan_few(self, count: int) -> None:
         """Draw so many faults beside a scene. Only the scene loses a database."""
         self.until = BESIDE_S if count else 0.0
-        self.system.broker.weather.slow = 0.02 * count
-        self.system.broker.weather.doubled = self.rng.choice((0.0, 0.1))
+        self.system.broker.weather = Weather(slow=0.02 * count, jitter_s=0.01 * count)
         kinds = [kind for kind in KINDS if kind.name != "database"]
         for _ in range(count):
             self.world.at(self.rng.uniform(3.0, self.until), self._strike, kinds, [one.weight for one in kinds])

@@ -35,12 +35,12 @@ class Found:
 
     def __str__(self) -> str:
         missed = f"nothing in {self.looked} of them" if self.looked else "it never decided"
-        by = self.by or self.rule.why or missed
+        by = self.by or missed
         return f"| `{self.rule.name}`: {self.rule.says} | {self.decided} | {self.seed or '–'} | {by} |"
 
 
 def table(options: argparse.Namespace) -> int:
-    """Print the table, and keep it if it is of all rules; 1 when nothing noticed a rule that does not say why."""
+    """Print the table, and keep it if it is of all rules; 1 when nothing noticed a rule."""
     decided, failed = survey(options)
     if judge(options, decided, failed) and not options.keep_going:
         return 1
@@ -55,7 +55,7 @@ def table(options: argparse.Namespace) -> int:
         text = README.read_text(encoding="utf-8")
         rows = "".join(f"{one}\n" for one in found)
         README.write_text(text[: text.index(HEAD)] + HEAD + rows, encoding="utf-8")
-    missed = [one.rule.name for one in found if one.seed is None and not one.rule.why]
+    missed = [one.rule.name for one in found if one.seed is None]
     print(f"{len(found)} rules, {sum(one.seed is not None for one in found)} noticed; missed: {missed or 'none'}")
     return 1 if missed or failed else 0
 

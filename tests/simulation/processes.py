@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 from greenlet import getcurrent, greenlet  # type: ignore[import-untyped]  # has no stubs
 
 from broker.bus import BusCounts, BusEvent, Connected, Delivery, Disconnected
-from components.common.component import Call, CallFailed, Component, Instant, Output
+from components.common.component import Call, CallFailed, Component, Instant
 from components.common.shell.dispatch import Dispatcher
 from components.common.shell.identity import identity_of
 from components.common.shell.status import OwnStatus
@@ -15,6 +15,7 @@ from components.common.storage import StorageError
 from components.node_agent.work import Done, Work
 from schemas.codec import Frame
 from tests.simulation.bus import Broker, Link
+from tests.simulation.watched import Bug, Killed, Watched
 from tests.simulation.world import Machine, Violation, World
 
 if TYPE_CHECKING:
@@ -28,67 +29,6 @@ TICK_S: Final = 0.5
 """Between two ticks while something happens."""
 IDLE_TICK_S: Final = 3.0
 """And at most, while nothing does: the ticks of a real process would take most of the time of a simulation."""
-
-
-class Killed(BaseException):
-    """The process is killed at this step."""
-
-
-class _Watched:
-    """A component that is looked at around every step. Everything else is the component's."""
-
-    def __init__(self, inner: Component, process: "Process") -> None:
-        self._inner = inner
-        self._process = process
-        self.concerns, self.raw, self.misread = inner.concerns, inner.raw, inner.misread  # asked at each step
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._inner, name)
-
-    def handle(self, item: Any, now: Instant) -> list[Output]:
-        return self._watch(item, lambda: self._inner.handle(item, now))
-
-    def tick(self, now: Instant) -> list[Output]:
-        return self._watch("tick", lambda: self._inner.tick(now))
-
-    def connected(self, now: Instant) -> list[Output]:
-        return self._watch("connected", lambda: self._inner.connected(now))
-
-    def disconnected(self, now: Instant) -> None:
-        self._inner.disconnected(now)
-
-    def start(self, now: Instant) -> list[Output]:
-        return self._watch("start", lambda: self._inner.start(now))
-
-    def sync(self) -> None:
-        self._process.step()
-        self._inner.sync()
-
-    def _watch(self, item: Any, work: Callable[[], list[Output]]) -> list[Output]:
-        process = self._process
-        process.step()
-        aimed = process.strikes(item)
-        if aimed and process.rng.random() < 0.2:
-            raise Killed  # before anything of it is done
-        process.monitor.before(process, item)
-        try:
-            outputs = work()
-        except StorageError:
-            raise
-        except Exception as error:
-            raise Bug(process, item, error) from error
-        process.monitor.after(process, item, outputs)
-        if aimed:
-            process.kill_in = process.rng.randint(1, 1 + 2 * len(outputs))  # of what is to be said, some goes out
-        process.step()
-        return outputs
-
-
-class Bug(BaseException):
-    """A component raised what it should not."""
-
-    def __init__(self, process: "Process", item: object, error: Exception) -> None:
-        super().__init__(f"{process.name} raised {type(error).__name__}: {error} on {item!r}")
 
 
 class Process:
@@ -156,7 +96,7 @@ class Process:
         component = self.component
         boot_id = component.boot_id or self.now().epoch_ms
         status = OwnStatus(component.role, component.instance, boot_id)
-        watched: Any = _Watched(component, self)
+        watched: Any = Watched(component, self)
         self.dispatcher = Dispatcher(watched, self, status, self._submit, now=self.now, retry_after_s=(0.0, 0.0))
         self.link = Link(self.broker, identity_of(component, status), self._event)
         self.perform(self.dispatcher.start)

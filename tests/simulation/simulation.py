@@ -8,10 +8,10 @@ import tempfile
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from types import SimpleNamespace
+from types import ModuleType, SimpleNamespace
 from typing import Final
 
-from components.common.shell import dispatch, status
+from components.common.shell import dispatch, outbox, status
 from components.node_agent import closer, meters
 from components.resource_manager import drift
 from schemas.enums import SyncState
@@ -75,26 +75,22 @@ def simulate(seed: int, *, listener: Callable[[Note], None] | None = None) -> Re
     return Result(seed, violation, tuple(world.history), steps, actions, frozenset(decided))
 
 
-class _Numbers:
-    """In place of the module `uuid`: ids of messages are part of a history."""
-
-    def __init__(self) -> None:
-        self._count = itertools.count(1)
-
-    def uuid4(self) -> SimpleNamespace:
-        return SimpleNamespace(hex=f"{next(self._count):032d}")
-
-
 def _prepare() -> None:
     """Have nothing random or of this machine, each frame read once for all, and times that fit a history."""
-    vars(dispatch).update(_decode=once, uuid=_Numbers())
-    # Nobody reads the log.
-    vars(dispatch).update(about=lambda **_: _NO_CONTEXT, Happened=lambda _: SimpleNamespace(sent=lambda *_: None))
-    vars(status)["version"] = lambda: "simulated"
-    vars(drift).update(AGAIN_WITHIN_S=CONTEST_S[0], QUIET_S=CONTEST_S[1])
-    vars(meters)["REMEMBERED_S"] = LENT_AFTER_S
+    numbers = itertools.count(1)  # ids of messages are part of a history
+    _replace(outbox, os=SimpleNamespace(urandom=lambda _size: bytes.fromhex(f"{next(numbers):032d}")))
+    _replace(outbox, Happened=lambda _log: SimpleNamespace(sent=lambda *_: None))  # nobody reads the log
+    _replace(dispatch, _decode=once, about=lambda **_: _NO_CONTEXT)
+    _replace(status, version=lambda: "simulated")
+    _replace(drift, AGAIN_WITHIN_S=CONTEST_S[0], QUIET_S=CONTEST_S[1])
+    _replace(meters, REMEMBERED_S=LENT_AFTER_S)
     # Nothing here falls short between two usual looks.
-    vars(closer).update(REMEMBERED_S=LENT_AFTER_S, LOOK_S=1.0, USUAL_MAX_S=0.0)
+    _replace(closer, REMEMBERED_S=LENT_AFTER_S, LOOK_S=1.0, USUAL_MAX_S=0.0)
+
+
+def _replace(module: ModuleType, **names: object) -> None:
+    assert names.keys() <= vars(module).keys(), f"{module.__name__} has not all of {sorted(names)} any more"
+    vars(module).update(names)
 
 
 def _run(system: System, scene: Scene | None) -> None:

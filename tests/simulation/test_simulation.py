@@ -3,20 +3,16 @@
 Each run is a process of its own, as people start it, so that a seed means the same history everywhere.
 """
 
+import argparse
 import ast
-import re
 import subprocess
 import sys
 
 import pytest
 
+from tests.simulation.command import ALL_DECIDE_IN, Decided, judge
 from tests.simulation.rules import RULES
 from tests.simulation.rules.rule import ROOT, RuleGoneError, path_of, rule, watched, without
-
-HISTORIES = 150
-"""So many are known to hold on the present code."""
-SOON = 10
-"""Rules are looked for that one of so many seeds noticed when the table in README.md was written."""
 
 
 def simulation(*arguments: str) -> subprocess.CompletedProcess[str]:
@@ -34,10 +30,11 @@ def test_fifty_histories_keep_every_invariant(first: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.timeout(7200)
-def test_many_histories_keep_every_invariant() -> None:
-    done = simulation("--seeds", str(HISTORIES), "--jobs", "2")
+def test_many_histories_keep_every_invariant_and_need_every_rule() -> None:
+    done = simulation("--mutations", *RULES, "--seeds", str(ALL_DECIDE_IN), "--jobs", "2")
 
     assert done.returncode == 0, done.stdout[-20_000:] + done.stderr
+    assert f"{len(RULES)} rules, {len(RULES)} noticed" in done.stdout
 
 
 def test_a_seed_is_one_history() -> None:
@@ -56,18 +53,15 @@ def test_the_absence_of_a_rule_is_noticed_and_its_history_told() -> None:
     assert "resource_manager says " in done.stdout, "and what led to it"
 
 
-@pytest.mark.slow
-@pytest.mark.timeout(3600)
-def test_rules_that_were_soon_noticed_still_are() -> None:
-    table = (ROOT / "tests/simulation/README.md").read_text(encoding="utf-8")
-    noticed = re.findall(r"^\| `(\S+)`: .* \| (\d+) \| (\d+) \| .* \|$", table, re.MULTILINE)
-    soon = [name for name, often, seed in noticed if int(often) >= SOON >= int(seed) and name in RULES]
-    done = simulation("--mutations", *soon, "--seeds", str(30 * SOON), "--jobs", "2")
+def test_a_rule_that_never_decides_fails_a_long_run(capsys: pytest.CaptureFixture[str]) -> None:
+    options = argparse.Namespace(seeds=ALL_DECIDE_IN, unwatched=False)
+    decided = Decided(list, {name: [1] for name in RULES})
+    assert judge(options, decided, []) == 0
 
-    assert len(soon) > len(RULES) / 4
-    still = re.search(r"rules, (\d+) noticed", done.stdout)
-    assert still is not None, done.stdout + done.stderr
-    assert int(still[1]) > 0.9 * len(soon), f"a few need luck, but not so many: {done.stdout}"
+    del decided["busy-waits"]
+
+    assert judge(options, decided, []) == 1
+    assert "rule busy-waits never decided" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("name", RULES)

@@ -36,6 +36,8 @@ class Weather:
     slow: float = 0.02
     """Share of frames that take long."""
     slow_s: float = 2.0
+    jitter_s: float = 0.01
+    """By so much the others differ, so that topics overtake each other."""
     doubled: float = 0.02
     aims: list[Aim] = field(default_factory=list)
 

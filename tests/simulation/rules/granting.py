@@ -84,6 +84,20 @@ RULES: Final = (
         "row.open",
     ),
     rule(
+        "early-record-of-its-term",
+        "a RECORD that did not wait for its grant holds after its action was refused",
+        _RECORDING + "_record",
+        "request.term != str(turn.live.term)",
+        "False",
+    ),
+    rule(
+        "early-record-by-name",
+        "a RECORD that did not wait for its grant holds though it gave an id",
+        _RECORDING + "_record",
+        "request.workload_id != row.workload",
+        "False",
+    ),
+    rule(
         "record-within-lease",
         "a RECORD is accepted after its lease",
         _RECORDING + "_record",

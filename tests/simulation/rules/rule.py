@@ -44,8 +44,6 @@ class Rule:
     says: str
     """What would be so without it."""
     edits: tuple[Edit, ...]
-    why: str = ""
-    """Why no history notices its absence, and it stays all the same; empty: some have to."""
 
 
 class RuleGoneError(Exception):
@@ -59,11 +57,9 @@ class RuleGoneError(Exception):
         self.rule = rule
 
 
-def rule(
-    name: str, says: str, where: str, old: str, new: str, *more: Edit, decides: str = "True", why: str = ""
-) -> Rule:
+def rule(name: str, says: str, where: str, old: str, new: str, *more: Edit, decides: str = "True") -> Rule:
     """A rule of one place, mostly."""
-    return Rule(name, says, (Edit(where, old, new, decides), *more), why)
+    return Rule(name, says, (Edit(where, old, new, decides), *more))
 
 
 def path_of(module: str) -> Path:

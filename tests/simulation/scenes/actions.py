@@ -63,6 +63,31 @@ def disk_full_between_attempts(stage: Stage) -> Script:
         stage.system.lose_database("resource_manager", old_copy=False)
 
 
+def refused_action_comes_again(stage: Stage) -> Script:
+    """An action is refused for a full disk. A broker with an old memory brings its validation and RECORD again."""
+    stage.hold("resources/validate", "resources/desired")
+    yield from stage.scale(cpu=1500)
+    stage.system.broker.save()
+    stage.system.break_storage()
+    stage.let_through("resources/validate")
+    yield 10
+    stage.system.mend_storage()
+    yield 5
+    stage.faults.broker("saved", 0.2)
+    yield 4
+
+
+def id_meets_name(stage: Stage) -> Script:
+    """An action gives an id that ActionController cannot place. Before it can, a newer one gives the name."""
+    truth = stage.kernel.containers_by_name.get("w1")
+    stage.hold("n1/actual", "validate/reply", "resources/desired")
+    stage.kill(stage.system.action_controller)
+    yield 1
+    yield from stage.scale(truth.id if truth else "w1", cpu=1500)
+    stage.let_through("resources/desired")
+    yield from stage.scale(cpu=1200)
+
+
 def record_comes_late(stage: Stage) -> Script:
     """A RECORD comes just after its lease. Another comes half way through, and then nobody reports."""
     stage.hold("resources/desired")
@@ -125,6 +150,8 @@ SCENES: Final = (
     Scene(crashes_while_waiting),
     Scene(queue_after_a_crash),
     Scene(disk_full_between_attempts),
+    Scene(refused_action_comes_again),
+    Scene(id_meets_name),
     Scene(record_comes_late),
     Scene(success_comes_late),
     Scene(action_during_rollback),
