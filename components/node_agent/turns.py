@@ -47,6 +47,8 @@ class Turns:
         self._settling = settling
         self._waiting: dict[str, Write] = {}
         self._active: dict[str, Write] = {}
+        self._active_ids: dict[str, str] = {}
+        """Their containers, by the name of the write: one may be renamed meanwhile."""
         self._ended: dict[str, float] = {}
         """When containers, by name or id, were busy last."""
 
@@ -83,12 +85,13 @@ class Turns:
         for write in ready:
             del self._waiting[write.name]
             self._active[write.name] = write
+            self._active_ids[write.name] = write.order.runtime_id or id_of(write.name) or write.name
         return ready
 
     def _is_held(self, write: Write, id_of: Callable[[str], str | None]) -> bool:
         if write.name in self._active:
             return True
-        return id_of(write.name) in self._settling
+        return (write.order.runtime_id or id_of(write.name)) in self._settling
 
     def at_work(self, name: str, generation: int | None) -> bool:
         """Whether a write of this generation is under way: nobody knows yet whether it changes anything."""
@@ -103,7 +106,7 @@ class Turns:
 
     def finished(self, write: Write, now: float) -> Write:
         """A write is over, as far as we waited for it; the same with the request that came last."""
-        self._ended[write.name] = now
+        self._ended[write.name] = self._ended[self._active_ids.pop(write.name, write.name)] = now
         return self._active.pop(write.name, write)
 
     def settled(self, now: float) -> bool:
@@ -114,7 +117,7 @@ class Turns:
 
     def was_busy(self, name: str, container_id: str, since: float) -> bool:
         """Whether the container is busy, or was at some moment after `since`."""
-        if name in self._active or container_id in self._settling:
+        if name in self._active or container_id in self._active_ids.values() or container_id in self._settling:
             return True
         return any(self._ended.get(key, since) > since for key in (name, container_id))
 

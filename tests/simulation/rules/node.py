@@ -92,8 +92,15 @@ RULES: Final = (
         "busy-waits",
         "a write begins while an earlier one may still take effect",
         _TURNS + "_is_held",
-        "id_of(write.name) in self._settling",
+        "(write.order.runtime_id or id_of(write.name)) in self._settling",
         "False",
+    ),
+    rule(
+        "busy-under-any-name",
+        "a container that is renamed during a write is told as settled",
+        _TURNS + "was_busy",
+        "name in self._active or container_id in self._active_ids.values() or container_id in self._settling",
+        "name in self._active or container_id in self._settling",
     ),
     rule(
         "broken-call-settles",
@@ -181,5 +188,12 @@ RULES: Final = (
         _COMMANDS + "_done",
         "result.wrote and not write.by_hand",
         "False",
+    ),
+    rule(
+        "intent-before-call",
+        "a call is made without an intent",
+        _UPDATE + "_update",
+        "self._intents.begin(container.id, self._runtime.origin)",
+        "pass",
     ),
 )

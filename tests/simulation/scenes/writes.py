@@ -29,6 +29,16 @@ def commands_meet(stage: Stage) -> Script:
         yield 4
 
 
+def renamed_in_a_call(stage: Stage) -> Script:
+    """A container gets another name while a call hangs."""
+    stage.runtime(Mood.HANGING)
+    stage.ask(cpu=1500)
+    yield 0.5
+    if "w1" in stage.kernel.containers_by_name:
+        stage.kernel.rename("w1", "w5")
+    yield 5
+
+
 def lease_ends_in_a_call(stage: Stage) -> Script:
     """Nobody reports, and a late command hangs when the agent is asked what is in force."""
     stage.hold("/update", "status/get")
@@ -74,6 +84,7 @@ def reports_come_late(stage: Stage) -> Script:
 SCENES: Final = (
     Scene(agent_dies_in_a_call),
     Scene(commands_meet),
+    Scene(renamed_in_a_call),
     Scene(lease_ends_in_a_call),
     Scene(boot_ends_in_a_reconcile),
     Scene(reports_come_late),
