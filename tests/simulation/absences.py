@@ -5,9 +5,11 @@ from typing import Any
 
 from components.resource_manager.records import NEVER, Key, Stamp, WorkloadRecord
 from components.resource_manager.room import Share
-from schemas.enums import SnapshotTrigger, SyncState
+from schemas.enums import ConnectionState, SnapshotTrigger, SyncState
 from schemas.limits import Limits, mismatches
 from schemas.node import NodeSnapshot, StatusReply
+from schemas.operations import ComponentStatus
+from tests.simulation.processes import Life
 from tests.simulation.world import Violation
 
 INVARIANT = "11 (absent is not in force)"
@@ -20,8 +22,18 @@ class Absences:
         self._told: dict[Key, Stamp] = {}
         """When an agent told last that it does not run, as far as that was news."""
         self._away: set[str] = set()
+        self._there: dict[tuple[Life, str], int] = {}
+        """The boot of each agent that a process heard last to be there."""
         self._lacked: defaultdict[Key, set[Stamp]] = defaultdict(set)
         """Complete snapshots that did not name it."""
+
+    def heard(self, life: Life, told: ComponentStatus, away: set[str]) -> None:
+        """The will of one boot says nothing of another that is there."""
+        there = self._there.pop((life, told.instance), None)
+        if told.state is not ConnectionState.LOST:
+            self._there[life, told.instance] = told.boot_id
+        elif there not in (None, told.boot_id) and told.instance in away - self._away:
+            raise Violation("15 (earlier boots do nothing)", f"boot {there} is away by the will of {told.boot_id}")
 
     def judge(
         self, ledger: Any, item: object, before: dict[Key, WorkloadRecord], away: set[str], *, written: bool

@@ -4,6 +4,7 @@ from random import Random
 from typing import Any, Final
 
 from components.common.settings import PolicySettings
+from components.policy_manager.history import History
 from components.policy_manager.manager import PolicyManager
 from components.policy_manager.messages import key_of
 from components.policy_manager.shortage import is_rest
@@ -47,6 +48,7 @@ class Episodes:
     def __init__(self) -> None:
         self._vain: dict[Any, tuple[str, int]] = {}
         """By workload: the episode, and how many of its scalings did not help."""
+        self._histories: dict[Any, History] = {}
         self._in_turn = self._torn = False
 
     def forget(self) -> None:
@@ -64,6 +66,11 @@ class Episodes:
         known, self._vain, self._in_turn = self._vain, _vain(component), False
         if item == "start" and known != self._vain and not self._torn:
             raise Violation("19 (patience)", f"in vain: {known} before a restart, {self._vain} after it")
+        kept, self._histories = self._histories, dict(component.state.histories)
+        if item == "start" and _lasting(kept) != _lasting(self._histories) and not self._torn:
+            raise Violation(
+                "19 (cooldown and baseline stay)", f"{kept} before a restart, {self._histories} after it"
+            )
         at_work = [key_of(one.action) for one in component.state.open.values() if not is_rest(one.action)]
         if len(at_work) != len(set(at_work)):
             raise Violation("5 (one scaling at a time)", f"PolicyManager scales {sorted(at_work)}")
@@ -75,3 +82,7 @@ class Episodes:
 def _vain(component: PolicyManager) -> dict[Any, tuple[str, int]]:
     episodes = ((key, history.episode) for key, history in component.state.histories.items())
     return {key: (one.episode_id, len(one.fruitless)) for key, one in episodes if one and one.fruitless}
+
+
+def _lasting(histories: dict[Any, History]) -> dict[Any, tuple[bool, Limits | None]]:
+    return {key: (one.ended is not None, one.baseline) for key, one in histories.items()}

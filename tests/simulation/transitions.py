@@ -12,6 +12,7 @@ from schemas.codec import Frame
 from schemas.enums import Reason, SyncState, Verdict
 from schemas.limits import Limits
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply
+from schemas.operations import ComponentStatus
 from schemas.resources import ActualReport, ResourceState, ValidateReply, ValidateRequest
 from tests.simulation.absences import Absences
 from tests.simulation.processes import Life, Process
@@ -87,6 +88,8 @@ class Transitions:
             self._learnt.add(life)
         self._waits_when_lost(life, began, item, step.outputs, rows)
         away_now = {node for node, agent in process.component.live.agents.items() if agent.away}
+        if type(item) is ComponentStatus:
+            self._absences.heard(life, item, away_now)
         self._absences.judge(ledger, item, records, away_now, written=not self._system.storage_broken)
         for old, record in step.changed_records:
             self._record(record.key, old, record, item)
@@ -228,6 +231,8 @@ class Transitions:
         for name in row.target.asked:
             goes_to = row.rollback.asked.get(name)
             wanted = settled[name] if name in settled else in_force.get(name, goes_to)
+            if name not in {**settled, **in_force} and name not in row.rollback_unlimited:
+                self._fail("8 (what a failure goes back to)", f"{row.action_id}: {name} was unlimited")
             if goes_to != wanted:
                 self._fail("8 (what a failure goes back to)", f"{row.action_id}: {name} {goes_to}, not {wanted}")
 
@@ -238,8 +243,12 @@ class Transitions:
             self._synchronized[key] = {}
         elif old is not None and new.confirmed_generation == new.generation != old.confirmed_generation:
             self._synchronized[key] = new.desired.asked
-        if isinstance(item, ResourceState) and (old is None or new.generation > old.generation):
-            self._synchronized[key] = {}  # rebuilt: that something was confirmed once tells nothing
+        proved = old is not None and new.fence is not None and new.fence.generation >= new.generation
+        rebuilt = isinstance(item, ResourceState) or (proved and isinstance(item, NodeSnapshot | StatusReply))
+        if rebuilt and (old is None or new.generation > old.generation):
+            self._synchronized[key] = {}  # that something was confirmed once tells nothing
+            if new.confirmed_generation:
+                self._fail("8 (confirmed by a look)", f"{key} is taken over, with a confirmation of before")
         begun = new.reconcile if old is None or old.reconcile is None else None
         fence = new.fence if begun is not None and new.fence and new.fence.generation == new.generation else None
         if begun is not None and fence is not None and begun.attempt <= fence.attempt:

@@ -3,7 +3,7 @@
 from typing import TYPE_CHECKING, Final
 
 from components.resource_manager.records import ActionRow, Stage, WorkloadRecord
-from schemas.enums import Reason, Verdict
+from schemas.enums import Reason, SyncState, Verdict
 from schemas.limits import mismatches
 from schemas.node import StatusReply
 from schemas.resources import ActualReply, ActualReport
@@ -33,8 +33,8 @@ class Verdicts:
             if record and new.stage is Stage.RECORDED and was is not Stage.RECORDED:
                 if record.managed and record.confirmed_generation != record.generation:
                     self._unsettled.add((new.action_id, new.generation))
-            elif was is Stage.RECORDED and not new.open and type(step.item) is StatusReply:
-                _not_while_busy(step.item, new)
+            elif record and was is Stage.RECORDED and not new.open and type(step.item) is StatusReply:
+                _by_what_is_in_force(step.item, new, record)
         for before, now in step.changed_records:
             if before is not None and before.runtime_id == now.runtime_id:
                 _one_state_a_generation(before, now)
@@ -79,6 +79,8 @@ class Verdicts:
             raise Violation(_RETRIES, f"{told.id}: given up after {old.failures} retries")
         if not row.open and (record.last_failure is None or record.last_failure.action_id != row.action_id):
             raise Violation("8 (a failure is told)", f"{row.action_id}: last_failure is {record.last_failure}")
+        if row.stage is Stage.HELD and record.running and record.sync_state is not SyncState.FAILED:
+            raise Violation("8 (a failure is told)", f"{record.key} is {record.sync_state} before its rollback")
         if row.stage is not Stage.CLOSED:
             return
         if told.written is not False or self._system.monitor.carried.was_written(row):
@@ -87,8 +89,12 @@ class Verdicts:
             raise Violation(_SENT, f"{row.action_id}: its refusal confirms what was never sent")
 
 
-def _not_while_busy(told: StatusReply, row: ActionRow) -> None:
-    """What is in force in a busy container may be other in a moment."""
+def _by_what_is_in_force(told: StatusReply, row: ActionRow, record: WorkloadRecord) -> None:
+    """After its lease an action ends by what the agent sees. In a busy container that may be other in a moment."""
+    here = [one.actual for one in told.containers if one.workload_id == row.workload]
+    shown = any(actual is not None and not mismatches(record.wished, actual) for actual in here)
+    if row.verdict is Verdict.SYNCHRONIZED and not shown:
+        raise Violation("8 (confirmed by a look)", f"{row.action_id}: {here}, not {record.desired}")
     busy = any(one.busy and one.runtime_id == row.runtime_id for one in told.containers)
     if busy and row.reason is not Reason.UNKNOWN_WORKLOAD:
         raise Violation("9 (judged when settled)", f"{row.action_id}: {row.verdict} while a write is at work")

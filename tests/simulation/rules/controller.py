@@ -197,4 +197,25 @@ RULES: Final = (
         "self._component.sync()",
         "pass",
     ),
+    rule(
+        "cooldown-written",
+        "a restart forgets the cooldown",
+        "components.policy_manager.journal:Journal.histories",
+        "moment(history.ended, now)",
+        "None",
+    ),
+    rule(
+        "will-of-its-boot",
+        "the will of an earlier boot counts for the present one",
+        "components.common.presence:supersedes",
+        "said.boot_id == known.boot_id",
+        "True",
+    ),
+    rule(
+        "lost-is-denied",
+        "who is called lost while it lives leaves it at that",
+        "components.common.shell.status:OwnStatus.heard",
+        "self.held or not retained",
+        "False",
+    ),
 )

@@ -255,4 +255,11 @@ RULES: Final = (
         "record.desired if record else None",
         "request.target if record else None",
     ),
+    rule(
+        "lease-answer-compared",
+        "after its lease an action ends well whatever is in force",
+        _ENDING + "lease_answered",
+        "mismatches(record.wished, here.actual)",
+        "[]",
+    ),
 )

@@ -100,7 +100,7 @@ def record_comes_late(stage: Stage) -> Script:
     stage.hold("resources/desired")
     stage.ask("w2", cpu=1500)
     yield 10
-    stage.kill(stage.system.action_controller, 20)
+    stage.kill(stage.system.action_controller, 28)
 
 
 def success_comes_late(stage: Stage) -> Script:

@@ -72,7 +72,7 @@ def room_comes_and_goes(stage: Stage) -> Script:
     stage.hold("resources/desired")
     stage.by_hand("w2", 1000)
     yield "n1/actual"
-    yield 0.02
+    stage.hold("n1/actual")
     stage.ask(memory=600)
     stage.ask("w2", cpu=2200)
     yield 0.1

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from tests.simulation.scenes.stage import Scene, Script, Stage
+from tests.simulation.scenes.stage import TOLD, Scene, Script, Stage
 
 _LEDGER: Final = "resource_manager"
 
@@ -52,10 +52,11 @@ def old_copy_is_rebuilt(stage: Stage) -> Script:
     yield from stage.scale(cpu=2000)
     stage.system.copy_database(_LEDGER)
     yield from stage.scale(cpu=800)
-    stage.hold("resources/reconcile", "state/n1/w1")
+    yield 1
+    stage.hold("resources/reconcile", *TOLD)
     stage.system.lose_database(_LEDGER, old_copy=True)
     yield 2
-    stage.let_through("state/n1/w1")
+    stage.let_through(*TOLD)
     yield 25
     yield from stage.scale(cpu=1200)
 
