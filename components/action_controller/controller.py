@@ -143,7 +143,7 @@ class ActionController(Component):
             self.problem = None
 
     def _asked(self, action: ScalingAction, now: Instant) -> list[Output]:
-        """Take an action. Where names are proved, it has a cause of PolicyManager's only if that says it."""
+        """Take an action. Where names are proved, only PolicyManager may use its causes."""
         if not self._names_proved:
             return self._action(action.unsigned() if isinstance(action, SignedAction) else action, now)
         counts = proved(action)
@@ -296,7 +296,7 @@ class ActionController(Component):
     def _follow(self, task: Task, step: Step, now: Instant) -> list[Output]:
         """Publish what a step says; a final status ends the task and lets the next one start.
 
-        Who only waits for room does not run, and holds up nobody who came after.
+        A newer action supersedes one that waits for room.
         """
         if isinstance(step, ScalingStatus):
             return self._close(task, step, now)

@@ -160,7 +160,7 @@ class MonitoringServer(Component):
         if workload is None:
             return []
         workload.take_app(message, now.monotonic)
-        started = workload.has_started(self._new_id, now.monotonic)  # what it had more for that can go
+        started = workload.has_started(self._new_id, now.monotonic)  # then its start-up boost can end
         return self._end(workload, now) if started else self._judge(workload, now)
 
     def _node(self, message: NodeMetrics, now: Instant) -> list[Output]:

@@ -92,7 +92,7 @@ class Workload:
         return max(self.used_at, self.app_at)
 
     def take_use(self, use: ContainerUse, now: float) -> bool:
-        """Take what its container uses; whether to ask for `change`. What is unlimited gives no percentage."""
+        """Take what its container uses; whether to ask for `new_status`. No limit gives no percentage."""
         before, self.use = self.use, use
         span, self.used_at = now - self.used_at, now
         if use.cpu_throttled_ms:
@@ -251,7 +251,7 @@ class Workload:
 def rules_for(
     settings: Settings, name: str, own: OwnPolicy | None, lends: bool
 ) -> tuple[MonitoringSettings, ThresholdSettings | None]:
-    """By what a workload is judged. Who lends room is missed at the first sign that it needs it."""
+    """By what a workload is judged. One bad sample degrades a lender."""
     if lends:
         return settings.monitoring.model_copy(update={"needed": 1}), thresholds_of_lender(settings, name, own)
     return settings.monitoring, thresholds_for(settings, name, own)

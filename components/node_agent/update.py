@@ -113,7 +113,7 @@ class UpdateProcedure:
             del self._writing[container.id]
 
     def _until_it_lives(self, order: UpdateOrder, container: Container) -> Updated:
-        """Update it; one that restarts by itself at each of its starts, until it is in force on one that lives."""
+        """Update it. If it restarts by itself, try again at each start until it survives."""
         wrote = False
         while True:
             result = self._once(order, container, wrote=wrote)

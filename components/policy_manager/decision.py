@@ -145,7 +145,7 @@ def limits_in_force(state: ResourceState, sampled: Limits | None = None) -> Limi
 
 
 def _left_alone(facts: Facts) -> NotRequired | None:
-    """Why nobody asks what is short; None: somebody does."""
+    """Why scaling is skipped; None: somebody does."""
     own = facts.state.policy if facts.state else None
     if isinstance(facts.event, PerfRecovered):
         return NotRequired(None, "recovered, nothing to do")
