@@ -1,4 +1,4 @@
-"""The episodes that last, as retained topics say them; also those that an earlier life of this component left."""
+"""The open episodes as retained topics, including those that an earlier run of this process left."""
 
 from collections.abc import Iterable
 from typing import Final
@@ -10,7 +10,7 @@ from schemas.codec import Cleared
 from schemas.performance import PerfOutcome, PerfState
 
 HEIRLESS_S: Final = 60.0
-"""How long an episode of an earlier life may wait to be seen again; then it is over."""
+"""An episode from an earlier process run ends if it is not seen again within this time."""
 
 Key = tuple[str, str]
 
@@ -21,14 +21,14 @@ class OpenEpisodes:
     def __init__(self) -> None:
         self._told: dict[Key, PerfState] = {}
         self._left: dict[Key, tuple[str, int, float]] = {}
-        """What an earlier life left: id, first sign (UTC epoch ms), and until when it is kept (monotonic s)."""
+        """Episodes of an earlier process run: id, first sign (UTC epoch ms), expiry (monotonic s)."""
 
     def all(self) -> Iterable[PerfState]:
-        """What is retained, to be said again: the broker may have lost it."""
+        """The retained states, to be published again: the broker may have lost them."""
         return list(self._told.values())
 
     def inherited(self, workload: Workload, now: Instant) -> tuple[str, float] | None:
-        """Id and first sign of an episode that an earlier life left, if it goes on now."""
+        """Take over the workload's episode from an earlier process run, if any. Returns its id and first sign."""
         found = self._left.pop((workload.node, workload.name), None)
         if found is None:
             return None
@@ -38,7 +38,7 @@ class OpenEpisodes:
     def lasts(
         self, workload: Workload, episode: Episode, now: Instant, outcome: PerfOutcome | None = None
     ) -> PerfState:
-        """The state of an episode, by what is measured now and what came of its last event."""
+        """The state of an episode, built from the current measurements and the outcome of its last event."""
         indicators = workload.indicators(now.monotonic)
         measured = (f"{one.metric} {one.value:g}, threshold {one.threshold:g}" for one in indicators)
         text = ", ".join(measured) or "no new samples"
@@ -49,7 +49,7 @@ class OpenEpisodes:
         before = self._told.get(key)
         if before is not None and before.episode_id == episode.episode_id:
             since = before.since
-            if outcome is None:  # what came of the event before holds until the next outcome
+            if outcome is None:  # keep the previous outcome until the next one arrives
                 text += "".join(before.message.partition("; ")[1:])
         self._told[key] = state = PerfState(
             node=workload.node,
@@ -62,7 +62,7 @@ class OpenEpisodes:
         return state
 
     def heard(self, state: PerfState, now: Instant) -> list[Output]:
-        """Note what is retained though this life did not say it."""
+        """Remember a retained state that this process run did not publish."""
         key = (state.node, state.workload_id)
         if key not in self._told and len(self._left) < WORKLOADS_MAX:
             self._left[key] = (state.episode_id, state.since, now.monotonic + HEIRLESS_S)
@@ -78,7 +78,7 @@ class OpenEpisodes:
         return [] if known is None else [Cleared(PerfState, {"node": key[0], "workload_id": key[1]})]
 
     def sweep(self, fleet: Fleet, now: float) -> list[Cleared]:
-        """Empty the topics of workloads that went away, and of episodes that nobody goes on with."""
+        """Empty the topics of workloads that went away, and of episodes that were not continued."""
         found = {key: fleet.find(*key) for key in self._told}
         gone = [key for key, workload in found.items() if workload is None or workload.episode is None]
         gone += [key for key, (_, _, until) in self._left.items() if now >= until]

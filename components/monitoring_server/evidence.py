@@ -1,4 +1,4 @@
-"""What a container used and suffered of late: the evidence that goes with a performance event."""
+"""A container's recent usage and strain: the evidence that goes with a performance event."""
 
 from collections import deque
 from collections.abc import Sequence
@@ -10,7 +10,7 @@ from schemas.limits import Amount
 from schemas.metrics import ContainerUse, Strain
 
 SAMPLES_MAX: Final = 64
-"""Six seconds of the closest looks, a minute of the usual ones."""
+"""Six seconds at the fastest sampling rate, a minute at the usual one."""
 
 SHORTEST_SPAN_S: Final = 0.001
 
@@ -19,7 +19,7 @@ _COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "oom_kills")
 _strain_of: Final = attrgetter(*_SHARES, *_COUNTS)
 
 Sample = tuple[float, float, int, tuple[float | None, ...]]
-"""When it came, how long after the one before, CPU used, strain. The whole message takes ten times the memory."""
+"""Arrival time, seconds since the previous sample, CPU used, strain. A whole message takes 10 times the memory."""
 
 
 class Recent:
@@ -36,7 +36,7 @@ class Recent:
         self._memory = use.usage.memory
 
     def begin_anew(self) -> None:
-        """Forget what was before a change of limits."""
+        """Forget the samples from before a change of limits."""
         self._samples.clear()
 
     def seen(self, moment: float) -> int:
@@ -44,10 +44,10 @@ class Recent:
         return sum(at >= moment for at, *_ in self._samples)
 
     def since(self, moment: float) -> tuple[Amount, Strain] | None:
-        """What was used and suffered since a moment, by the newest sample at least; None: there is none.
+        """Usage and strain since a moment. The newest sample always counts. None: there are no samples.
 
-        CPU is the median, so that a gap between two looks does not decide, or the mean, if that is more: of what
-        works in bursts, most looks see nothing. Memory is the newest.
+        CPU is the median, so that a gap between two samples does not decide. If the mean is higher, it is used
+        instead: most samples of a bursty workload show no usage. Memory is the newest value.
         """
         if not self._samples:
             return None
@@ -59,7 +59,7 @@ class Recent:
 
 
 def _strain(samples: Sequence[Sample]) -> Strain:
-    """Shares as means over time, counts as sums; what no sample tells stays absent."""
+    """Average the shares over time and add up the counts. A field that no sample reports stays absent."""
     told: dict[str, float] = {}
     for index, name in enumerate((*_SHARES, *_COUNTS)):
         known = [(span, value) for _, span, _, strain in samples if (value := strain[index]) is not None]

@@ -37,7 +37,7 @@ _SIGNS: Final = ("cpu_throttled", "cpu_pressure", "memory_pressure")
 
 
 class EventCounters:
-    """What became of performance events."""
+    """Counters of performance events and their outcomes."""
 
     def __init__(self) -> None:
         text = "Performance events raised, repeats within an episode included"
@@ -100,7 +100,7 @@ def _workloads(fleet: Fleet) -> Iterator[Metric]:
 
 
 def _measures(workload: Workload) -> dict[str, float]:
-    """What is known of a workload, by the name of the family."""
+    """The known values of a workload, by metric family name."""
     found = {f"piriscale_app_{name}": value for name, (value, _) in workload.app.items()}
     if "latency_ms" in workload.app:
         found["piriscale_app_latency_seconds"] = found.pop("piriscale_app_latency_ms") / _MS_PER_S

@@ -1,4 +1,4 @@
-"""All nodes and workloads that were heard of lately: bounded, forgotten when they fall silent or go away."""
+"""All nodes and workloads that reported recently. Their number is bounded; silent or removed ones are dropped."""
 
 import logging
 from collections.abc import Iterator
@@ -17,12 +17,12 @@ _log = logging.getLogger(__name__)
 
 WORKLOADS_MAX: Final = 100_000
 WORKLOADS_OF_NODE_MAX: Final = 2_000
-"""Who may speak for one node cannot invent more."""
+"""A client that may publish for one node cannot invent more workloads than this."""
 NODES_MAX: Final = 10_000
 NODES_NAMED: Final = 4
 _NO_MORE: Final = ", and there is no room for more: others are not watched; look who invents names below metrics/"
 SILENT_S: Final = 300.0
-"""What nobody measured for so long is forgotten."""
+"""Measurements older than this are forgotten."""
 
 
 class Node:
@@ -36,20 +36,20 @@ class Node:
         self.names: dict[str, str] = {}
         """Names by full container id, as measured: an application may know itself by either."""
         self.aliases = Aliases()
-        """What snapshots tell: known before any use is."""
+        """Aliases from snapshots. They are known before any usage is reported."""
         self.policies: dict[str, OwnPolicy] = {}
-        """What containers' labels say, by name."""
+        """The policies from container labels, by container name."""
         self.lenders: set[str] = set()
-        """Who lends room to others at present."""
+        """The workloads that currently lend room to others."""
 
     def unname(self, workload: Workload) -> None:
-        """Forget its container's id, unless that is another workload's by now: containers can be renamed."""
+        """Forget a workload's container id, unless another workload has it now: containers can be renamed."""
         if self.names.get(workload.runtime_id) == workload.name:
             del self.names[workload.runtime_id]
 
 
 class Fleet:
-    """The nodes by name. What found no room is counted."""
+    """The nodes by name. Samples refused for lack of room are counted."""
 
     def __init__(self, settings: Settings) -> None:
         self.nodes: dict[str, Node] = {}
@@ -59,7 +59,7 @@ class Fleet:
         self.forgotten = 0
         """Workloads that fell silent."""
         self._full: set[str] = set()
-        """Nodes of which it was told that there is no room for more."""
+        """Nodes for which the warning "no room for more workloads" was logged."""
         self._configured = self._settings = settings
         self._silent_s = max(SILENT_S, 2 * settings.monitoring.stale_s)
 
@@ -93,7 +93,7 @@ class Fleet:
 
     @property
     def problem(self) -> str | None:
-        """Who leaves no room for more, in words; None: there is room."""
+        """A text that says which nodes are full, or that the fleet is; None: there is room."""
         if self.workloads >= WORKLOADS_MAX or len(self.nodes) >= NODES_MAX:
             return f"{self.workloads} workloads of {len(self.nodes)} nodes are measured{_NO_MORE}"
         known = {name: len(self.nodes[name].workloads) for name in self._full if name in self.nodes}
@@ -113,11 +113,11 @@ class Fleet:
     def identify(self, node: Node, workload: Workload, runtime_id: str) -> Workload | None:
         """Note that a workload now is another container.
 
-        Returns what was watched under that id, while its name was not known, and is not any more.
+        Drops and returns the workload that was watched under this id while its name was unknown, if any.
         """
         node.unname(workload)
         workload.runtime_id = runtime_id
-        node.names.pop(workload.name, None)  # a name goes before the id of another
+        node.names.pop(workload.name, None)  # a name wins over another container's id
         if not runtime_id or runtime_id == workload.name:
             return None
         stray = node.workloads.get(runtime_id)
@@ -133,10 +133,10 @@ class Fleet:
         return found.workloads.get(name) if found else None
 
     def compare(self, node: Node, told: NodeSnapshot) -> None:
-        """Let nothing measured outlive its container: of one that is gone all is forgotten.
+        """Compare the workloads with a snapshot, and forget those whose container is gone.
 
-        Of one that is stopped its measures are; should it start again, its episode goes on. A workload that was
-        never measured as a container, such as one on an ECU, is in no snapshot, and stays.
+        A stopped container loses only its measurements; if it starts again, its episode continues. A workload that
+        was never measured as a container, such as one on an ECU, is in no snapshot, and stays.
         """
         there = {container.workload_id: container for container in told.containers}
         for workload in list(node.workloads.values()):
@@ -146,24 +146,24 @@ class Fleet:
                 self._remove(node, workload)
 
     def relabelled(self, node: Node, told: NodeSnapshot) -> list[Workload]:
-        """Take what labels say now; returns those that are watched anew, as they were."""
+        """Apply the current labels. Drops and returns the workloads whose rules changed."""
         said = {container.workload_id: container.policy for container in told.containers if container.policy}
         kept = told.truncated and len(node.policies) <= WORKLOADS_OF_NODE_MAX
         before, node.policies = node.policies, node.policies | said if kept else said
         return self._rewatch(node) if before != node.policies else []
 
     def lend(self, node: Node, lenders: set[str]) -> list[Workload]:
-        """Take who lends now; returns those that are watched anew, as they were."""
+        """Set the current lenders. Drops and returns the workloads whose rules changed."""
         node.lenders = lenders
         return self._rewatch(node)
 
     def in_mode(self, mode: str | None) -> list[Workload]:
-        """Take the mode of the vehicle; returns those that are watched anew, as they were."""
+        """Set the vehicle mode. Drops and returns the workloads whose rules changed."""
         self._settings = self._configured.in_mode(mode)
         return [workload for node in self.nodes.values() for workload in self._rewatch(node)]
 
     def _rewatch(self, node: Node) -> list[Workload]:
-        """Forget those that are to be judged by other rules now: they begin anew with their next sample."""
+        """Drop the workloads whose rules changed. Their next sample creates them again."""
         changed = [
             one
             for name, one in node.workloads.items()
@@ -186,7 +186,7 @@ class Fleet:
             self.workloads -= len(gone.workloads)
 
     def forget_silent(self, now: float) -> None:
-        """Forget what nobody measured for long: whole workloads and nodes, and of the others what fell silent."""
+        """Forget workloads and nodes that have long been silent, and the old measurements of the others."""
         since = now - self._silent_s
         for name, node in list(self.nodes.items()):
             if node.metrics_at < since:

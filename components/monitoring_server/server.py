@@ -1,4 +1,4 @@
-"""MonitoringServer: samples in, performance events out, each said again until its outcome is known."""
+"""MonitoringServer: samples in, performance events out, each repeated until its outcome is known."""
 
 import heapq
 import math
@@ -33,15 +33,15 @@ HOLD_S: Final = 1.0
 SWEEP_S: Final = 10.0
 _WITHOUT_CAUSE: Final = frozenset({Reason.NO_BOTTLENECK, Reason.NO_DATA})
 SETTLED_S: Final = 10.0
-"""By then it has heard which agents there are."""
+"""This long after its start, the server knows which agents exist."""
 
 
 class MonitoringServer(Component):
     """Watches every workload, raises events for those with thresholds.
 
-    No event is given up before its outcome came, so events are raised only while there is room: at most 8
-    without outcome per workload and 20,000 in all. Beyond, a new episode or a follow-up waits (and is counted);
-    the degradation persists, so that nothing is lost by it. The end of an episode never waits.
+    An event is never dropped before its outcome arrives. So at most 8 events per workload and 20,000 in all may
+    lack an outcome. Above that, a new episode or a follow-up waits and is counted. Nothing is lost, because the
+    degradation persists. The end of an episode never waits.
     """
 
     role = Role.MONITORING_SERVER
@@ -60,7 +60,7 @@ class MonitoringServer(Component):
         self.unread = Unread(settings)
         self._repeater = Repeater()
         self._events: dict[str, Workload] = {}
-        """Workloads by the events that have no outcome yet."""
+        """The workload of each event that has no outcome yet, by event id."""
         self._open = OpenEpisodes()
         self._follow_ups: list[tuple[float, int, Workload, Episode]] = []
         self._pushed = 0
@@ -82,16 +82,16 @@ class MonitoringServer(Component):
 
     @property
     def problem(self) -> str | None:
-        """Whom it has no room to watch, if anybody; what it knows comes anew with every sample."""
+        """Where there is no room to watch more, if anywhere. No storage can fail: samples rebuild all state."""
         return self.fleet.problem
 
     def misread(self, now: Instant) -> str | None:
-        """Senders of metrics, and settings, that come to nothing."""
+        """Describes the metric senders and settings that have no effect."""
         watching_s = now.monotonic - self._settled_at if self._share.whole else 0.0
         return self.unread.words(now.monotonic, watching_s)
 
     def concerns(self, topic: str) -> bool:
-        """Whether a message is of a node that this instance watches; what is of no node is for all."""
+        """Whether a message is about a node that this instance watches, or about no node at all."""
         return self._share.whole or self._share.has(topic)
 
     def start(self, now: Instant) -> list[Output]:
@@ -101,7 +101,7 @@ class MonitoringServer(Component):
         return []
 
     def connected(self, now: Instant) -> list[Output]:
-        """Events without outcome, and open episodes, again: they may have been lost with the connection."""
+        """Republish open episodes and events without outcome: they may have been lost with the connection."""
         return [*self._repeater.repeat_all(now.monotonic), *self._open.all()]
 
     def tick(self, now: Instant) -> list[Output]:
@@ -265,7 +265,7 @@ class MonitoringServer(Component):
         state = self._open.lasts(workload, episode, now, message)
         in_force = message.outcome in (EventOutcome.COMPLETED, EventOutcome.INCONSISTENT)
         if in_force and workload.changed_at < episode.raised_at:
-            workload.begin_anew(now.monotonic)  # no sample showed it yet; those before it prove nothing any more
+            workload.begin_anew(now.monotonic)  # no sample showed the change yet; older ones no longer count
         return [state]
 
     # Nodes

@@ -12,7 +12,7 @@ NODES_REMEMBERED: Final = 65_536
 
 @dataclass(frozen=True)
 class Share:
-    """Part `number` of `parts`. A node is in exactly one part, by its name, whatever the others do."""
+    """Part `number` of `parts`. Each node belongs to exactly one part, chosen by its name alone."""
 
     number: int
     parts: int
@@ -24,11 +24,11 @@ class Share:
 
     @property
     def name(self) -> str:
-        """The instance: "main", or such as "2-of-3"."""
+        """The instance name: "main", or for example "2-of-3"."""
         return "main" if self.whole else f"{self.number}-of-{self.parts}"
 
     def has(self, topic: str) -> bool:
-        """Whether a topic is of a node in this part, or of no node."""
+        """Whether a topic belongs to a node in this part, or to no node."""
         node = _node_of(topic)
         return not node or crc32(node.encode()) % self.parts == self.number - 1
 

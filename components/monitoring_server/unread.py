@@ -1,4 +1,4 @@
-"""Senders of metrics and settings that come to nothing: mistyped names would be swallowed without a trace."""
+"""Finds metric senders and settings that have no effect. Otherwise a mistyped name would go unnoticed."""
 
 import logging
 from collections.abc import Collection, Iterable, Mapping
@@ -16,20 +16,20 @@ _log = logging.getLogger(__name__)
 SENDERS_MAX: Final = 32
 """Senders remembered; those beyond are counted."""
 SILENT_S: Final = 60.0
-"""Who says nothing for so long is forgotten."""
+"""A sender that is silent for this long is forgotten."""
 TOLD_MAX: Final = 3
 COMPARED_MAX: Final = 100
-"""Names on each side that are compared for a likeness."""
+"""At most this many names on each side are compared for similarity."""
 UNMATCHED_S: Final = 60.0
 """How long a setting may wait for its first container."""
 
 
 class Unread:
-    """Senders whose metrics are of nothing that is known, and settings that no container matches."""
+    """Senders whose metrics match nothing known, and settings that match no container."""
 
     def __init__(self, settings: Settings) -> None:
         self.total = 0
-        """Messages that measure nothing, or are of a node that nobody knows."""
+        """Messages that measure nothing or name an unknown node."""
         self._senders: dict[tuple[str, str], tuple[str, float]] = {}
         self._strangers: dict[str, list[str]] = {}
         self._unmatched = [("monitoring.thresholds", one.workload) for one in settings.monitoring.thresholds]
@@ -37,7 +37,7 @@ class Unread:
         self._unmatched_told = False
 
     def heard(self, message: AppMetrics, now: float, agents: Collection[str] | None = None) -> None:
-        """Take in a message (monotonic seconds). `agents`: all nodes that are known; None: not known which."""
+        """Check a message. `now` is in monotonic seconds. `agents` lists all nodes; None: not known yet."""
         key = (message.node, message.workload_id)
         if not message.measured:
             why = f"measures nothing: {_fields(message.unread)}"
@@ -54,7 +54,7 @@ class Unread:
             self._senders[key] = (text, now)
 
     def compare(self, told: NodeSnapshot, measured: Mapping[str, Workload]) -> None:
-        """Take in which containers a node has, stopped ones too, beside what is measured there, by name."""
+        """Compare the names of a node's containers, stopped ones too, with the names measured there."""
         containers = {container.workload_id for container in told.containers}
         self._unmatched = [
             one for one in self._unmatched if not any(fnmatchcase(name, one[1]) for name in containers)
@@ -75,7 +75,7 @@ class Unread:
         self._strangers.pop(node, None)
 
     def words(self, now: float, watching_s: float = 0.0) -> str | None:
-        """Who they are, and what is wrong; None: there are none now. `watching_s`: since containers are known."""
+        """Describe the current problems; None: there are none. `watching_s`: how long containers were known."""
         self._senders = {key: told for key, told in self._senders.items() if now - told[1] < SILENT_S}
         texts = [text for text, _ in self._senders.values()]
         texts += [text for strangers in self._strangers.values() for text in strangers]
@@ -96,7 +96,7 @@ def _near(node: str, agents: Collection[str]) -> str:
 
 
 def _fields(names: Iterable[str]) -> str:
-    """Its fields, each with the known name that is nearest."""
+    """List a message's fields, each with the most similar known name."""
     known = f"known are {', '.join(MEASURES)}"
     told = []
     for name in names:

@@ -1,4 +1,4 @@
-"""One metric of one workload: its last samples, and what they say against its threshold.
+"""One metric of one workload: its last samples, compared with its threshold.
 
 Judged by bit masks instead of the samples themselves, since this runs for every sample of the fleet.
 """
@@ -22,7 +22,7 @@ NEVER: Final = float("-inf")
 
 @dataclass(frozen=True)
 class Threshold:
-    """From when on a metric is over, and when it is under again."""
+    """The value beyond which a metric counts as degraded."""
 
     metric: str
     value: float
@@ -30,7 +30,7 @@ class Threshold:
 
 
 def thresholds_of(found: ThresholdSettings) -> list[Threshold]:
-    """The thresholds that the configuration sets for a workload; what users feel before what explains it."""
+    """The configured thresholds of a workload: symptoms that users feel first, then their causes."""
     given = (
         (LATENCY, found.latency_ms),
         (THROUGHPUT, found.throughput_min),
@@ -42,7 +42,7 @@ def thresholds_of(found: ThresholdSettings) -> list[Threshold]:
 
 
 class Window:
-    """The last `window` samples. They are one run: after a gap of more than `stale_s` they begin anew."""
+    """The last `window` samples. A gap of more than `stale_s` empties the window."""
 
     def __init__(self, threshold: Threshold, settings: MonitoringSettings) -> None:
         self.threshold = threshold
@@ -51,9 +51,9 @@ class Window:
         self.over = False
         """Whether `needed` of the last samples are over the threshold."""
         self.sign_at = NEVER
-        """When the first of the last samples that are over came."""
+        """When the first bad sample of the latest series arrived."""
         self.good_at = NEVER
-        """When the first of the good samples came that are the newest."""
+        """When the latest series of good samples began."""
         margin = settings.hysteresis_percent / 100
         self._sign = -1.0 if threshold.lower_is_worse else 1.0
         self._bad = threshold.value * self._sign
@@ -65,7 +65,7 @@ class Window:
         self.begin_anew()
 
     def begin_anew(self) -> None:
-        """Forget all samples: what they told is over."""
+        """Forget all samples: they are out of date."""
         self._samples.clear()
         self._over_bits = self._unclear_bits = self._taken = 0
         self.over = False
@@ -89,17 +89,17 @@ class Window:
         self.over = self._over_bits.bit_count() >= self._needed
 
     def prove(self, value: float, now: float) -> None:
-        """Take a sample that is proof by itself: it counts as all that are needed."""
+        """Add a sample that is proof by itself: it counts `needed` times."""
         for _ in range(self._needed):
             self.add(value, now)
 
     def fresh(self, now: float) -> bool:
-        """Whether there are samples and the newest still says something."""
+        """Whether there are samples and the newest is not stale."""
         return now - self.at <= self._stale_s
 
     @property
     def since(self) -> float:
-        """From when on the samples that are judged tell of degradation; else the oldest of them."""
+        """The time of the first sign of degradation or of the oldest sample, whichever is later."""
         return max(self.sign_at, self._samples[0][0]) if self._samples else NEVER
 
     @property
@@ -119,7 +119,7 @@ class Window:
 
     @property
     def full(self) -> bool:
-        """Whether there are as many samples as it holds."""
+        """Whether the window holds as many samples as it can."""
         return len(self._samples) == self._samples.maxlen
 
     @property
@@ -129,7 +129,7 @@ class Window:
 
     @property
     def indicator(self) -> Indicator:
-        """The median of the last samples beside the threshold: one that was measured, of two the worse."""
+        """The median of the last samples, with the threshold. If two samples are in the middle, the worse one."""
         worse = median_low if self.threshold.lower_is_worse else median_high
         value = worse(value for _, value in self._samples)
         return Indicator(metric=self.threshold.metric, value=value, threshold=self.threshold.value)

@@ -24,7 +24,7 @@ from schemas.metrics import AppMetrics, ContainerUse, Strain
 from schemas.performance import Indicator
 
 EPISODES_SOON: Final = 10
-"""As many may follow each other at once; then one a second."""
+"""This many episodes may begin in a burst; after that, one per second."""
 
 
 @dataclass
@@ -35,15 +35,15 @@ class Episode:
     sign_at: float
     """When the first sign came, monotonic seconds."""
     windows: set[Window] = field(default_factory=set)
-    """The metrics that were over in it."""
+    """The metrics that crossed their threshold during the episode."""
     event_id: str = ""
-    """Of its newest event."""
+    """The id of the newest event."""
     raised_at: float = NEVER
-    """When that was raised."""
+    """When the newest event was raised."""
     due_at: float = NEVER
-    """When the next one is due, if nothing changes."""
+    """When the next event is due, if nothing changes."""
     early: bool = False
-    """Whether its newest event came before its container was looked at often enough to tell a cause."""
+    """Whether the newest event was raised before there were enough container samples to find a cause."""
 
     @property
     def good_at(self) -> float:
@@ -64,13 +64,13 @@ class Workload:
         self.runs = True
         """Whether its container runs, as far as is known."""
         self.startup = self.starts = False
-        """Whether it has more for its start, and whether its first sign of doing well is still awaited."""
+        """Whether the workload has a start-up boost, and whether its first good sample is still awaited."""
         self.started_at = 0
         self.use: ContainerUse | None = None
         self.used_at = NEVER
         self.throttled_ms = 0.0
         self.limit_hits = self.oom_kills = 0
-        """Both, and the time throttled: all that was told so far."""
+        """Totals of all reports so far, like `throttled_ms`."""
         self.app: dict[str, tuple[float, float]] = {}
         """The application's newest measures by name, each with when it came, monotonic seconds."""
         self.app_at = NEVER
@@ -88,11 +88,11 @@ class Workload:
 
     @property
     def seen_at(self) -> float:
-        """When anything was last heard of it, monotonic seconds."""
+        """When the workload's last sample arrived, monotonic seconds."""
         return max(self.used_at, self.app_at)
 
     def take_use(self, use: ContainerUse, now: float) -> bool:
-        """Take what its container uses; whether to ask for `new_status`. No limit gives no percentage."""
+        """Add a container sample. Returns whether to call `new_status`. Without a limit there is no percentage."""
         before, self.use = self.use, use
         span, self.used_at = now - self.used_at, now
         if use.cpu_throttled_ms:
@@ -104,7 +104,7 @@ class Workload:
         if self._recent is None:
             return False
         if before is not None and before.limits is not use.limits and _other_limits(before, use):
-            self.begin_anew(now)  # and this sample tells of both, before and after
+            self.begin_anew(now)  # this sample spans the change, so it is skipped too
             return False
         self._recent.add(use, now)
         cpu, throttled = self._by_metric.get(CPU), self._by_metric.get(THROTTLED)
@@ -122,7 +122,7 @@ class Workload:
         return self.episode is not None or any(window.over for window in self.windows)
 
     def begin_anew(self, now: float) -> None:
-        """Other limits are in force: what was measured before says nothing of now."""
+        """Drop the samples, because they were measured under other limits."""
         self.changed_at = now
         for window in self.windows:
             window.begin_anew()
@@ -130,14 +130,14 @@ class Workload:
             self._recent.begin_anew()
 
     def evidence(self, now: float, stale_s: float) -> tuple[Amount, Strain] | None:
-        """What it used and suffered while it was judged; None: not known."""
+        """The workload's usage and strain during the judged period; None: not known."""
         if self._recent is None or now - self.used_at > stale_s:
             return None
         told = [window.since for window in self._telling(now)]
         return self._recent.since(min(told, default=now))
 
     def take_app(self, measured: AppMetrics, now: float) -> None:
-        """Take what the application measures of itself."""
+        """Add the application's own measurements."""
         self.app_at = now
         for name in (LATENCY, THROUGHPUT, "fps"):
             value = getattr(measured, name)
@@ -147,7 +147,7 @@ class Workload:
                     self._by_metric[name].add(value, now)
 
     def has_started(self, new_id: Callable[[], str], now: float) -> bool:
-        """Whether its application does well for the first time since it started: an episode that ends now."""
+        """Whether the application does well for the first time since its start. If so, an episode must end now."""
         told = [one for one in self.windows if one.threshold.metric in (LATENCY, THROUGHPUT) and one.fresh(now)]
         well = self.starts and bool(told) and all(window.good for window in told)
         if well:
@@ -155,21 +155,21 @@ class Workload:
         return well
 
     def may_begin(self, now: float) -> bool:
-        """Whether an episode may begin now. Each is logged and kept, so one that flaps has to wait."""
+        """Whether an episode may begin now. Episodes are logged and stored, so a flapping workload must wait."""
         if self._begun_until - now > EPISODES_SOON - 1:
             return False
         self._begun_until = max(self._begun_until, now) + 1
         return True
 
     def forget_before(self, since: float) -> None:
-        """Forget measures older than that: who shows them must not take them for the present."""
+        """Forget measurements older than `since`, so that they are not shown as current."""
         if self.app:
             self.app = {name: (value, at) for name, (value, at) in self.app.items() if at >= since}
         if self.used_at < since:
             self.use = None
 
     def found(self, *, running: bool, started_at: int) -> None:
-        """What a snapshot says of its container. While it does not run, nothing measured of it is so any more."""
+        """Apply a snapshot's report of the container. A stopped container loses its measurements."""
         self.runs = running
         if started_at != self.started_at:
             self.starts, self.started_at = self.startup, started_at
@@ -178,12 +178,12 @@ class Workload:
 
     @property
     def measured(self) -> bool:
-        """Whether there are measures of it that are not of the past."""
+        """Whether the workload has current measurements."""
         return self.shown_use is not None or bool(self.app)
 
     @property
     def shown_use(self) -> ContainerUse | None:
-        """What its container uses. One that an OOM kill ended is told of once more, but uses nothing."""
+        """The container's usage; None if it is stopped. After an OOM kill it is still reported once more."""
         return self.use if self.runs else None
 
     def new_status(self, now: float) -> PerfStatus | None:
@@ -197,9 +197,9 @@ class Workload:
         return PerfStatus.RECOVERED if self._recovered(self.episode, now) else None
 
     def known(self, now: float) -> bool:
-        """Whether any metric of the present episode can be judged now: else nobody knows if it lasts.
+        """Whether any metric of the current episode can be judged now. If not, its state is unknown.
 
-        After a change of limits it takes a full window.
+        After a change of limits, a full window is needed.
         """
         episode = self.episode
         if episode is None:
@@ -211,13 +211,13 @@ class Workload:
 
     @property
     def sign_at(self) -> float:
-        """When the first sign came of what is over now, monotonic seconds."""
+        """The earliest first sign among the metrics now over their threshold, monotonic seconds."""
         return min((window.sign_at for window in self.windows if window.over), default=NEVER)
 
     def goes_on(self, episode: Episode, now: float) -> bool:
-        """Whether it goes on though limits changed since its last event, or though that came too early.
+        """Whether the degradation continues after a change of limits, or after an event that came too early.
 
-        The first is known by a full window after the change, the second by enough looks at its container.
+        The first case needs a full window after the change. The second needs enough container samples.
         """
         changed = self.changed_at > episode.raised_at
         if not changed and not (episode.early and self.looked_at(episode)):
@@ -225,11 +225,11 @@ class Workload:
         return any(window.over and (window.full or not changed) and window.fresh(now) for window in self.windows)
 
     def looked_at(self, episode: Episode) -> bool:
-        """Whether there are as many looks at its container since the first sign as it takes to judge."""
+        """Whether enough container samples have arrived since the first sign to judge."""
         return self._recent is not None and self._recent.seen(episode.sign_at) >= self._needed
 
     def indicators(self, now: float) -> tuple[Indicator, ...]:
-        """What is over now; else the fresh metrics of the episode."""
+        """The metrics now over their threshold; if there are none, the fresh metrics of the episode."""
         return tuple(window.indicator for window in self._telling(now))
 
     def _telling(self, now: float) -> list[Window]:
@@ -239,7 +239,7 @@ class Workload:
         return over or [window for window in fresh if window in of_episode]
 
     def _recovered(self, episode: Episode, now: float) -> bool:
-        """All that was over is well under, by samples; nothing else is over. What is unknown is not recovered."""
+        """Whether fresh samples show all the episode's metrics well under threshold, and no other one over."""
         return all(
             window.fresh(now) and window.clear
             if window in episode.windows
@@ -251,14 +251,14 @@ class Workload:
 def rules_for(
     settings: Settings, name: str, own: OwnPolicy | None, lends: bool
 ) -> tuple[MonitoringSettings, ThresholdSettings | None]:
-    """By what a workload is judged. One bad sample degrades a lender."""
+    """The settings and thresholds that apply to a workload. One bad sample degrades a lender."""
     if lends:
         return settings.monitoring.model_copy(update={"needed": 1}), thresholds_of_lender(settings, name, own)
     return settings.monitoring, thresholds_for(settings, name, own)
 
 
 def _fills(before: ContainerUse | None, after: ContainerUse, span_s: float, limit: int) -> bool:
-    """Whether its memory is at the limit within a second, if it goes on like this."""
+    """Whether the container's memory will reach the limit within a second at its current growth rate."""
     grown = after.usage.memory - before.usage.memory if before is not None else 0
     return grown > 0 and after.usage.memory + grown / max(span_s, SHORTEST_SPAN_S) >= limit
 
