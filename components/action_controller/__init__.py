@@ -1,4 +1,4 @@
-"""ActionController: carries out one scaling after the other, step by step, and sees each to its one end."""
+"""ActionController: carries out scalings step by step. Each scaling gets exactly one final status."""
 
 import time
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""ActionController: the component. Takes actions and reconciles in, and sees each to its one end."""
+"""ActionController: the component. Accepts actions and reconciles, and brings each to one final status."""
 
 import math
 from collections import Counter, defaultdict
@@ -43,7 +43,7 @@ class ActionController(Component):
     def __init__(
         self, journal: Journal, settings: ActionControllerSettings, now: Instant, *, names_proved: bool = False
     ) -> None:
-        """`names_proved` says whether the broker lets each say actions below its own name only."""
+        """`names_proved`: whether the broker lets each client publish actions only under its own name."""
         self._journal = journal
         self.database = journal.database
         self._names_proved = names_proved
@@ -52,17 +52,17 @@ class ActionController(Component):
         self._exposition = Exposition()
         self._nodes: defaultdict[str, Node] = defaultdict(Node)
         self._tasks: dict[str, Task] = {}
-        """All that is under way, the oldest first."""
+        """All open tasks, the oldest first."""
         self._lanes: dict[Key, list[Task]] = {}
         """The actions on each workload, the oldest first: that one runs, the others wait for their turn."""
         self._reconciling: dict[Key, Task] = {}
         """The reconcile under way on a workload; beside it an action may wait for room."""
         self._refused: dict[str, ScalingStatus] = {}
-        """How actions ended that were not accepted: a copy gets no other end. The latest ones."""
+        """Final statuses of the latest actions refused without acceptance. A duplicate gets the same status."""
         self._said: dict[str, float] = {}
-        """When endings were said that may not have reached anybody; at the next start they are said again."""
+        """When each final status was sent that may not have arrived. The next start sends these again."""
         self._connected = math.inf
-        """Since when; else what is said may reach nobody."""
+        """When the connection was made. Infinite while disconnected: messages may then reach nobody."""
         self._next_prune = now.monotonic + PRUNE_S
         self._next_probe = now.monotonic
         self.handlers = {
@@ -82,7 +82,7 @@ class ActionController(Component):
 
     @property
     def tasks(self) -> Iterable[Task]:
-        """What is under way, for inspection."""
+        """The open tasks, for inspection."""
         return self._tasks.values()
 
     def samples(self) -> Iterable[Metric]:
@@ -90,7 +90,7 @@ class ActionController(Component):
         return self._exposition.families(Counter(task.phase for task in self._tasks.values()))
 
     def start(self, now: Instant) -> list[Output]:
-        """Begin again what a crash cut off, and say the endings that may not have been heard."""
+        """Resume the actions that a crash interrupted, and resend final statuses that may have been lost."""
         unpublished = self._journal.unpublished()
         self._said = {final.action_id: now.monotonic for final in unpublished}
         out: list[Output] = [*unpublished]
@@ -99,16 +99,16 @@ class ActionController(Component):
         return out
 
     def connected(self, now: Instant) -> list[Output]:
-        """Repeat at once what is unanswered."""
+        """Repeat all unanswered requests at once."""
         self._connected = now.monotonic
         return list(self._repeater.repeat_all(now.monotonic))
 
     def disconnected(self, now: Instant) -> None:
-        """Note that what is said from now on may reach nobody, and may be lost with this process."""
+        """Note that messages sent from now on may reach nobody, and may be lost with this process."""
         self._connected = math.inf
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
-        """Refuse an action that could not be written down; what is under way goes on when it can."""
+        """Refuse an action that could not be stored. Open tasks continue when the journal works again."""
         if not isinstance(error, StorageError):
             return None
         self.problem = str(error)
@@ -117,7 +117,7 @@ class ActionController(Component):
         return [self._refuse(item, Reason.STORAGE_ERROR, str(error), now)]
 
     def tick(self, now: Instant) -> list[Output]:
-        """Repeat unanswered requests, go on with retries, end what waited too long."""
+        """Repeat unanswered requests, run due retries, and end tasks that waited too long."""
         out: list[Output] = list(self._repeater.due(now.monotonic))
         try:
             for task in [t for t in self._tasks.values() if t.due is not None and t.due <= now.monotonic]:
@@ -188,8 +188,8 @@ class ActionController(Component):
     def _admit(self, task: Task, now: Instant) -> list[Output]:
         """Let a task begin, or wait for its turn. A newer one takes the place of those that only wait.
 
-        One of which ResourceManager may hold something, from before a crash, keeps its turn: its ending is not
-        ours to decide.
+        A task resumed after a crash keeps its turn. ResourceManager may hold something for it, so ActionController
+        cannot decide how it ends.
         """
         self._tasks[task.id] = task
         if task.action.target.empty:
@@ -220,7 +220,7 @@ class ActionController(Component):
         return lane is not None and lane[0].waits_for_turn
 
     def _reconcile(self, told: Reconcile, now: Instant) -> list[Output]:
-        """Begin a reconcile, unless an action is at work; one that waits for room holds nothing."""
+        """Begin a reconcile, unless an action is running. An action that waits for room does not count."""
         if told.action_id in self._tasks:
             return []
         key = (told.node, told.workload_id)
@@ -251,7 +251,7 @@ class ActionController(Component):
         return out + self._let_by(task.key, now)
 
     def _move(self, task: Task, reply: ValidateReply, now: Instant) -> list[Output]:
-        """Take an action to the lane of its container, which no node had told when the action gave its id."""
+        """Move an action to its container's lane. The action gave an id that no node had reported yet."""
         before, named = task.key, task.action.model_copy(update={"workload_id": reply.workload_id})
         key = (named.node, named.workload_id)
         if not task.resumed_ms and any(one.accepted > task.accepted for one in self._lanes.get(key, [])):
@@ -279,7 +279,7 @@ class ActionController(Component):
         return out
 
     def _info(self, told: NodeInfo, now: Instant) -> list[Output]:
-        """What was sent before a new agent listened is said again: its answer is awaited by somebody."""
+        """Repeat unanswered updates when an agent restarts: they may have been sent before it subscribed."""
         if not credible(told.boot_id, now.epoch_ms) or not self._nodes[told.node].heard(told):
             return []
         return [*self._workflow.update_again(told.node, now)]
@@ -294,7 +294,7 @@ class ActionController(Component):
         return []
 
     def _follow(self, task: Task, step: Step, now: Instant) -> list[Output]:
-        """Publish what a step says; a final status ends the task and lets the next one start.
+        """Publish a step's messages; a final status ends the task and lets the next one start.
 
         A newer action supersedes one that waits for room.
         """
@@ -309,7 +309,7 @@ class ActionController(Component):
         return self._close(task, self._workflow.ended(task, ActionOutcome.REJECTED, reason, text, now), now)
 
     def _close(self, task: Task, final: ScalingStatus, now: Instant) -> list[Output]:
-        """Write the ending down first; only then it is said, and the workload free for the next action."""
+        """Store the final status first. Only then publish it and free the workload for the next action."""
         self._workflow.forget(task)
         final = task.ending or final
         try:

@@ -11,7 +11,7 @@ from schemas.enums import ActionOutcome, CauseType, Phase, Reason
 from schemas.scaling import ScalingStatus
 
 WHOLE_WAY: Final = "accepted_to_verified"
-"""The phase name under which the whole way of a completed action is shown."""
+"""The phase name under which the total duration of a completed action is shown."""
 _MS_PER_S: Final = 1000
 _UNDER_WAY: Final = tuple(phase for phase in Phase if phase is not Phase.DONE)
 _FROM_ZERO: Final = [

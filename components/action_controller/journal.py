@@ -1,7 +1,7 @@
 """ActionController's inbox on disk: accepted actions that have not ended, and the final statuses of a day.
 
-How far an action came is not kept here but in ResourceManager's ledger: after a crash it begins again, and is
-answered at once up to where it was.
+An action's progress is kept in ResourceManager's ledger, not here. After a crash the action begins again, and the
+steps that were already done are answered at once.
 """
 
 from collections.abc import Iterable
@@ -35,7 +35,7 @@ _ENDINGS: Final = (
 )
 KEEP_FINAL_MS: Final = 24 * 3600 * 1000
 FINALS_MAX: Final = 50_000
-"""Endings kept, at most, or whoever asks without end fills the disk: each may take 8 kB."""
+"""The most endings kept. Each may take 8 kB, so endless requests would otherwise fill the disk."""
 
 
 class Journal:
@@ -57,7 +57,7 @@ class Journal:
     def end(self, action: ScalingAction, final: ScalingStatus, accepted_ms: int, now_ms: int) -> None:
         """Keep the one final status of an action, or of a reconcile that was never accepted here.
 
-        From now on it counts by the order of its ending; wall clocks jump.
+        The row moves to the end of the sequence. Endings are ordered that way, because wall clocks jump.
         """
         body = final.model_dump_json(exclude_none=True)
         asked = action.model_dump_json(exclude_none=True)
@@ -125,9 +125,9 @@ class Ending:
 
 
 def read_endings(path: Path, limit: int, node: str | None = None, workload: str | None = None) -> list[Ending]:
-    """The latest endings, newest first, of one node or workload if named, from beside a running ActionController.
+    """The latest endings, newest first, optionally of one node or workload. ActionController may be running.
 
-    Nothing is written or set aside. Raises StorageError for a file that cannot be read, ValueError for such a row.
+    Nothing is written or set aside. An unreadable file raises StorageError, an unreadable row ValueError.
     """
     rows = read_rows(path, _ENDINGS, node, node, workload, workload, limit)
     return [

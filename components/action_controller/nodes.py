@@ -1,4 +1,4 @@
-"""What nodes tell: the names of their containers, what they cannot change, and what is free there."""
+"""What nodes report: their container names, the limits they cannot change, and their free capacity."""
 
 from dataclasses import dataclass, field
 
@@ -10,19 +10,19 @@ from schemas.scaling import ScalingAction
 
 @dataclass
 class Node:
-    """One node. Of one that was not heard yet ResourceManager judges what is asked for."""
+    """One node. Until a node has reported, ResourceManager alone judges requests for it."""
 
     aliases: Aliases = field(default_factory=Aliases)
     available: Amount = field(default_factory=Amount)
     term: str | None = None
-    """ResourceManager's, when it told what is available."""
+    """ResourceManager's term in its latest capacity message."""
     boot_id: int = 0
-    """Of its agent's latest life."""
+    """The boot id of the agent's latest process run."""
     lacking: dict[str, str] = field(default_factory=dict)
     """Limits that cannot be changed there, and why."""
 
     def heard(self, told: NodeInfo) -> bool:
-        """Take in what an agent tells, unless a later life of it was heard already; whether it is a new one."""
+        """Store an agent's info, unless a later boot is already known. Returns whether the boot is new."""
         if told.boot_id < self.boot_id:
             return False
         is_new, self.boot_id = told.boot_id > self.boot_id, told.boot_id
@@ -41,6 +41,6 @@ class Node:
         return all(wants.get(name, 0) - has.get(name, 0) <= free for name, free in rooms(self.available).items())
 
     def refusal(self, action: ScalingAction) -> str:
-        """Why an action cannot be carried out here; empty: nothing speaks against it."""
+        """Why an action cannot be carried out here; empty: no reason is known."""
         refused = (name for name in action.target.asked if name in self.lacking)
         return "; ".join(f"{name} on {action.node}: {self.lacking[name]}" for name in refused)

@@ -1,4 +1,4 @@
-"""What is said of an action or a reconcile for which no task is begun."""
+"""The answers to actions and reconciles for which no task is started."""
 
 from collections.abc import Collection
 from typing import Final
@@ -13,11 +13,11 @@ from schemas.scaling import DECIDER, ScalingStatus
 OPEN_MAX: Final = 10_000
 """Actions under way at once; above that new ones are refused as OVERLOADED."""
 OPEN_EACH: Final = 100
-"""The same for those of one identity. PolicyManager is exempt: all workloads may degrade at once."""
+"""The same bound per identity. PolicyManager is exempt: all workloads may degrade at once."""
 REFUSED_MAX: Final = 10_000
-"""Refusals remembered that are not in the journal, the latest ones."""
+"""This many of the latest refusals are kept in memory. They are not in the journal."""
 NAMELESS: Final = "-"
-"""Stands in a status for a name that the action did not have."""
+"""The placeholder in a status for a name that the action lacked."""
 
 
 def too_many(tasks: Collection[Task], asked_by: str | None, *, names_proved: bool) -> str:
@@ -32,7 +32,7 @@ def too_many(tasks: Collection[Task], asked_by: str | None, *, names_proved: boo
 
 
 def unreadable(bad: BadRequest) -> ScalingStatus:
-    """The final status of an action with a bad value. What is no name of a node or workload is not repeated."""
+    """The final status of an action with a bad value. Invalid node or workload names are not echoed."""
     return ScalingStatus(
         action_id=bad.identity["action_id"],
         node=bad.identity.get("node", NAMELESS),

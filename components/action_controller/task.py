@@ -38,7 +38,7 @@ class Task:
     action: ScalingAction
     accepted: Instant
     resumed_ms: int = 0
-    """When it was begun again after a crash, UTC epoch; 0: never."""
+    """When the task was resumed after a crash, UTC epoch; 0: never."""
     reconcile: Reconcile | None = None
     phase: Phase = Phase.ACCEPTED
     attempt: int = 1
@@ -48,11 +48,11 @@ class Task:
     """The RECORD that went with its first validation."""
     record_sent: bool = False
     abandoned: bool = False
-    """Whether ResourceManager was told that it shall not be recorded any more."""
+    """Whether ABANDON was sent, so that ResourceManager will not record the action later."""
     ending: ScalingStatus | None = None
     """The final status, while it could not be written down."""
     workload: str = ""
-    """The container's name, as ResourceManager told it."""
+    """The container's name, as ResourceManager reported it."""
     generation: int | None = None
     desired: Limits | None = None
     actual: Limits | None = None
@@ -60,15 +60,15 @@ class Task:
     boot_id: int = 0
     """The boot of the agent that the update is meant for."""
     met_boot: int = 0
-    """The latest boot that refused it, since it was meant for an earlier one."""
+    """The latest agent boot that answered an update. An agent refuses updates meant for an earlier boot."""
     hurries: bool = False
-    """Whether the next attempt need not wait long: the agent only began anew, and has just said so."""
+    """Whether the next attempt can come sooner, because the update failed only on an agent restart."""
     reason: Reason | None = None
     message: str = ""
     request_id: str | None = None
-    """Of the request whose answer it waits for."""
+    """The id of the request whose answer the task waits for."""
     due: float | None = None
-    """When to go on by itself: a retry, or the end of patience with an agent."""
+    """When the task continues by itself: at a retry, or at the timeout for an agent's answer."""
     entered: float = 0.0
     timings: dict[Phase, float] = field(default_factory=dict)
 
@@ -89,28 +89,28 @@ class Task:
 
     @property
     def wait_until(self) -> float:
-        """Until when it may wait for room, monotonic seconds."""
+        """Until when the task may wait for room, monotonic seconds."""
         return self.accepted.monotonic + self.action.wait_s
 
     @property
     def waits_for_turn(self) -> bool:
-        """Whether it was accepted, and another one on its workload comes first."""
+        """Whether the task is accepted but waits behind another task on its workload."""
         return self.phase is Phase.ACCEPTED and self.ending is None
 
     @property
     def waits_for_room(self) -> bool:
-        """Whether it waits without holding anything."""
+        """Whether the task waits for room. It holds no reservation meanwhile."""
         return self.phase is Phase.WAITING and self.ending is None
 
     def urgency(self, now: float) -> float:
-        """Its priority, and more the longer it waits, so that nobody waits for ever; at a monotonic time."""
+        """The task's priority at a monotonic time. It rises with waiting, so that no task waits for ever."""
         asked = self.action.priority
         return (PRIORITY_DEFAULT if asked is None else asked) + (now - self.accepted.monotonic) / AGEING_S
 
     def next_attempt(self, now: Instant) -> int:
-        """The next attempt of a validation: about one a second since it was accepted.
+        """The attempt number of the next validation. It grows by about one per second since acceptance.
 
-        So it is above those of an earlier life of this process; ResourceManager gives the answers to these again.
+        So it exceeds the attempts of an earlier process run, for which ResourceManager repeats its old answers.
         """
         seconds = (now.epoch_ms - self.accepted.epoch_ms) // 1000
         return max(self.attempt + 1, min(seconds, ATTEMPT_BY_TIME_MAX))

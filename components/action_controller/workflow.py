@@ -31,13 +31,13 @@ SHORTAGE: Final = frozenset({Reason.INSUFFICIENT_CPU, Reason.INSUFFICIENT_MEMORY
 PASSING: Final = frozenset({Reason.OVERLOADED, Reason.STORAGE_ERROR})
 """What ResourceManager answers when it could neither grant nor refuse."""
 MISMATCH: Final = frozenset({Reason.PARTIAL, Reason.VERIFY_FAILED})
-"""Failures in which something else than desired is in force: the outcome is INCONSISTENT."""
+"""Failures that leave limits other than the desired ones in force: the outcome is INCONSISTENT."""
 ANSWER_GRACE_S: Final = 1.0
 """How long after an update's deadline its answer may still come."""
 BEGINS_WITHIN_S: Final = 0.25
-"""An agent that began anew has told ResourceManager so by then, mostly."""
+"""A restarted agent has usually announced itself to ResourceManager within this time."""
 LOOK_AGAIN_S: Final = 5.0
-"""How often an action that waits for room tries by itself, should the news of freed capacity be lost."""
+"""How often an action that waits for room retries by itself, in case a capacity message is lost."""
 
 
 class Workflow:
@@ -51,7 +51,7 @@ class Workflow:
     def begin(self, task: Task, now: Instant, term: str | None = None) -> Step:
         """Start a task: an action with validation, a reconcile with the update.
 
-        With ResourceManager's `term`, RECORD follows the validation at once. It holds only if that is granted.
+        With ResourceManager's `term`, RECORD is sent right after the validation. It counts only after a grant.
         """
         if task.reconcile is not None:
             return self._update(task, now)
@@ -60,7 +60,7 @@ class Workflow:
 
     def _validate(self, task: Task, now: Instant) -> list[Message]:
         action = task.action
-        # A late answer to an earlier life of ours may be older than what was recorded since; it must not match.
+        # A late answer to an earlier process run may be out of date, so its request id must not match.
         attempt = f"{task.attempt}.{task.resumed_ms}" if task.resumed_ms else task.attempt
         request = ValidateRequest(
             id=request_id(task.id, "validate", attempt),
@@ -84,7 +84,7 @@ class Workflow:
         if reply.allowed:
             return self._would_happen(task, reply, now) if task.action.dry_run else self._record(task, now)
         if reply.reason is Reason.EXPIRED:
-            return self.wake(task, now)  # an earlier life of ours was further
+            return self.wake(task, now)  # an earlier process run had reached a higher attempt
         if reply.reason in PASSING:
             return self._validate_later(task, now)
         if reply.reason in SHORTAGE and task.action.on_shortage is OnShortage.WAIT and not task.action.dry_run:
@@ -100,7 +100,7 @@ class Workflow:
         return self.ended(task, ActionOutcome.COMPLETED, None, text, now)
 
     def _validate_later(self, task: Task, now: Instant, *, at_once: bool = False) -> Step:
-        """Try again what may pass by itself, a bounded number of times."""
+        """Retry after a temporary refusal, a bounded number of times."""
         task.refusals += 1
         if task.refusals > self._settings.retries:
             return self._give_up(task, now)
@@ -111,7 +111,7 @@ class Workflow:
         return []
 
     def _wait(self, task: Task, now: Instant) -> Step:
-        """Wait for room without holding any: freed capacity wakes it, its deadline ends it."""
+        """Wait for room without holding any: freed capacity wakes the task, its deadline ends it."""
         self._stop_asking(task)
         if now.monotonic >= task.wait_until:
             text = f"no room came within {task.action.wait_s:g} s: {task.message}"
@@ -121,12 +121,12 @@ class Workflow:
         return [task.status()]
 
     def wake(self, task: Task, now: Instant) -> Step:
-        """Ask again, with an attempt above those that an earlier life of ours may have used."""
+        """Ask again, with an attempt above those that an earlier process run may have used."""
         task.attempt = task.next_attempt(now)
         return self._validate(task, now)
 
     def _give_up(self, task: Task, now: Instant) -> Step:
-        """Refuse what did not come about. While a RECORD may be carried out yet, it is abandoned first."""
+        """Reject the action. If a RECORD may still be carried out, abandon the action first."""
         if task.reason is Reason.STORAGE_ERROR and task.record_sent:
             task.abandoned = True
             return self._ask(task, Phase.RECORDING, self._decision(task, DesiredOperation.ABANDON), now)
@@ -197,7 +197,7 @@ class Workflow:
         ahead = reply.fence is not None and reply.fence.generation == task.generation
         superseded = reply.reason is Reason.SUPERSEDED and task.reconcile is None
         if superseded and ahead and reply.fence and reply.fence.attempt > task.attempt:
-            # This action was here before a crash of ours: go on from where it was.
+            # The agent saw a later attempt before this process crashed: continue from that attempt.
             task.attempt = reply.fence.attempt
             return self._update_again(task, now)
         task.hurries = reply.reason is Reason.EXPIRED and reply.boot_id > max(task.boot_id, task.met_boot)
@@ -215,7 +215,7 @@ class Workflow:
         return self._update(task, now)
 
     def update_again(self, node: str, now: Instant) -> list[Message]:
-        """The updates that an agent has not answered, to be said again at once."""
+        """The updates that an agent has not answered, to be sent again at once."""
         return self._repeater.repeat_all(
             now.monotonic, lambda said: isinstance(said, UpdateRequest) and said.node == node
         )
@@ -287,7 +287,7 @@ class Workflow:
         return step
 
     def due(self, task: Task, now: Instant) -> Step:
-        """Go on with a task whose time has come: a retry, a look for room, or the end of patience."""
+        """Continue a task that is due: for a retry, a check for room, or a timeout."""
         task.due = None
         if task.phase is Phase.UPDATING:
             return self._no_answer(task, now)
