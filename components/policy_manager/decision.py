@@ -15,7 +15,7 @@ from schemas.resources import ResourceState
 _ROUNDING: Final = 1e-6
 """1000 x 1.1 is 1100.0000000000002 in floating point, and must not become 1101."""
 NODE_BUSY_PERCENT: Final = 90.0
-"""From so much use of a node's CPU on, those without a CPU limit contend for it by their weight."""
+"""At this CPU usage a node is busy: containers without a CPU limit then compete by weight."""
 
 
 @dataclass(frozen=True)
@@ -25,22 +25,22 @@ class Facts:
     event: PerfEvent
     policy: PolicySettings
     state: ResourceState | None
-    """What ResourceManager last said of the workload; None: nothing."""
+    """The workload's latest state from ResourceManager; None: none was received."""
     paused: str | None = None
     """Which pause holds automatic scaling back, in words; None: none."""
     open_action: str | None = None
     """The workload's action that has not ended."""
     waits_for: frozenset[str] = frozenset()
-    """The limits that it asks for, if it only waits for room."""
+    """The limits that the open action asks for, if that action only waits for room."""
     temporary: frozenset[str] = frozenset()
-    """The limits that it has for a while only, since it has just started."""
+    """The limits that a start-up boost has raised temporarily."""
     lacks: str = ""
-    """What it waits for, in words."""
+    """What the open action waits for, in words."""
     episode: Episode | None = None
     """The scalings of the episode so far, each with its verdict."""
     cooldown_left_s: float = 0.0
     took: Limits | None = None
-    """What a step back to the baseline, which is to blame, lowered, as it was before; None: none is."""
+    """The limits before the last step back to the baseline, if that step caused the degradation; else None."""
 
 
 @dataclass(frozen=True)
@@ -53,7 +53,7 @@ class NotRequired:
 
 @dataclass(frozen=True)
 class Scale:
-    """An action is needed: from these limits to those, if the generation is still this one."""
+    """Scale from `current` to `target`, provided that the generation is still `base_generation`."""
 
     current: Limits
     target: Limits
@@ -64,7 +64,7 @@ Decision = NotRequired | Scale
 
 
 class _Sign(NamedTuple):
-    """Something that tells whether a resource is short: a number beside the one from which on it is."""
+    """A sign that a resource is short: a measured value and its threshold."""
 
     text: str
     value: float | None
@@ -73,7 +73,7 @@ class _Sign(NamedTuple):
 
 @dataclass(frozen=True)
 class _Use:
-    """One resource of a workload beside its limit, and the signs that more of it would help."""
+    """The usage and limit of one resource, and the signs that a higher limit would help."""
 
     field: str
     used: int
@@ -97,7 +97,7 @@ class _Use:
 
 
 def decide(facts: Facts) -> Decision:
-    """The decision; what stands first in this function wins."""
+    """Decide what to do. The first rule that matches wins."""
     event, state, episode = facts.event, facts.state, facts.episode
     left_alone = _left_alone(facts)
     if left_alone is not None:
@@ -134,7 +134,7 @@ def decide(facts: Facts) -> Decision:
 
 
 def limits_in_force(state: ResourceState, sampled: Limits | None = None) -> Limits | None:
-    """Limits to reckon from: what is desired once it is synchronized, else what is actual, else the sample.
+    """The limits to start from: the desired ones if synchronized, else the actual ones, else the sampled ones.
 
     None: not known.
     """
@@ -145,7 +145,7 @@ def limits_in_force(state: ResourceState, sampled: Limits | None = None) -> Limi
 
 
 def _left_alone(facts: Facts) -> NotRequired | None:
-    """Why scaling is skipped; None: somebody does."""
+    """Why scaling is skipped; None: it is not skipped."""
     own = facts.state.policy if facts.state else None
     if isinstance(facts.event, PerfRecovered):
         return NotRequired(None, "recovered, nothing to do")
@@ -176,7 +176,7 @@ def _no_effect(fruitless: tuple[Step, ...], uses: list[_Use]) -> str:
 
 
 def _uses(event: PerfEvent, usage: Amount, current: Limits, policy: PolicySettings) -> list[_Use]:
-    """CPU and memory, each with its signs; that of use comes first."""
+    """CPU and memory, each with its signs; the usage sign comes first."""
     strain, weight = event.strain or Strain(), _weight(event, usage, current, policy)
     cpu, memory = current.cpu_limit, current.memory_limit
     throttled, pressure = strain.cpu_throttled_percent, strain.memory_pressure_percent
@@ -208,7 +208,7 @@ def _uses(event: PerfEvent, usage: Amount, current: Limits, policy: PolicySettin
 
 
 def _weight(event: PerfEvent, usage: Amount, current: Limits, policy: PolicySettings) -> _Use:
-    """What a container without a CPU limit has of a busy node: as much as its weight gives it."""
+    """The CPU weight as a resource: on a busy node it decides what a container without a CPU limit gets."""
     busy, pressure = event.node_cpu_percent, event.strain.cpu_pressure_percent if event.strain else None
     signs = (
         _Sign(f"on a node {busy or 0:.0f} % busy", busy, NODE_BUSY_PERCENT),

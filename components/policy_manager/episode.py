@@ -1,4 +1,4 @@
-"""The scalings of one episode, and whether they helped: what was degraded, before and after each. Pure."""
+"""The scalings of one episode, and whether each helped, judged by the degraded metric before and after. Pure."""
 
 from enum import StrEnum
 from typing import Final, Self
@@ -11,30 +11,30 @@ from schemas.performance import PerfEvent
 from schemas.scaling import AGEING_S, PRIORITY_MAX, ScalingAction
 
 BETTER: Final = 0.1
-"""From so much of a change on it is one, as a share of what was before."""
+"""The smallest change that counts, as a share of the previous value."""
 QUEUES: Final = 0.2
-"""By so much of the time that passes at least, answers become later where work waits for CPU: where a limit of
-four fifths of the need is."""
+"""When work queues for CPU, latency grows by at least this share of the elapsed time. This value corresponds to a
+limit of four fifths of the need."""
 ALL: Final = 0.8
-"""From so much of a limit on all of it is used."""
+"""At this share of a limit, the limit counts as fully used."""
 STEPS_MAX: Final = 64
 UNDO_TRIES_MAX: Final = 3
 
 _LOWER_IS_WORSE: Final = frozenset({"throughput"})
 _OF_USE: Final = frozenset({"cpu_percent", "throttled_percent", "memory_percent"})
-"""Metrics that tell how near a use is to its limit, not how well the workload does."""
+"""Metrics that show how near the usage is to its limit, not how well the workload does."""
 
 _USE_OF: Final = {"cpu_limit": "cpu", "memory_limit": "memory", "cpu_shares": "cpu"}
-"""What a policy raises, and of what more can be used then."""
+"""The limits that a policy raises, each with the resource whose usage can then grow."""
 
 
 class Verdict(StrEnum):
-    """What a scaling was good for."""
+    """Whether a scaling helped."""
 
     HELPED = "HELPED"
     DID_NOT = "DID_NOT"
     GROWS = "GROWS"
-    """It uses all that it was given, and its queue still grows: nobody can tell yet."""
+    """Undecided: the workload uses all that it was given, and its queue still grows."""
 
 
 class Step(BaseModel):
@@ -60,7 +60,7 @@ class Step(BaseModel):
         )
 
     def judged(self, value: float, used: Amount, now_ms: int) -> Self:
-        """The same with its verdict, by the metric and the use of a full window after it."""
+        """A copy with a verdict, based on the metric and the usage over a full window after the scaling."""
         better = (self.before - value) / max(abs(self.before), 1e-9)
         if self.metric in _LOWER_IS_WORSE:
             better = -better
@@ -77,7 +77,7 @@ class Step(BaseModel):
         return self.model_copy(update={"after": value, "verdict": verdict})
 
     def _queue_grows(self, value: float, used: Amount, now_ms: int) -> bool:
-        """Whether work comes faster than all that CPU can do it; else something else became slower."""
+        """Whether work arrives faster than the new CPU limit can serve it. If not, something else slowed down."""
         all_used = used.cpu >= ALL * (self.target.cpu_limit or 0)
         later_ms = value - self.before if self.metric == "latency_ms" else 0.0
         return all_used and later_ms >= QUEUES * (now_ms - self.asked_ms)
@@ -91,16 +91,16 @@ class Episode(BaseModel):
     episode_id: str
     steps: tuple[Step, ...] = ()
     given_up: bool = False
-    """Whether it was said that no more is given in this episode."""
+    """Whether it was decided to scale no further in this episode."""
     undo: str | None = None
     """The action that gives back what did not help."""
     undone: bool = False
     tries: int = 0
     waits_since: int | None = None
-    """Since when it has waited for room in vain, whatever actions ended meanwhile; by the wall clock, ms."""
+    """Since when the workload has waited for room without getting any, across actions; wall clock, ms."""
 
     def priority(self, own: int, now_ms: int) -> int:
-        """That of the next action: its own, and more the longer it has waited."""
+        """The priority of the next action: the workload's own, raised by the time it has waited."""
         waited_s = 0 if self.waits_since is None else (now_ms - self.waits_since) / 1000
         return min(PRIORITY_MAX, own + max(0, int(waited_s / AGEING_S)))
 
@@ -121,7 +121,7 @@ class Episode(BaseModel):
         return not self.steps and not self.given_up and self.waits_since is None
 
     def judged(self, event: PerfEvent, now_ms: int) -> tuple[Self, Step | None]:
-        """With the verdict on the newest step in force, if this event tells: and that step."""
+        """Judge the newest step in force, if the event has its metric. Returns the new episode and that step."""
         told = {one.metric: one.value for one in event.indicators}
         at = max((number for number, one in enumerate(self.steps) if one.in_force), default=None)
         if at is None or self.steps[at].verdict is not None or self.steps[at].metric not in told:
@@ -131,11 +131,11 @@ class Episode(BaseModel):
         return self.model_copy(update={"steps": (*self.steps[:at], step, *self.steps[at + 1 :])}), step
 
     def given_up_for(self, reason: Reason | None) -> Self:
-        """With the word that no more is given in this episode, if that is the reason."""
+        """A copy that is marked as given up, if the reason is NO_EFFECT."""
         return self.model_copy(update={"given_up": True}) if reason is Reason.NO_EFFECT else self
 
     def begun(self, event: PerfEvent, action: ScalingAction) -> Self:
-        """With a scaling that was asked for; as before if its event does not tell what is degraded."""
+        """A copy with a step for a requested scaling. Unchanged if the event names no degraded metric."""
         if not event.indicators:
             return self
         worst = event.indicators[0]
@@ -152,18 +152,18 @@ class Episode(BaseModel):
         return self._with(step)
 
     def _with(self, step: Step) -> Self:
-        """One that never came into force gives way to it."""
+        """A copy with this step added. Steps that never came into force are dropped."""
         kept = tuple(one for one in self.steps if one.in_force)
         return self.model_copy(update={"steps": (*kept, step)[-STEPS_MAX:]})
 
     def instead(self, action_id: str, part: ScalingAction) -> Self:
-        """With another action in the place of one that was refused."""
+        """A copy in which another action replaces a refused one."""
         told = {"action_id": part.action_id, "target": part.target, "came_from": part.replaced}
         steps = tuple(one.model_copy(update=told) if one.action_id == action_id else one for one in self.steps)
         return self.model_copy(update={"steps": steps})
 
     def waits(self, rest: ScalingAction, now_ms: int) -> Self:
-        """With an action that waits for room, for the sake of the last step."""
+        """A copy with an action that waits for room to complete the last step."""
         if self.waits_since is None:
             return self.model_copy(update={"waits_since": now_ms}).waits(rest, now_ms)
         if not self.steps:
@@ -174,7 +174,7 @@ class Episode(BaseModel):
         return self._with(last.model_copy(update=told | again))
 
     def ended(self, action_id: str, *, target: Limits | None) -> Self:
-        """With an action that ended; `target` is in force, None: nothing of it."""
+        """A copy after an action has ended. `target` holds the limits that came into force; None: none did."""
         if action_id == self.undo:
             return self.model_copy(update={"undo": None, "undone": target is not None, "tries": self.tries + 1})
         steps = tuple(
@@ -186,7 +186,7 @@ class Episode(BaseModel):
         return self.model_copy(update={"steps": steps, "waits_since": since})
 
     def given_back(self, current: Limits, least: Limits) -> Limits:
-        """The present limits without what did not help; only what is lower, never below `least`."""
+        """The current limits minus the raises that did not help. Only lowered limits, never below `least`."""
         target = {}
         helped = max((at for at, step in enumerate(self.steps) if step.verdict is Verdict.HELPED), default=-1)
         useless = (*self.fruitless, *(step for step in self.steps[helped + 1 :] if step.verdict is Verdict.GROWS))

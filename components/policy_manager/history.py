@@ -1,4 +1,4 @@
-"""What is remembered of one workload: when its last action ended, and from what limits it came. Pure."""
+"""What is remembered of one workload: when its last action ended, and which limits it had before. Pure."""
 
 from dataclasses import dataclass, field, replace
 from typing import Final, Self
@@ -18,31 +18,31 @@ WEIGHT_AFTER_S: Final = 60.0
 """How long a container without a CPU limit keeps more weight after its recovery, if its policy says nothing."""
 
 TRY_AGAIN_MS: Final = 10_000
-"""After a return from temporary limits that failed."""
+"""The delay before a failed return from temporary limits is tried again."""
 
 IN_FORCE: Final = frozenset({ActionOutcome.COMPLETED, ActionOutcome.INCONSISTENT})
 """Outcomes that leave new limits, or some of them, in force."""
 
 
 class Temporary(BaseModel):
-    """Limits that a workload has for a while. They are no baseline of its own, and survive restarts."""
+    """Limits that a workload has for a while. They never become its baseline, and they survive restarts."""
 
     model_config = ConfigDict(frozen=True)
 
     run: str
-    """What for: which start of which container."""
+    """The container start that these limits are for."""
     before: Limits
-    """What it returns to."""
+    """The limits that the workload returns to."""
     since: int
     for_ms: int
-    """Both by the wall clock; one that was set back ends it."""
+    """`since` and `for_ms` use the wall clock. A clock set back to before `since` ends the period."""
 
     def over(self, now: Instant) -> bool:
-        """Whether its time has come to an end."""
+        """Whether the period is over."""
         return not 0 <= now.epoch_ms - self.since < self.for_ms
 
     def ended(self, now: Instant, again_ms: int = 0) -> Self:
-        """The same, to end now, or a while later."""
+        """A copy that ends now, or after `again_ms`."""
         return self.model_copy(update={"since": now.epoch_ms, "for_ms": again_ms})
 
 
@@ -57,20 +57,20 @@ class History:
     recovered: Instant | None = None
     """Since when a return to the baseline is pending; None: none is."""
     recovered_event: str = ""
-    """The event that told the recovery, until it degrades."""
+    """The id of the event that reported the recovery. Cleared when the workload degrades again."""
     last_target: Limits | None = None
-    """What its last action, a policy's, brought into force; None: it failed."""
+    """The limits that the last policy action brought into force; None: the action failed."""
     episode: Episode | None = None
-    """The scalings of the episode that lasts, if there were any."""
+    """The scalings of the current episode, if there were any."""
     restoring: Restoring = field(default_factory=Restoring)
-    """How far it has given back."""
+    """The progress of the return to the baseline."""
     before_mode: Limits | None = None
-    """What a mode of the vehicle changed, as it was before; None: nothing."""
+    """The earlier values of the limits that a vehicle mode changed; None: it changed none."""
     temporary: Temporary | None = None
-    """What it has for a while only."""
+    """The workload's temporary limits, if any."""
 
     def cooldown_left(self, cooldown_s: float, sampled: Limits | None, now: Instant) -> float:
-        """Seconds; none once samples show what the last action brought into force."""
+        """The seconds of cooldown left; 0 once samples show the limits that the last action set."""
         in_sight = self.last_target is not None and sampled is not None and _shows(sampled, self.last_target)
         if self.ended is None or in_sight:
             return 0.0
@@ -83,7 +83,7 @@ class History:
         return Episode(episode_id=event.episode_id)
 
     def taken(self, policy: PolicySettings, now: Instant) -> Limits | None:
-        """What the last step back to the baseline lowered, as it was before; None: it did no harm."""
+        """The limits before the last step back to the baseline; None: no step is recent enough to blame."""
         wait_s = max(self.restoring.wait_s(self.returns_after(policy) or 0.0), policy.cooldown_s)
         soon = self.ended is not None and now.monotonic - self.ended.monotonic < wait_s
         return self.restoring.took if soon else None
@@ -103,7 +103,7 @@ class History:
     def after_action(self, action: ScalingAction, outcome: ActionOutcome, now: Instant) -> "History":
         """The cooldown begins. The first scaling leaves its baseline, a return to it removes it.
 
-        Lending is no scaling: it leaves none of these, but what was tried before a return tells nothing any more.
+        Lending does neither. But the return of a loan clears the episode: its earlier steps no longer count.
         """
         if action.cause.type in (CauseType.LEND, CauseType.RETURN):
             return replace(self, last_target=None, episode=None) if action.cause.type is CauseType.RETURN else self
@@ -125,7 +125,7 @@ class History:
             return ended
         if action.cause.type is CauseType.RESTORE:
             if outcome is not ActionOutcome.COMPLETED:
-                return ended if in_force else self  # nothing was lowered, so nothing holds up the way up
+                return ended if in_force else self  # nothing was lowered, so no cooldown delays a raise
             arrived = self.baseline is None or within(action.current, action.target, self.baseline)
             goes_on = not arrived and self.recovered_event == action.cause.event_id
             return replace(
@@ -140,18 +140,18 @@ class History:
         return ended
 
     def returns_after(self, policy: PolicySettings) -> float | None:
-        """How long it must be well before it returns to its baseline; None: never. Weight always returns."""
+        """How long the workload must be healthy to return to its baseline; None: never. Weight always returns."""
         weight = self.baseline is not None and self.baseline.cpu_shares is not None
         return WEIGHT_AFTER_S if policy.restore_after_s is None and weight else policy.restore_after_s
 
     def gives_back(self, restore_after_s: float | None, now: Instant) -> bool:
-        """Whether it has been well for long enough for the next step; never for None."""
+        """Whether the workload has been healthy long enough for the next step. False if the delay is None."""
         if restore_after_s is None or self.recovered is None:
             return False
         return now.monotonic - self.recovered.monotonic >= self.restoring.wait_s(restore_after_s)
 
     def settled(self) -> "History":
-        """Without a pending return to the baseline."""
+        """A copy without a pending return to the baseline."""
         return replace(self, recovered=None, recovered_event="")
 
     def forgettable(self, now: Instant, keep_s: float, *, known: bool) -> bool:
@@ -167,7 +167,7 @@ def _shows(sampled: Limits, target: Limits) -> bool:
 
 
 def _before_mode(action: ScalingAction, before: Limits | None) -> Limits | None:
-    """What is to come back when the mode is over, once this action of it is in force; None: nothing."""
+    """The limits to restore when the mode ends, once this mode action is in force; None: there are none."""
     if before is not None and before.unlike(before.merged(action.target)).empty:
         return None
     return action.replaced.merged(before or Limits())
@@ -182,7 +182,7 @@ def within(before: Limits | None, target: Limits, baseline: Limits) -> bool:
 def moment(then: Instant | None, now: Instant) -> Instant | None:
     """A moment of an earlier process, on the monotonic clock of this one.
 
-    A wall clock that was set back since makes it now, never the future.
+    If the wall clock was set back since, the result is at most now, never in the future.
     """
     if then is None:
         return None

@@ -1,4 +1,4 @@
-"""PolicyManager's durable memory: what it decided, before it says so."""
+"""PolicyManager's durable memory: each decision is stored before it is published."""
 
 import logging
 from collections.abc import Mapping
@@ -20,7 +20,7 @@ from schemas.scaling import NodeLoans, ScalingAction
 _log = logging.getLogger(__name__)
 
 EVENTS_MAX: Final = 500_000
-"""Answered events kept, at most; at 100 bytes and more each, a day of a wild fleet must not fill the disk."""
+"""The most answered events kept. Each takes 100 bytes or more, and a busy fleet must not fill the disk."""
 
 _MIGRATIONS: Final = (
     """
@@ -69,22 +69,22 @@ class Decided:
 
     outcome: PerfOutcome | None
     wire: Wire | None
-    """How the event came; None: as configured."""
+    """The wire format in which the event arrived; None: as configured."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Change:
-    """What one step changes. It is written down as a whole, before anything of it is said."""
+    """The changes of one step. They are stored together, before any message about them is published."""
 
     event: PerfEvent | None = None
-    """Decided now, and its outcome is not known yet."""
+    """An event that is decided now, and whose outcome is not known yet."""
     outcomes: tuple[PerfOutcome, ...] = ()
-    """Of events that were decided before, or are now."""
+    """The outcomes of events decided earlier or now."""
     effect: PerfEffect | None = None
-    """Of the action of an earlier event."""
+    """The effect of an earlier event's action."""
     histories: Mapping[Key, History] = field(default_factory=dict)
     forgets: tuple[Key, ...] = ()
-    """Workloads whose history is over."""
+    """Workloads whose history is deleted."""
     ends: ScalingAction | None = None
     begins: tuple[ScalingAction, ...] = ()
     loans: NodeLoans | None = None
@@ -102,7 +102,7 @@ class Journal:
         self.database.close()
 
     def event(self, event_id: str) -> Decided | None:
-        """What was decided of an event; None: nothing yet."""
+        """The decision on an event; None: there is none yet."""
         rows = self.database.query("SELECT outcome, wire FROM event WHERE event_id = ?", event_id)
         if not rows:
             return None
@@ -113,7 +113,7 @@ class Journal:
         )
 
     def open_actions(self) -> list[ScalingAction]:
-        """Actions that have not ended. One that cannot be read is forgotten: its event is decided anew."""
+        """Actions that have not ended. One that cannot be read is forgotten: its event is decided again."""
         found = []
         rows = self.database.query("SELECT action_id, event_id, body FROM open_action ORDER BY rowid")
         for action_id, event_id, body in rows:
@@ -153,7 +153,7 @@ class Journal:
         return [NodeLoans.model_validate_json(cast("str", body)) for (body,) in rows]
 
     def write(self, change: Change, now: Instant) -> None:
-        """Write a change down. An empty one only tells whether the journal can be written."""
+        """Store a change. An empty change only tests whether the journal can be written."""
         with self.database.transaction() as connection:
             if change.event is not None:
                 connection.execute(
@@ -191,14 +191,14 @@ class Journal:
                     connection.execute("INSERT INTO loans VALUES (?, ?)", (change.loans.node, _text(change.loans)))
 
     def enter(self, mode: str | None) -> None:
-        """The mode of the vehicle."""
+        """Store the vehicle mode."""
         with self.database.transaction() as connection:
             connection.execute("DELETE FROM mode")
             if mode is not None:
                 connection.execute("INSERT INTO mode (name) VALUES (?)", (mode,))
 
     def pause(self, pauses: tuple[Pause, ...]) -> None:
-        """The pauses in force."""
+        """Store the pauses in force."""
         with self.database.transaction() as connection:
             connection.execute("DELETE FROM pause")
             connection.executemany(

@@ -1,4 +1,4 @@
-"""Who lends how much of its room to a workload that is short of it. Pure."""
+"""Chooses which workloads lend room to a workload that lacks it, and how much. Pure."""
 
 import math
 from collections.abc import Iterable
@@ -10,7 +10,7 @@ from schemas.resources import NodeCapacity
 from schemas.scaling import Loan
 
 HEADROOM: Final = 1.25
-"""A lender keeps so much of the most it needed within a minute."""
+"""A lender keeps this multiple of its peak need in the last minute."""
 WORTHWHILE: Final = 0.1
 """Less than a tenth of what a lender has is not worth a change of its limits."""
 
@@ -22,14 +22,14 @@ class Lender:
     name: str
     priority: int
     limits: Limits
-    """In force."""
+    """The limits in force."""
     peak: Amount
-    """The most that it needed of late."""
+    """The lender's recent peak need."""
     least: Limits
-    """What it keeps in any case."""
+    """The lender always keeps at least these limits."""
 
     def spare(self, margin_mib: int) -> Amount:
-        """What it does not need, if that is worth it; `margin_mib` of memory is kept beside."""
+        """The room that the lender can spare, if worth a change. It keeps `margin_mib` of extra memory."""
         found = {}
         for name, peak in rooms(self.peak).items():
             present = getattr(self.limits, name) or 0
@@ -50,9 +50,9 @@ def lacking(wanted: Limits, present: Limits, node: NodeCapacity) -> Amount:
 
 
 def lent(lenders: Iterable[Lender], lack: Amount, margin_mib: int) -> dict[str, Amount]:
-    """What each lender gives so that nothing is lacking, or as little as can be; by name.
+    """How much each lender gives, by name, to cover as much of `lack` as possible.
 
-    The least important lend first, and of those who use the smallest part of their CPU.
+    The lowest priority lends first. Among equals, the workload that uses the smallest part of its CPU does.
     """
     given = {}
     for one in sorted(
@@ -66,7 +66,7 @@ def lent(lenders: Iterable[Lender], lack: Amount, margin_mib: int) -> dict[str, 
 
 
 def lowered(present: Limits, by: Amount, least: Limits) -> Limits:
-    """The limits that fall when so much is taken, none below `least`."""
+    """The lowered limits after the amount `by` is taken away. None of them falls below `least`."""
     target = {}
     for name, taken in rooms(by).items():
         now = getattr(present, name) or 0
@@ -77,7 +77,7 @@ def lowered(present: Limits, by: Amount, least: Limits) -> Limits:
 
 
 def owed(present: Limits, loans: Iterable[Loan], most: Limits) -> Limits:
-    """The limits that rise when a lender gets its loans back: never above what it had, or may have at `most`."""
+    """A lender's raised limits when its loans are returned: never above its earlier limits or `most`."""
     target = {}
     for name, kind in ROOMS.items():
         now, those = getattr(present, name), [one for one in loans if kind.room(one.lent)]
@@ -90,7 +90,7 @@ def owed(present: Limits, loans: Iterable[Loan], most: Limits) -> Limits:
 
 
 def given_back(loans: tuple[Loan, ...], lender: str, before: Limits, after: Limits) -> tuple[Loan, ...]:
-    """The loans that are left once the limits of a lender went from these to those, the latest first."""
+    """The loans left after a lender's limits went from `before` to `after`. The latest loan is settled first."""
     changed = after.only(ROOMS).asked
     amount = amount_of({name: abs(value - (getattr(before, name) or 0)) for name, value in changed.items()})
     left = []

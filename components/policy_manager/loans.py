@@ -1,4 +1,4 @@
-"""The loans in force: made when a node has no room, given back when a lender needs its room, or there is some."""
+"""The loans in force. A loan is made on a full node, and returned when the lender needs it or room is free."""
 
 from itertools import groupby
 from typing import Final
@@ -18,28 +18,28 @@ from schemas.performance import PerfEvent
 from schemas.scaling import LOANS_MAX, Loan, NodeLoans, ScalingAction, ScalingStatus
 
 ANSWER_S: Final = 1.0
-"""How long an agent may take to say what its containers need; then nobody lends."""
+"""How long an agent may take to report what its containers need; after that nobody lends."""
 AGAIN_S: Final = 60.0
-"""For so long a lender that needed its room lends the same workload nothing."""
+"""A lender that needed its room back lends nothing to the same borrower for this long."""
 TRY_AGAIN_S: Final = 10.0
-"""How long after a return that nobody asked for the next one on its node."""
+"""The least time between two unrequested returns on one node."""
 _LACKS: Final = frozenset({Reason.INSUFFICIENT_CPU, Reason.INSUFFICIENT_MEMORY})
 _BORROW: Final = frozenset({CauseType.PERF, CauseType.STARTUP_BOOST})
 _LEAST: Final = Limits(cpu_limit=50, memory_limit=16)
-"""Whoever lends keeps that to wake up with."""
+"""Every lender keeps at least these limits, so that it can wake up."""
 
 
 class Loans:
-    """Those of all nodes."""
+    """The loans of all nodes."""
 
     def __init__(self, state: State) -> None:
         self._state = state
         self._swapped: dict[tuple[str, str, str], float] = {}
-        """When a lender needed back what it had lent to whom, monotonic seconds."""
+        """When a lender last needed its room back, by node, borrower and lender; monotonic seconds."""
         self._again_at: dict[str, float] = {}
 
     def heard(self, told: NodeLoans, now: Instant) -> list[Output]:
-        """Take over what a lost journal had said. What is not so any more ends by itself."""
+        """Adopt retained loans after the journal was lost. Outdated loans end by themselves."""
         if told.node not in self._state.loans and len(self._state.loans) < NODES_MAX:
             self._state.commit(Change(loans=told), now)
         return []
@@ -47,7 +47,7 @@ class Loans:
     # Borrowing
 
     def ask(self, running: OpenAction, status: ScalingStatus, now: Instant) -> list[Output] | None:
-        """Ask the agent of a node what an action was refused for; None: nobody there lends."""
+        """Ask the node's agent what its containers need, after a refusal for lack of room; None: nobody lends."""
         action = running.action
         if running.refused is not None:
             return []
@@ -59,7 +59,7 @@ class Loans:
         return [StatusRequest(id=question_of(action), node=action.node)]
 
     def offer(self, action: ScalingAction, reply: StatusReply, now: Instant) -> Change | None:
-        """The action that gets what others can spare, and those that make the room; None: it is not worth it."""
+        """One action that raises the borrower, and others that lower the lenders; None: it is not worth it."""
         node, room = action.node, self._state.capacity.get(action.node)
         if room is None:
             return None
@@ -95,7 +95,7 @@ class Loans:
         state, policy = self._state.workloads.get(key), self._state.policy(key)
         steady = state is not None and state.sync_state in (SyncState.SYNCHRONIZED, SyncState.UNKNOWN)
         needed_at = self._swapped.get((*borrower, told.workload_id), float("-inf"))
-        # The members of a pod with a limit count together: what one of them leaves is nobody else's.
+        # Members of a pod with a limit count together: lowering one of them frees no room for others.
         still = steady and told.running and not told.busy and not told.parents and not self._state.newest(key)
         if told.peak is None or told.actual is None or not still or now.monotonic - needed_at < AGAIN_S:
             return None
@@ -103,10 +103,10 @@ class Loans:
             return None
         return Lender(told.workload_id, policy.priority, told.actual, told.peak, _LEAST.merged(policy.min))
 
-    # Restoring back
+    # Giving back
 
     def claimed(self, event: PerfEvent, now: Instant) -> tuple[ScalingAction, ...]:
-        """A lender is short: the action that gives it back what it lent, and those that make the room."""
+        """A lender is degraded: one action returns its room, and others lower the borrowers."""
         key = key_of(event)
         running = self._state.newest(key)
         mine = [one for one in self._state.loans.get(event.node, ()) if one.lender == event.workload_id]
@@ -126,7 +126,7 @@ class Loans:
         return tuple(actions)
 
     def unneeded(self, now: Instant) -> list[Output]:
-        """Lenders get back what they lent as soon as there is room for it, whoever made it."""
+        """Give lenders their room back as soon as the node has enough free, whatever freed it."""
         said: list[Output] = []
         for node, loans in list(self._state.loans.items()):
             room = self._state.capacity.get(node)
@@ -146,7 +146,7 @@ class Loans:
     def after(self, action: ScalingAction, outcome: ActionOutcome) -> NodeLoans | None:
         """The loans of a node once an action has ended; None: as before.
 
-        A loan ends when its lender has its room back, or when that could not be taken from it.
+        A loan ends when its lender has its room back, or when the lender's limits could not be lowered.
         """
         known, kept = self._state.loans.get(action.node, ()), outcome is not ActionOutcome.COMPLETED
         if action.cause.type is not (CauseType.LEND if kept else CauseType.RETURN):
@@ -155,7 +155,7 @@ class Loans:
         return NodeLoans(node=action.node, loans=left) if left != known else None
 
     def void(self, now: Instant) -> list[Output]:
-        """End loans whose lender has what it had, such as one that was created anew."""
+        """End loans whose lender has its earlier limits again, for example because it was recreated."""
         said: list[Output] = []
         self._swapped = {pair: at for pair, at in self._swapped.items() if now.monotonic - at < AGAIN_S}
         for node, loans in list(self._state.loans.items()):
@@ -173,7 +173,7 @@ class Loans:
         return limits is not None and owed(limits, [loan], most).empty
 
     def _due(self, key: Key, loans: list[Loan]) -> Scale | None:
-        """The way of a lender back to its room; None: it has it already, or nothing is known of it."""
+        """The scaling that returns a lender's room; None: the lender has it already, or its limits are unknown."""
         limits = self._state.limits(key)
         target = Limits() if limits is None else owed(limits, loans, self._state.policy(key).max)
         return None if limits is None or target.empty else Scale(limits, target, None)

@@ -28,21 +28,21 @@ from schemas.scaling import NodeLoans, ScalingControl, ScalingStatus, VehicleMod
 from schemas.topics import Role
 
 STATE_GRACE_S: Final = 2.0
-"""After a connection an event of a workload without state waits so long: the retained states come behind it."""
+"""After connecting, an event waits this long for its workload's state: retained states arrive after events."""
 WAITING_MAX: Final = 10_000
-"""Events that wait so, and outcomes that the journal has yet to take, at most."""
+"""The bound on events that wait for a state, and on outcomes that are not in the journal yet."""
 CHORE_S: Final = 1.0
 PRUNE_S: Final = 3600.0
 FIRST_PRUNE_S: Final = 60.0
-"""By then it has heard which workloads there are."""
+"""This long after its start, PolicyManager knows which workloads exist."""
 KEEP_S: Final = 2 * 86_400.0
 """Longer than ActionController keeps endings, each of which may name an event."""
 
 
 class PolicyManager(Component):
-    """Decides each event once, journals the decision, then says it; and says it again when the event comes again.
+    """Decides each event once, journals the decision, then publishes it. A repeated event gets the same answer.
 
-    One open action per workload, repeated until its final status comes, which is then the event's outcome.
+    A workload has one open action. It is repeated until its final status arrives and gives the event's outcome.
     """
 
     role = Role.POLICY_MANAGER
@@ -58,7 +58,7 @@ class PolicyManager(Component):
         self._held: dict[str, PerfEvent] = {}
         """Events that wait for the state of their workload."""
         self._unwritten: dict[str, PerfOutcome] = {}
-        """Outcomes that were said though the journal could not take them, by event."""
+        """Outcomes that were published but are not in the journal yet, by event id."""
         self._pauses_unwritten = False
         self._scalings = Scalings(self.state, journal)
         self._starts = Starts(self.state)
@@ -81,14 +81,14 @@ class PolicyManager(Component):
             self.handlers[ContainerMetrics] = self.state.measured
 
     def start(self, now: Instant) -> list[Output]:
-        """Read the journal; open actions are said when connected."""
+        """Read the journal. Open actions are published once connected."""
         self.state.settings = self._settings.in_mode(self._journal.mode())
         self.state.start(now)
         self._prune_at = now.monotonic + FIRST_PRUNE_S
         return []
 
     def connected(self, now: Instant) -> list[Output]:
-        """Open actions again: they, or their final status, may have been lost with the connection."""
+        """Repeat open actions: they, or their final status, may have been lost with the connection."""
         self._settled_at = now.monotonic + STATE_GRACE_S
         loans = [NodeLoans(node=node, loans=loans) for node, loans in self.state.loans.items() if loans]
         return [*self.state.requests.repeat_all(now.monotonic), *loans]
@@ -102,12 +102,12 @@ class PolicyManager(Component):
             raise
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
-        """Answer an event that cannot be decided; what comes again by itself needs no answer."""
+        """Answer an event that cannot be decided. A message that will be repeated anyway needs no answer."""
         if isinstance(item, PerfEvent):
             reason = Reason.STORAGE_ERROR if isinstance(error, StorageError) else None
             return self._fail(item, reason, f"{type(error).__name__}: {error}", now)
         if isinstance(item, ScalingControl) and isinstance(error, StorageError):
-            # A person's stop holds at once, written down or not.
+            # A person's pause applies at once, even if it cannot be stored.
             self.state.pauses = after(self.state.pauses, item)
             self._pauses_unwritten = True
             return []
@@ -149,7 +149,7 @@ class PolicyManager(Component):
         return self._decide(event, now)
 
     def _said_before(self, event: PerfEvent | BadRequest) -> list[Output] | None:
-        """The outcome of an event that was decided, nothing while it is open; None: it is new."""
+        """The outcome of an event that was already decided. Empty: the event is still open. None: it is new."""
         event_id = identity_of(event)["event_id"]
         if event_id in self._held:
             return []
@@ -162,7 +162,7 @@ class PolicyManager(Component):
         return [] if outcome is None else [outcome.model_copy(update={"wire": event.wire})]
 
     def _must_wait(self, event: PerfEvent, now: Instant) -> bool:
-        """Whether the state of its workload may still be on its way."""
+        """Whether the state of the event's workload may still be on its way."""
         unknown = isinstance(event, PerfDegraded) and key_of(event) not in self.state.workloads
         return unknown and now.monotonic < self._settled_at and len(self._held) < WAITING_MAX
 
@@ -224,11 +224,11 @@ class PolicyManager(Component):
     def _fail(
         self, event: PerfEvent | BadRequest, reason: Reason | None, text: str, now: Instant
     ) -> list[Output] | None:
-        """FAILED for an event that surely was not decided; nothing for one of which that cannot be known."""
+        """Answer FAILED if the event certainly was not decided before. If that is unknown, answer nothing."""
         try:
             said = self._said_before(event)
         except StorageError:
-            return []  # it comes again
+            return []  # the sender repeats the event
         if said is not None:
             return said
         if len(self._unwritten) >= WAITING_MAX:
@@ -246,7 +246,7 @@ class PolicyManager(Component):
         return self._scalings.ended(status, now) if status.final else []
 
     def _seen(self, snapshot: NodeSnapshot, now: Instant) -> list[Output]:
-        self.state.measured(snapshot, now)  # where metrics are not heard
+        self.state.measured(snapshot, now)  # in case metrics are not subscribed to
         return self._starts.seen(snapshot, now)
 
     def _control(self, control: ScalingControl, _now: Instant) -> list[Output]:
@@ -278,7 +278,7 @@ class PolicyManager(Component):
         self.problem = f"the journal cannot be used: {error}"
 
     def _write_late(self, now: Instant) -> None:
-        """Put into the journal what it could not take before; when it takes it, all is well again."""
+        """Store what the journal could not take before. Success clears the problem."""
         if self.problem is None and not self._unwritten:
             return
         if self._pauses_unwritten:

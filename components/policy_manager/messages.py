@@ -1,4 +1,4 @@
-"""What PolicyManager says: actions, and outcomes of events."""
+"""The messages that PolicyManager publishes: actions, and outcomes of events."""
 
 from typing import Any
 
@@ -27,7 +27,7 @@ def action_id_of(event_id: str) -> str:
 
 
 def next_to(action: ScalingAction, *parts: object) -> ScalingAction:
-    """The same action under an id of its own, made of this one's."""
+    """A copy of the action with a new id, derived from the old one."""
     action_id = request_id(action.action_id, *parts)
     return action.model_copy(update={"id": action_id, "action_id": action_id})
 
@@ -70,13 +70,13 @@ def outcome_of(
 
 
 def identity_of(event: PerfEvent | BadRequest) -> dict[str, Any]:
-    """Which event it is, and of what workload, even if it cannot be read."""
+    """The fields that identify an event and its workload, even if the event cannot be read."""
     told = event.identity if isinstance(event, BadRequest) else vars(event)
     return {name: told[name] for name in PerfEvent.identity}
 
 
 def effect(event: PerfEvent, step: Step, **stamp: Any) -> PerfEffect:
-    """What a scaling was good for, as a later event of its episode tells."""
+    """Whether a scaling helped, as shown by a later event of its episode."""
     undecided = "; it uses all of it, and its queue still grows: not counted" * (step.verdict is Verdict.GROWS)
     return PerfEffect(
         event_id=step.event_id,

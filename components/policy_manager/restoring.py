@@ -1,4 +1,4 @@
-"""Giving back in steps, as far as use allows, and later after each step that did not last. Pure."""
+"""The stepwise return to the baseline, as far as usage allows. A step that did not last delays the next. Pure."""
 
 import math
 from typing import Final
@@ -14,33 +14,33 @@ from schemas.scaling import ScalingAction
 DOUBLINGS_MAX: Final = 10
 STALE_S: Final = 60.0
 SECOND_S: Final = 0.9
-"""Agents look once a second, more or less."""
+"""Agents sample about once a second."""
 WORTHWHILE: Final = 0.9
-"""A step that keeps more than that is none."""
+"""A step that keeps more than this share of the limit is skipped, unless it reaches the baseline."""
 ROOM: Final = 1.1
-"""So much more than was used fits below the threshold after a step. Else the least growth would undo it."""
+"""After a step, this multiple of the usage must fit below the threshold, or any growth would undo the step."""
 
 
 class Restoring(BaseModel):
-    """How far a workload has given back. It survives restarts."""
+    """The progress of a workload's return to its baseline. It survives restarts."""
 
     model_config = ConfigDict(frozen=True)
 
     held_up: float = 0.0
-    """How many times its CPU use the limit was at which its bursts were throttled last; 0: they never were."""
+    """The ratio of CPU limit to CPU usage when the workload's bursts were last throttled; 0: they were not."""
     took: Limits | None = None
-    """What the last step lowered, as it was before; None: it is not to blame for anything any more."""
+    """The earlier values of the limits that the last step lowered; None: that step can no longer be blamed."""
     steps: int = 0
-    """Steps that are in force since then."""
+    """The number of steps that came into force since the recovery."""
     doublings: int = 0
-    """How often it degraded again after a step: each doubles the wait for the next."""
+    """How often the workload degraded again after a step. Each time doubles the wait for the next step."""
 
     def wait_s(self, restore_after_s: float) -> float:
-        """How long it must be well before the next step."""
+        """How long the workload must be healthy before the next step."""
         return float(restore_after_s * 2**self.doublings)
 
     def degraded(self, event: PerfEvent, policy: PolicySettings, *, blamed: bool) -> "Restoring":
-        """It degraded; `blamed` is the last step."""
+        """A copy after the workload degraded. `blamed`: the last step counts as the cause."""
         changes: dict[str, object] = {}
         strain, limit = event.strain or Strain(), event.limits.cpu_limit if event.limits else None
         if event.usage and limit and (strain.cpu_throttled_percent or 0) >= policy.throttled_percent:
@@ -57,16 +57,16 @@ class Restoring(BaseModel):
 
 
 class MostUsed:
-    """The most that a container used: memory at any look, CPU over a second, however often it is looked at."""
+    """A container's peak usage, taken about once a second at any sampling rate. CPU is the mean over that time."""
 
     def __init__(self) -> None:
         self.amount: Amount | None = None
-        """None: it was not looked at for long enough."""
+        """None: the container was not observed for long enough."""
         self._since = self._at = float("-inf")
         self._worked = 0.0
 
     def add(self, used: Amount, now: float) -> None:
-        """Take what it used since the last look."""
+        """Add the container's usage since the last sample."""
         if now - self._at > STALE_S:
             self._since, self._worked = now, 0.0
         else:
@@ -87,10 +87,10 @@ def step_back(
     held_up: float = 0.0,
     margin_mib: int = 0,
 ) -> Limits:
-    """The next limits on the way to the baseline: by the factor at most, and with room above what was used.
+    """The next limits on the way to the baseline. They fall by at most the factor, and stay above the usage.
 
-    What comes in bursts is throttled at little use.
-    Its next step goes between what throttled it and what cured it.
+    A bursty workload is throttled even at low usage.
+    Its next step lies between the limit that throttled it and the limit that cured it.
     Agents refuse a memory limit that leaves less than `margin_mib` free.
     """
     target, more = {}, used.memory * ROOM

@@ -20,15 +20,15 @@ from schemas.performance import PerfEvent, PerfOutcome
 from schemas.scaling import NodeLoans, ScalingAction, ScalingStatus
 
 EVENT_TO_VERIFIED: Final = "event_to_verified"
-"""The phase name under which the whole way is shown: from a performance event here to its completed action."""
+"""The phase name for the total time from receiving a performance event to its completed action."""
 MODE_AGAIN_S: Final = (1.0, 30.0)
-"""How soon limits that a mode wants are asked for again if they were refused: ResourceManager may hear of the mode
-a moment later. Then twice that each time, up to the second."""
+"""The first and the longest delay before a mode's refused limits are requested again. The delay doubles each time.
+A retry can succeed, because ResourceManager may learn of the mode a moment later."""
 _BY_HAND: Final = frozenset({CauseType.CLI, CauseType.EXTERNAL})
 
 
 class Scalings:
-    """Those of all workloads."""
+    """The scalings of all workloads."""
 
     def __init__(self, state: State, journal: Journal) -> None:
         self.durations = durations()
@@ -36,12 +36,12 @@ class Scalings:
         self._state = state
         self._journal = journal
         self._moded: dict[Key, tuple[float, float]] = {}
-        """When limits that a mode wants may be asked for again, and how long that was waited for."""
+        """When a mode's limits may be requested again, and the current delay."""
 
     # An action ends
 
     def ended(self, status: ScalingStatus, now: Instant) -> list[Output]:
-        """Take the final status of an action: the outcome of its event, or what is asked for instead."""
+        """Handle an action's final status. Returns the outcome of its event, or a follow-up request."""
         running = self._state.open.get(status.action_id)
         if running is None:
             return self._others_action(status, now)
@@ -49,9 +49,9 @@ class Scalings:
         return self._end(running, status, now) if asked is None else asked
 
     def lenders_told(self, reply: StatusReply, now: Instant) -> list[Output]:
-        """Borrow what an action was refused for from those who do not need it; else there is what there is."""
+        """Borrow the room that a refused action lacked. If nobody can spare any, settle for what is free."""
         if not reply.success or reply.status is not None:
-            return []  # of one container: somebody else asked, under the same id
+            return []  # a reply about one container: somebody else asked with the same id
         asking = [one for one in self._state.open.values() if one.refused is not None]
         found = next((one for one in asking if question_of(one.action) == reply.in_reply_to), None)
         return [] if found is None else self._borrow(found, reply, now)
@@ -123,7 +123,7 @@ class Scalings:
         return (outcome,)
 
     def _wanted(self, action: ScalingAction) -> Limits:
-        """What the event of an action asked for: more than its target, if that is what there was."""
+        """The limits first wanted for an action's event. The target is lower if the node lacked room."""
         if is_first(action):
             return action.target
         policy, before = self._state.policy(key_of(action)), action.current or Limits()
@@ -131,22 +131,22 @@ class Scalings:
         return Limits.model_validate(raised)
 
     def _others_action(self, status: ScalingStatus, now: Instant) -> list[Output]:
-        """Limits that a person chose are no scaling of ours: nothing returns to what was before them."""
+        """Reset the history when a person chose the limits: no policy returns to the limits before them."""
         if status.outcome not in IN_FORCE or status.cause.type not in _BY_HAND or status.dry_run:
             return []
         key, known = key_of(status), self._state.loans.get(status.node, ())
         state = self._state.workloads.get(key)
         if state is not None and (status.generation or state.generation) < state.generation:
-            return []  # an old ending, told once more because its action was said again
+            return []  # an old final status, sent again because its action was repeated
         kept = tuple(one for one in known if one.lender != status.workload_id)
         loans = NodeLoans(node=status.node, loans=kept) if kept != known else None
         then = History(ended=self._state.history(key).ended)
         return self._state.commit(Change(histories={key: then}, loans=loans), now)
 
-    # Nobody asked, but it is time
+    # Actions that no event requested
 
     def undo(self, event: PerfEvent, now: Instant) -> list[Output]:
-        """Give back what did not help, once no more is given."""
+        """Undo the scalings that did not help, once the episode is given up."""
         state, key = self._state, key_of(event)
         known, running, history, policy = (
             state.workloads.get(key),
@@ -195,11 +195,11 @@ class Scalings:
         return said
 
     def restore_due(self, now: Instant) -> list[Output]:
-        """Let those give back a step that have been well for long enough."""
+        """Take one step back to the baseline for each workload that has been healthy long enough."""
         said: list[Output] = []
         for key, most in self._state.restorable():
             policy, history = self._state.policy(key), self._state.history(key)
-            # Weight alone returns without a policy that says so, and nobody uses it.
+            # Without `restore_after_s` only the weight returns, and usage does not matter for that.
             used = Amount() if policy.restore_after_s is None else most.amount
             ready = history.gives_back(history.returns_after(policy), now) and not self._state.held_back(key)
             if ready and used is not None and key in self._state.workloads:

@@ -1,4 +1,4 @@
-"""What to ask for when there is no room for all of it: what there is, and the rest when room comes. Pure."""
+"""What to request when a node lacks room: the free part now, and the rest when room appears. Pure."""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -14,9 +14,9 @@ NO_ROOM: Final = frozenset({Reason.INSUFFICIENT_CPU, Reason.INSUFFICIENT_MEMORY,
 WORTHWHILE: Final = 1.1
 """Less than a tenth more is not worth a scaling."""
 WAIT_S: Final = 60.0
-"""How long the rest waits for room; while the degradation lasts, the next event asks anew."""
+"""How long the rest waits for room; while the degradation lasts, the next event asks again."""
 MAKES_ROOM: Final = {"on_shortage": OnShortage.WAIT, "wait_s": 3.0, "keeps_room": True}
-"""Of an action for which others make room: so long that may take, then there is what there is."""
+"""The fields of an action for which others make room. After `wait_s`, only the free room is requested."""
 
 
 def is_first(action: ScalingAction) -> bool:
@@ -30,7 +30,7 @@ def is_rest(action: ScalingAction) -> bool:
 
 
 def part_of(action: ScalingAction, status: ScalingStatus, capacity: NodeCapacity | None) -> ScalingAction | None:
-    """The action for what is available instead; None: it is not worth it, or not known."""
+    """A replacement action that requests only the available room; None: not worth it, or the room is unknown."""
     if not _lacked(action, status) or capacity is None or action.current is None:
         return None
     free, before = rooms(capacity.available), action.current.asked
@@ -43,7 +43,7 @@ def part_of(action: ScalingAction, status: ScalingStatus, capacity: NodeCapacity
 
 
 def lent_for(action: ScalingAction, still: Amount) -> ScalingAction | None:
-    """The action that gets room from others as soon as they have made it; `still` is lacking all the same.
+    """The action that takes the room as soon as lenders have freed it. `still` is missing even then.
 
     None: that would not be worth it.
     """
@@ -55,7 +55,7 @@ def lent_for(action: ScalingAction, still: Amount) -> ScalingAction | None:
 def rest_of(
     action: ScalingAction, status: ScalingStatus, wanted: Limits, capacity: NodeCapacity | None
 ) -> ScalingAction | None:
-    """The action that waits for what is still short of `wanted`; None: nothing is, or never can be."""
+    """The action that waits for the rest of `wanted`; None: nothing is missing, or the rest can never fit."""
     partly = not is_first(action) and status.outcome is ActionOutcome.COMPLETED
     short = partly or _lacked(action, status)
     if capacity is None or action.cause.type is not CauseType.PERF or is_rest(action) or not short:
@@ -70,7 +70,7 @@ def rest_of(
 
 
 def how_much(action: ScalingAction, wanted: Limits, why: str) -> str:
-    """How much of how much, in words, where an action was not the one that its event led to at first."""
+    """A text that compares a replacement action's target with the limits first wanted."""
     amounts = []
     for name, value in wanted.asked.items():
         given = KINDS[name].show(getattr(action.target, name)) if getattr(action.target, name) else "none"
@@ -80,7 +80,7 @@ def how_much(action: ScalingAction, wanted: Limits, why: str) -> str:
 
 
 def _lacked(action: ScalingAction, status: ScalingStatus) -> bool:
-    """Whether there was no room for it, or the room that others were to make did not come."""
+    """Whether the action found no room, or the room that others should free did not come."""
     in_vain = action.keeps_room and status.reason is Reason.EXPIRED
     return in_vain or (is_first(action) and status.reason in NO_ROOM)
 

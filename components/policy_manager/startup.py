@@ -16,19 +16,19 @@ from schemas.node import ContainerReport, NodeSnapshot
 
 RUNS_MAX: Final = 10_000
 YOUNG_MS: Final = 5000
-"""Who was started longer before its agent told of it has begun without a boost."""
+"""A container gets no boost if it is older than this when its agent reports it."""
 
 
 class Starts:
-    """Boosts containers that start, and ends that."""
+    """Boosts containers that start, and ends the boosts."""
 
     def __init__(self, state: State) -> None:
         self._state = state
         self._runs: dict[Key, str] = {}
-        """Which start of each was boosted last."""
+        """The last boosted start of each workload."""
 
     def seen(self, snapshot: NodeSnapshot, now: Instant) -> list[Output]:
-        """Give those more that have just started. Their age is told by one clock, that of their node."""
+        """Boost containers that have just started. Their age is measured on their node's clock alone."""
         said: list[Output] = []
         for one in snapshot.containers:
             if 0 <= (snapshot.ts or 0) - one.started_at <= YOUNG_MS and one.actual:
@@ -58,7 +58,7 @@ class Starts:
         return self._state.commit(Change(begins=(action,), histories={key: then}), now, "STARTUP_BOOST")
 
     def end(self, now: Instant) -> list[Output]:
-        """Return those to what they had before whose time is over."""
+        """Restore the earlier limits of workloads whose boost is over."""
         said: list[Output] = []
         for key, history in list(self._state.histories.items()):
             lasts, state = history.temporary, self._state.workloads.get(key)

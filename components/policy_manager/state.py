@@ -1,4 +1,4 @@
-"""What PolicyManager knows: of workloads and nodes what others say, and what it decided itself."""
+"""What PolicyManager knows: reports about workloads and nodes, and its own decisions."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
@@ -43,32 +43,32 @@ class OpenAction:
     begun: float
     """Monotonic seconds."""
     lacks: str = ""
-    """What it waits for, in words; empty: it has not said."""
+    """What the action waits for, in words; empty: not reported yet."""
     refused: ScalingStatus | None = None
-    """Its end, for want of room, while an agent is asked who could lend some."""
+    """The action's refusal for lack of room. It is kept while the agent is asked for possible lenders."""
     answer_by: float = 0.0
-    """Until when that may take."""
+    """The deadline for the agent's answer."""
 
 
 class State:
-    """All of it. What is decided is on disk before it is said, and an action is said until its end is known."""
+    """The whole state. A decision is stored before it is published. An action is repeated until it has ended."""
 
     def __init__(self, settings: Settings, journal: Journal, new_id: Callable[[], str]) -> None:
         self.settings = settings
-        """In the present mode of the vehicle."""
+        """The settings for the current vehicle mode."""
         self.new_id = new_id
         self.pauses: tuple[Pause, ...] = ()
         self.workloads: dict[Key, ResourceState] = {}
-        """What ResourceManager last said of each."""
+        """The latest state of each workload from ResourceManager."""
         self.capacity: dict[str, NodeCapacity] = {}
         self.loans: dict[str, tuple[Loan, ...]] = {}
         """By node; empty where they have ended."""
         self.histories: dict[Key, History] = {}
         self.open: dict[str, OpenAction] = {}
-        """By action_id. One a workload, beside which one may wait for room."""
+        """By action_id. A workload has one, and possibly another that waits for room."""
         self.requests = Repeater()
         self.at_maximum: set[Key] = set()
-        """Those whose latest event found them at the maximum of their policy."""
+        """Workloads whose latest event found them at the maximum of their policy."""
         self.refused = 0
         """States for which there was no room."""
         text = "Performance events by what was decided, and returns to the limits before"
@@ -77,10 +77,10 @@ class State:
         self._effects = counter("piriscale_scaling_effects", text, "helped")
         self._journal = journal
         self._identity = DECIDER if settings.broker.names_identities else ""
-        """The name below which actions are said, where the broker proves names."""
+        """The name under which actions are published, if the broker verifies names."""
         self._newest: dict[Key, OpenAction] = {}
         self._used: dict[Key, MostUsed] = {}
-        """What those used that wait for a step back to their baseline."""
+        """The peak usage of the workloads that wait for a step back to their baseline."""
 
     def start(self, now: Instant) -> None:
         """Read the journal."""
@@ -117,12 +117,12 @@ class State:
         return self.histories.get(key) or _NO_HISTORY
 
     def limits(self, key: Key) -> Limits | None:
-        """Its present limits; None: not known."""
+        """A workload's current limits; None: not known."""
         state = self.workloads.get(key)
         return None if state is None else limits_in_force(state)
 
     def policy(self, key: Key) -> PolicySettings:
-        """Its policy, by the configuration and by its container's labels."""
+        """A workload's policy, from the configuration and its container's labels."""
         state = self.workloads.get(key)
         found = policy_for(self.settings, key[1], state.policy if state else None)
         borrows = any(one.borrower == key[1] for one in self.loans.get(key[0], ()))
@@ -131,22 +131,22 @@ class State:
         return found.model_copy(update={"restore_after_s": BORROWED_AFTER_S})
 
     def paused(self, key: Key) -> bool:
-        """Whether automatic scaling of it is paused."""
+        """Whether automatic scaling of a workload is paused."""
         return pause_of(self.pauses, *key) is not None
 
     def newest(self, key: Key) -> OpenAction | None:
-        """Its newest open action."""
+        """A workload's newest open action."""
         return self._newest.get(key)
 
     def held_back(self, key: Key) -> bool:
-        """Whether it has an action under way, or must not be scaled by itself."""
+        """Whether a workload has an open action, or its automatic scaling is paused."""
         return key in self._newest or self.paused(key)
 
     def stamp(self, now: Instant) -> dict[str, Any]:
-        """What makes a message one of its own, however often it is said."""
+        """A new id and timestamp. They identify a message, however often it is repeated."""
         return {"id": self.new_id(), "ts": now.epoch_ms}
 
-    # What others say
+    # Reports from other components
 
     def heard(self, state: ResourceState, _now: Instant) -> list[Output]:
         """Note the state of a workload."""
@@ -165,7 +165,7 @@ class State:
         self.at_maximum.discard(key)
 
     def node_gone(self, node: str, now: Instant) -> list[Output]:
-        """Forget what a node has, and with its last workload all else: its name may be another machine's next."""
+        """Forget a node's capacity, and all else if it has no workloads: another machine may take its name."""
         self.capacity.pop(node, None)
         if any(key[0] == node for key in self.workloads):
             return []
@@ -174,13 +174,13 @@ class State:
         return self.commit(Change(forgets=forgotten, loans=loans), now)
 
     def room(self, told: NodeCapacity, _now: Instant) -> list[Output]:
-        """Note what a node has."""
+        """Note a node's capacity."""
         if told.node in self.capacity or len(self.capacity) < NODES_MAX:
             self.capacity[told.node] = told
         return []
 
     def measured(self, told: ContainerMetrics | NodeSnapshot, now: Instant) -> list[Output]:
-        """Note what is used by those that wait for a return to their baseline."""
+        """Note the usage of workloads that wait for a return to their baseline."""
         for use in told.containers if self._used else ():
             if (most := self._used.get((told.node, use.workload_id))) is not None:
                 most.add(use.usage, now.monotonic)
@@ -193,7 +193,7 @@ class State:
     # What is decided
 
     def commit(self, change: Change, now: Instant, kind: str = "") -> list[Output]:
-        """Write a change down, and let it be so. Returns what is to be said of it; `kind` is how it counts.
+        """Store a change and apply it. Returns the messages to publish. `kind` labels the decision counter.
 
         Raises StorageError; then nothing has changed.
         """
@@ -238,7 +238,7 @@ class State:
             self._used[key] = MostUsed()
 
     def prune(self, now: Instant, keep_s: float) -> None:
-        """Forget what is older than that, on disk too."""
+        """Forget what is older than `keep_s`, on disk too."""
         old = [
             key
             for key, history in self.histories.items()
