@@ -1,7 +1,7 @@
 """Containers that stopped, are gone, or came back: what is held for them, and for how long.
 
-Nothing is in force for one that does not run. Only managed ones keep their room, until the hold ends: should they
-come back before, they are to have their limits again.
+A container that does not run has no limits in force. Only managed containers keep their room, until the hold ends.
+If they come back before that, they get their limits again.
 """
 
 from typing import Final
@@ -17,11 +17,11 @@ from schemas.limits import ROOMS, Limits
 from schemas.node import NodeSnapshot
 
 SNAPSHOTS_TO_VANISH: Final = 2
-"""Complete snapshots without a container until it counts as gone; an event counts at once."""
+"""A container counts as gone after this many complete snapshots without it. After an event, one is enough."""
 
 
 def missed(turn: Turn, told: NodeSnapshot) -> None:
-    """Notice containers that a complete snapshot no longer names. Each counts once, an event even late."""
+    """Notice containers missing from a complete snapshot. Each snapshot counts once; an event counts even late."""
     stamp, event = (told.boot_id, told.seq), told.trigger is SnapshotTrigger.CONTAINER
     agent = turn.agent(told.node)
     if stamp <= agent.counted and not event:
@@ -39,7 +39,7 @@ def missed(turn: Turn, told: NodeSnapshot) -> None:
 
 
 def note(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
-    """A container does not run: nothing is in force, and that is said at once. Unmanaged and gone: forgotten."""
+    """Publish at once that a container does not run. An unmanaged container that is gone is forgotten."""
     gone = turn.live.missing[record.key] > 0
     if gone and not record.managed:
         _let_go(turn, record)
@@ -48,7 +48,7 @@ def note(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
     turn.live.absent.setdefault(record.key, turn.now.monotonic + turn.rules.absent_hold_s)
     record = turn.keep(replace(record, actual_known=False))
     if record.reconcile is not None or turn.ledger.open_row(record.key) is not None:
-        return record  # which ends with the reason
+        return record  # the open action or reconcile will end with the reason
     reason, word = (Reason.UNKNOWN_WORKLOAD, "gone") if gone else (Reason.NOT_RUNNING, "stopped")
     if noted and record.sync_state is SyncState.UNKNOWN and record.reason is reason:
         return record
@@ -88,9 +88,9 @@ def admit_again(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
     """Let a workload that came back have its desired limits again, if they fit by now."""
     waited = record.withheld
     if not waited:
-        record = turn.keep(replace(record, withheld=True))  # else they would count as what it has already
+        record = turn.keep(replace(record, withheld=True))  # else the limits would count as already allocated
     if not turn.node(record.node).told_all:
-        return record  # judged when its agent has told
+        return record  # judged when its agent has reported
     refusal = why_no_room(turn, record, _new(record))
     if refusal is None:
         return turn.keep(replace(record, withheld=False))
@@ -100,7 +100,7 @@ def admit_again(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
 
 
 def _new(record: WorkloadRecord) -> Limits:
-    """What must be within the maximum, too: limits taken over from others that are above those in force."""
+    """The limits to check against the maximum too: those that were taken over and exceed the limits in force."""
     if record.confirmed_generation:
         return Limits()
     present = record.in_force.asked
@@ -109,7 +109,7 @@ def _new(record: WorkloadRecord) -> Limits:
 
 
 def judge_withheld(turn: Turn) -> None:
-    """Look whether room has come for workloads that wait to have their limits again, the most important first."""
+    """Check whether withheld limits fit by now, the most important workload first."""
     waiting = [record for record in turn.ledger.workloads.values() if record.withheld]
     for record in sorted(waiting, key=lambda one: -policy_for(turn.settings, one.name, one.policy).priority):
         if not record.dormant and record.node in turn.ledger.nodes and not turn.unmeasured(record.node):

@@ -1,4 +1,4 @@
-"""Asked → reserved: whether limits may be given, and room for who was granted them.
+"""Asked → reserved: decides whether limits may be granted, and reserves room for those that are.
 
 A granted validation with `reserve` is the reservation, made in the same transaction. The same attempt of an action
 gets the same answer.
@@ -18,9 +18,9 @@ from schemas.resources import ValidateReply, ValidateRequest
 from schemas.topics import Role
 
 ROOM_KEPT_S: Final = 10.0
-"""For one action that waits for room; a lender's container is lowered in a fraction of that, or not at all."""
+"""How long room is kept for a waiting action. A lender is lowered in a fraction of this time, or not at all."""
 HOLDERS_NAMED: Final = 4
-"""In the refusal of what they leave no room for."""
+"""How many holders of room a refusal names."""
 _SHORTAGES: Final = frozenset({Reason.INSUFFICIENT_CPU, Reason.INSUFFICIENT_MEMORY})
 
 
@@ -47,13 +47,13 @@ def validate(turn: Turn, request: ValidateRequest) -> None:
 
 
 def _is_coming(turn: Turn, name: str) -> bool:
-    """Whether a node's agent has just connected, and has yet to tell what the node is or what runs there."""
+    """Whether a node's agent has just connected, and has yet to report the node's size or containers."""
     agent = turn.agent(name)
     return agent.here and not turn.node(name).told_all and turn.now.monotonic < agent.coming_until
 
 
 def _no_reservation(request: ValidateRequest) -> Refusal | None:
-    """Why this cannot reserve. Where the broker has rules, they keep others out."""
+    """Why this request may not reserve. A broker with access rules already keeps other senders out."""
     text, who = "", (request.source or "").partition("/")[0]
     if request.reserve and request.action_id is None:
         text = "a reservation needs the action_id that it is for"
@@ -69,10 +69,10 @@ def _judge(turn: Turn, request: ValidateRequest, found: WorkloadRecord | Refusal
         return found if isinstance(found, Refusal) else _refusal(turn, request, found, wanted)
     row = turn.ledger.row(str(request.action_id))
     if row is not None and (row.ended is not None or row.open):
-        # One that crashed begins again, also at an attempt that was refused once: it is answered up to where it
-        # was, since a late RECORD of its earlier life may still come.
+        # After a crash an action begins again, possibly at an attempt that was once refused. Its finished steps
+        # are confirmed, because a late RECORD from the earlier process run may still arrive.
         if row.stage is Stage.RESERVED and request.attempt > row.attempt:
-            # That RECORD may come after the lease; then no late copy of this may open the row again.
+            # That RECORD may come after the lease. A late copy of this request must not reopen the row then.
             turn.ledger.keep_row(replace(row, attempt=request.attempt))
         return row.ended
     if row is not None and row.reason is not None and request.attempt == row.attempt:
@@ -98,7 +98,7 @@ def _judge(turn: Turn, request: ValidateRequest, found: WorkloadRecord | Refusal
 
 
 def find(turn: Turn, node_name: str, workload_id: str) -> WorkloadRecord | Refusal:
-    """The running workload of a name, a full container id, or Pullpiri's model, on a node that can be reached."""
+    """Find a running workload on a reachable node by its name, full container id, or Pullpiri model."""
     node, agent = turn.node(node_name), turn.agent(node_name)
     unknown = node_name not in turn.ledger.nodes
     if unknown and turn.ledger.replaces_lost:
@@ -182,9 +182,9 @@ def why_no_room(turn: Turn, record: WorkloadRecord, wanted: Limits) -> Refusal |
 def _keep_room(
     turn: Turn, request: ValidateRequest, record: WorkloadRecord, wanted: Limits, refusal: Refusal | None
 ) -> None:
-    """Keep what comes free for an action that lacks it and asked for that; once it is granted it needs it no more.
+    """Keep freed room for an action that lacks room and set `keeps_room`, until the action is granted.
 
-    Only this process knows: after a restart the action asks again, and others may have been quicker.
+    This is not stored: after a restart the action asks again, and others may have been quicker.
     """
     before = turn.live.kept.pop(record.key, None)
     if refusal is None or refusal.reason not in _SHORTAGES or not request.keeps_room:
@@ -196,7 +196,7 @@ def _keep_room(
 
 
 def _kept_for_others(turn: Turn, record: WorkloadRecord) -> Amount:
-    """What is kept on a workload's node for others that were there before it."""
+    """The room kept on a workload's node for other workloads that began to wait earlier."""
     kept, own = Amount(), turn.live.kept.get(record.key)
     for key, one in list(turn.live.kept.items()):
         if one.until <= turn.now.monotonic:
@@ -207,7 +207,7 @@ def _kept_for_others(turn: Turn, record: WorkloadRecord) -> Amount:
 
 
 def _with_holders(turn: Turn, asking: WorkloadRecord, refusal: Refusal) -> Refusal:
-    """A refusal for shortage, with who holds how much; first those who are absent, and until when."""
+    """Add to a shortage refusal who holds how much. Absent holders come first, with the end of their hold."""
     one = next((kind for kind in ROOMS.values() if kind.shortage is refusal.reason), None)
     if one is None:
         return refusal

@@ -1,6 +1,6 @@
-"""Agents of nodes: whether they are there, what their nodes are, and whether they still tell what is in force.
+"""Node agents: their presence, their nodes' properties, and whether they still report the limits in force.
 
-An agent tells every interval; how long its interval is, only it knows. So silence alone is no proof: it is asked.
+An agent reports at an interval that only the agent knows. So silence proves nothing: a silent agent is asked.
 """
 
 import logging
@@ -21,11 +21,11 @@ from schemas.resources import NodeCapacity, credible
 _log = logging.getLogger(__name__)
 
 COMING_S: Final = 5.0
-"""How long a validation is left unanswered, and so asked again, for an agent that has just connected."""
+"""After an agent connects, validations may stay unanswered for this long. Their senders repeat them."""
 TOLD_S: Final = 3600.0
-"""How long people are told what ended with another machine."""
+"""How long the notice is shown that another machine took a node's name."""
 INTERVALS_MISSED: Final = 3
-"""So many intervals without a word until an agent is asked."""
+"""An agent is asked after this many intervals without a report."""
 ANSWER_WITHIN_S: Final = 10.0
 
 
@@ -56,13 +56,13 @@ def lost(turn: Turn, node: str, text: str) -> None:
 
 
 def ask(turn: Turn, node: NodeRecord) -> None:
-    """Ask an agent what runs; said again until it answers or is away."""
+    """Ask an agent what runs. The request is repeated until the agent answers or is away."""
     question = StatusRequest(id=f"all:{node.node}:{turn.now.epoch_ms}", node=node.node, boot_id=node.boot_id)
     turn.say(turn.live.repeater.repeat(("all", node.node), question, turn.now.monotonic))
 
 
 def ask_all(turn: Turn) -> None:
-    """Ask every agent that may be there. Nobody was silent before: we did not hear."""
+    """Ask every agent that may be present. Earlier silence does not count: this process could not listen."""
     for name, agent in list(turn.live.agents.items()):
         turn.live.agents[name] = replace(
             agent, heartbeat=agent.heartbeat and Heartbeat(turn.now.monotonic, agent.heartbeat.stamp)
@@ -73,7 +73,7 @@ def ask_all(turn: Turn) -> None:
 
 
 def info(turn: Turn, told: NodeInfo) -> None:
-    """Take in what a node is."""
+    """Store a node's size and capabilities."""
     node = node_of(turn, told)
     if outdated(turn, node, told.boot_id):
         return
@@ -92,9 +92,9 @@ def info(turn: Turn, told: NodeInfo) -> None:
 
 
 def outdated(turn: Turn, node: NodeRecord, boot_id: int) -> bool:
-    """Whether this is of an earlier boot than the ledger knows, or of none that there can be.
+    """Whether a boot id is older than the one in the ledger, or is not credible.
 
-    It may be late, or the agent lost its state directory and its clock went back: asked, it hears of the later.
+    The message may be late, or the agent lost its state and its clock went back. Asking sends it the later id.
     """
     if boot_id >= node.boot_id:
         return not credible(boot_id, turn.now.epoch_ms)
@@ -104,12 +104,12 @@ def outdated(turn: Turn, node: NodeRecord, boot_id: int) -> bool:
 
 
 def new_boot(turn: Turn, node: NodeRecord, boot_id: int) -> NodeRecord:
-    """Note an agent's restart: its fences are gone, and what was sent to the earlier one will not be done."""
+    """Note an agent's restart: its fences are gone, and commands sent to the earlier boot will not run."""
     if boot_id <= node.boot_id:
         return node
     turn.ledger.nodes[node.node] = later = replace(node, boot_id=boot_id)
     if ("all", node.node) in turn.live.repeater:
-        ask(turn, later)  # which names the boot that the agent has to come above
+        ask(turn, later)  # the request names the boot id that the agent must exceed
     for record in turn.ledger.workloads_of(node.node):
         if record.reconcile is not None and record.reconcile.boot_id < boot_id:
             text = f"the agent restarted (boot {boot_id})"
@@ -119,7 +119,7 @@ def new_boot(turn: Turn, node: NodeRecord, boot_id: int) -> NodeRecord:
 
 
 def recognize_unlimited(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
-    """Tell which limits stand for "unlimited": no grant reaches the total of a node, and more binds nothing."""
+    """Mark the limits that mean "unlimited": no grant reaches a node's total, and a higher limit has no effect."""
     node = turn.node(record.node)
     if node.total is None:
         return record
@@ -136,7 +136,7 @@ def recognize_unlimited(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
 
 
 def heard(turn: Turn, node: str, stamp: Stamp) -> None:
-    """An agent told what is in force. Said again, as what is retained is on every connection, it is no news."""
+    """Note an agent's report as a heartbeat. A repeated report, such as a retained one, does not count."""
     if stamp > _latest(turn, node):
         turn.live.agents[node] = replace(
             turn.agent(node), heartbeat=Heartbeat(turn.now.monotonic, stamp), silent=False
@@ -144,13 +144,13 @@ def heard(turn: Turn, node: str, stamp: Stamp) -> None:
 
 
 def _latest(turn: Turn, node: str) -> Stamp:
-    """Of all that is known of what is in force there."""
+    """The stamp of the newest observation of a node."""
     word = turn.agent(node).heartbeat
     return max((word.stamp if word else NEVER, *(record.stamp for record in turn.ledger.workloads_of(node))))
 
 
 def spoken_for(turn: Turn, told: StatusReply) -> bool:
-    """Whether the answer to our question is older than what was known when we asked: that was another's word."""
+    """Whether the answer is no newer than the reports before our question. Then somebody else sent those."""
     word = turn.agent(told.node).heartbeat
     return word is not None and word.question == told.in_reply_to and (told.boot_id, told.seq) <= word.stamp
 
@@ -175,11 +175,11 @@ def look(turn: Turn) -> None:
             lost(turn, name, f"{text}; see its log, and restart it")
 
 
-# Whose name a node's is: nothing that was desired on one machine is ever applied on another.
+# Which machine owns a node name. Limits desired on one machine are never applied on another.
 
 
 def node_of(turn: Turn, told: NodeInfo | NodeSnapshot | StatusReply) -> NodeRecord:
-    """The node of which its agent tells. On another machine than before it begins anew."""
+    """The record of the node that an agent reports on. The record is reset if the machine has changed."""
     node = turn.node(told.node)
     if not same_machine(node.machine, told.machine):
         _begin_anew(turn, node, str(told.machine))
@@ -204,12 +204,12 @@ def _begin_anew(turn: Turn, node: NodeRecord, machine: str) -> None:
 
 
 def moved(live: Live, now: Instant) -> str | None:
-    """Which nodes are other machines of late, what ended with that, and what to do; None: none."""
+    """A notice of nodes that recently changed machine: which limits ended, and what to do; None: no such node."""
     return "; ".join(text for at, text in live.moved.values() if now.monotonic - at < TOLD_S) or None
 
 
 def forget_node(turn: Turn, name: str, why: str) -> None:
-    """Know nothing of a node any more, but the generations of its workloads; delete what is retained of it."""
+    """Forget a node, except the generations of its workloads, and delete its retained topics."""
     for record in turn.ledger.workloads_of(name):
         container_gone(turn, record, why)
         turn.forget(record.key)

@@ -57,7 +57,7 @@ def status(turn: Turn, told: StatusReply) -> None:
 
 
 def _take_in_answer(turn: Turn, told: StatusReply) -> None:
-    """It proves nothing about containers that it does not name."""
+    """An answer proves nothing about containers that it does not name."""
     if not told.success or told.node not in turn.ledger.nodes:
         return
     node = agents.node_of(turn, told)
@@ -66,14 +66,14 @@ def _take_in_answer(turn: Turn, told: StatusReply) -> None:
     if told.in_reply_to.startswith("all:"):
         turn.live.repeater.answered(("all", told.node))
     if agents.spoken_for(turn, told):
-        later = agents.new_boot(turn, node, node.boot_id + 1)  # above all that was said for it
+        later = agents.new_boot(turn, node, node.boot_id + 1)  # above all reports sent in the agent's name
         agents.outdated(turn, later, told.boot_id)
         return
     _take_in(turn, node, told, ReconcileCause.PERIODIC)
 
 
 def look_back(turn: Turn) -> None:
-    """Judge what was seen while something was under way that has ended: agents tell of a difference once."""
+    """Judge observations made during an action or reconcile that just ended: agents report a difference once."""
     for key in list(turn.ended):
         record = turn.ledger.workloads.get(key)
         if record is not None and not (record.running or record.dormant):
@@ -85,7 +85,7 @@ def look_back(turn: Turn) -> None:
 def _take_in(
     turn: Turn, node: NodeRecord, told: NodeSnapshot | StatusReply, cause: ReconcileCause
 ) -> ReconcileCause:
-    """Take in what an agent sees. Returns the cause of what follows: the first word since our start is another."""
+    """Take in an agent's report. Returns the cause for reconciles: STARTUP for the first since our start."""
     stamp = (told.boot_id, told.seq)
     agents.heard(turn, told.node, stamp)
     agents.new_boot(turn, node, told.boot_id)
@@ -103,7 +103,7 @@ def _seen(turn: Turn, node: str, container: ContainerReport, stamp: Stamp, cause
     record = turn.ledger.workloads.get(key)
     if record is None:
         if stamp < turn.agent(node).counted:
-            return  # late: a newer snapshot of all no longer named it
+            return  # a late report: a newer complete snapshot no longer named the container
         generation = turn.ledger.generations.get(key, 0)
         dormant, since = not container.running, turn.now.epoch_ms
         record = WorkloadRecord(*key, generation=generation, since=since, dormant=dormant)
@@ -144,7 +144,7 @@ def _heed_fence(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
 
 
 def _observed(turn: Turn, record: WorkloadRecord, container: ContainerReport, stamp: Stamp) -> WorkloadRecord:
-    """The record with what is told of its container. What is not told stays as it was last known."""
+    """The record, updated from its container's report. Unreported values stay as last known."""
     waits = bool(container.restarting) and record.managed and record.sync_state is not SyncState.SYNCHRONIZED
     message = "" if record.message == WAITS_FOR_A_START else record.message
     read = container.actual is not None
@@ -172,7 +172,7 @@ def _observed(turn: Turn, record: WorkloadRecord, container: ContainerReport, st
 def _same_workload(turn: Turn, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
     """Forget what was asked for when the name now belongs to a container of another image.
 
-    And of another intention: who creates a container anew with other limits than before wants these.
+    Also when the container was recreated with other limits than before: its owner wants the new limits.
     """
     other_image = container.image_id and record.image_id and container.image_id != record.image_id
     if other_image and container.runtime_id != record.runtime_id:
@@ -199,9 +199,9 @@ def _left_alone(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
 
 
 def _first_told(turn: Turn, record: WorkloadRecord, container: ContainerReport) -> Limits | None:
-    """The limits a container was created with, when they are told first; None: known, or not to be trusted.
+    """The limits a container was created with, at their first report; None: already known, or not trusted.
 
-    Since Podman 5.1 they follow updates, so what is told after one of ours may be our own.
+    Since Podman 5.1 these values follow updates, so a report after our update may show our own limits.
     """
     if container.created_with is None or record.created_id == container.runtime_id:
         return None
@@ -213,9 +213,9 @@ def _first_told(turn: Turn, record: WorkloadRecord, container: ContainerReport) 
 
 
 def _renamed(turn: Turn, told: NodeSnapshot | StatusReply, stamp: Stamp) -> list[ContainerReport]:
-    """Take what is desired of a container to its new name, before what is told under that name is taken in.
+    """Move a renamed container's desired state to its new name, before the report under that name is applied.
 
-    Returns the containers without those that a late word still calls by an earlier name.
+    Returns the containers, except those that a late report still calls by an earlier name.
     """
     by_id = {record.runtime_id: record for record in turn.ledger.workloads_of(told.node) if record.runtime_id}
     # An answer about one container does not tell what has become of another that had its name.
@@ -228,7 +228,7 @@ def _renamed(turn: Turn, told: NodeSnapshot | StatusReply, stamp: Stamp) -> list
         elif turn.newer(record, stamp) and not about_one:
             named.append(container)
             moved.append((record, container.workload_id))
-    # All leave their names before any takes a new one: two may have been exchanged.
+    # All containers leave their names before any takes a new one: two may have swapped names.
     left = [(*_leave(turn, record, name), name) for record, name in moved]
     for record, rows, name in left:
         _arrive(turn, record, rows, name)
@@ -246,10 +246,10 @@ def _leave(turn: Turn, record: WorkloadRecord, name: str) -> tuple[WorkloadRecor
 
 
 def _arrive(turn: Turn, record: WorkloadRecord, sent: list[ActionRow], name: str) -> None:
-    """Keep a workload under its new name. A generation counts for a name, and fences do, so it is a new one."""
+    """Keep a workload under its new name, with a new generation: generations and fences belong to a name."""
     there = turn.ledger.workloads.get((record.node, name))
     if not record.managed:
-        return  # what is desired of the name, if anything, is judged as for any other container that takes it
+        return  # any desired state of that name is judged as for any other container that takes the name
     if there is not None:
         container_gone(turn, there, f"another container has the name {name} by now")
     revision = there.revision if there else 0

@@ -1,7 +1,7 @@
 """Containers seen → drift → reconcile: keeping the kernel at the desired state.
 
-Drift is judged only of a container that is not busy, with no open action. What is judged is never older than what
-confirmed the present generation: a confirmation is an observation too, and only a newer one replaces it.
+Drift is judged only for a container that is not busy and has no open action. The observation is never older than
+the confirmation of the current generation: that is an observation too, and only a newer one replaces it.
 """
 
 from typing import Final
@@ -25,21 +25,21 @@ from schemas.message import Message
 from schemas.resources import Reconcile
 
 ADOPTED: Final = "ADOPTED"
-"""Beside the causes of reconciles: what others changed was taken over."""
+"""A drift label besides the reconcile causes: somebody else's change was adopted."""
 BACKOFF_LONGEST_S: Final = 300.0
 STEP_AGAIN_S: Final = 1.0
-"""How soon a reconcile is judged again that ended because something had changed meanwhile; then twice that."""
+"""The first retry delay for a reconcile that ended because the situation had changed. It doubles each time."""
 AGAIN_WITHIN_S: Final = 60.0
-"""Changed again by others so soon after a correction, a limit is contested."""
+"""A limit is contested if somebody changes it again within this time after a correction."""
 OFTEN_S: Final = 3600.0
-"""Nor may it be changed again so soon after the second correction in a row."""
+"""Replaces AGAIN_WITHIN_S from the second correction in a row on."""
 QUIET_S: Final = 300.0
-"""So long the other must have changed nothing until the desired limits are restored again."""
+"""The desired limits are restored once the other party has changed nothing for this long."""
 _HEALED_BY_NEWS: Final = frozenset({Reason.NODE_UNAVAILABLE, Reason.QUERY_FAILED})
 
 
 def consider(turn: Turn, record: WorkloadRecord, cause: ReconcileCause) -> WorkloadRecord:
-    """Look at a workload after news of it: heal, note drift, reconcile, as the rules say."""
+    """Check a workload after a new report: heal, note drift, reconcile, as the rules say."""
     if not _may_judge(turn, record):
         return record
     if record.confirmed_generation < record.generation:
@@ -59,7 +59,7 @@ def consider(turn: Turn, record: WorkloadRecord, cause: ReconcileCause) -> Workl
 
 
 def look_again(turn: Turn) -> None:
-    """Reconcile once more what failed before, when its time has come; end contests that have become quiet."""
+    """Retry failed reconciles that are due, and end contests that have become quiet."""
     now = turn.now.monotonic
     for key in [key for key, at in turn.live.retry_at.items() if at <= now]:
         del turn.live.retry_at[key]
@@ -161,7 +161,7 @@ def _reconcile(
 
 
 def repeat(turn: Turn, record: WorkloadRecord, *, first_s: float = FIRST_REPEAT_S) -> Message:
-    """Have a reconcile that is under way said again until it is reported, in `first_s` for the first time."""
+    """Repeat an open reconcile until its report arrives. The first repeat comes after `first_s`."""
     under_way = record.reconcile
     if under_way is None or record.desired is None:
         raise ValueError(f"no reconcile of {record.name} is under way")
@@ -182,7 +182,7 @@ def repeat(turn: Turn, record: WorkloadRecord, *, first_s: float = FIRST_REPEAT_
 
 
 def try_later(turn: Turn, record: WorkloadRecord, failure: Refusal) -> None:
-    """Keep trying, further and further apart; what only came out of step is judged again soon, and not FAILED."""
+    """Retry with growing delays. A reconcile that was merely outdated is retried soon and does not set FAILED."""
     out_of_step = failure.reason in (Reason.EXPIRED, Reason.SUPERSEDED, Reason.UNKNOWN_WORKLOAD)
     first = STEP_AGAIN_S if out_of_step else 2 * turn.settings.action_controller.retry_interval_s
     wait = min(BACKOFF_LONGEST_S, max(STEP_AGAIN_S, first) * 2 ** min(10, turn.live.backoff[record.key]))
@@ -192,7 +192,7 @@ def try_later(turn: Turn, record: WorkloadRecord, failure: Refusal) -> None:
         turn.fail(record, failure.reason, failure.message)
 
 
-# Contests: somebody else who changes a limit again after it was corrected is not fought, but told until it ends.
+# Contests: if somebody changes a corrected limit again, the conflict is reported, not fought, until it ends.
 
 
 def note_correction(turn: Turn, record: WorkloadRecord, names: frozenset[str]) -> None:
@@ -205,10 +205,10 @@ def note_correction(turn: Turn, record: WorkloadRecord, names: frozenset[str]) -
 
 
 def _contest(turn: Turn, record: WorkloadRecord, wrong: list[str], cause: ReconcileCause) -> Contest | None:
-    """The contest that a workload is in, after a look at what is in force; None: it is in none."""
+    """Update a workload's contest from the limits in force, and return it; None: there is no contest."""
     now, contest = turn.now.monotonic, turn.live.contests.get(record.key)
     if contest is not None and contest.start != record.start:
-        del turn.live.contests[record.key]  # a start undoes what the other did
+        del turn.live.contests[record.key]  # a container start undoes the other party's change
         return None
     if contest is None or contest.seen is None:
         soon_s = AGAIN_WITHIN_S if contest and contest.times == 1 else OFTEN_S
@@ -229,7 +229,7 @@ def _contest(turn: Turn, record: WorkloadRecord, wrong: list[str], cause: Reconc
 
 
 def _leave_to_other(turn: Turn, record: WorkloadRecord, wrong: list[str], contest: Contest) -> WorkloadRecord:
-    """Say that nothing is corrected, why, and what ends it."""
+    """Report that the drift is not corrected, why not, and how to end the contest."""
     record = turn.keep(record, SyncEvent.REAPPEARED if _news_heals(record) else SyncEvent.DRIFTED)
     if record.sync_state is not SyncState.DRIFT_DETECTED:
         return record

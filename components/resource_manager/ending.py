@@ -1,6 +1,6 @@
 """Done, or rolled back: how actions and reconciles end, and that no reservation outlives its lease.
 
-What nobody asked for before is only put back, and then let go: a failed action takes no container over.
+A limit that was not desired before is restored and then released: a failed action takes no container over.
 """
 
 from typing import Final, TypeVar
@@ -24,14 +24,14 @@ from schemas.node import StatusReply, StatusRequest
 from schemas.resources import LastFailure
 
 ANSWER_WITHIN_S: Final = 10.0
-"""How long an agent may take to say what is in force once a lease ended."""
+"""How long an agent may take to report what is in force once a lease ended."""
 _TELLING: Final = frozenset({Reason.UNKNOWN_WORKLOAD, Reason.NOT_RUNNING, Reason.QUERY_FAILED})
-"""Refusals of an agent that tell what is in force: nothing, or nobody can know. After others it is asked again."""
+"""Agent refusals that answer the question: no limits are in force, or they are unreadable. Others are retried."""
 _End = TypeVar("_End", bound=Ended | Refusal)
 
 
 def close(turn: Turn, row: ActionRow, end: _End) -> _End:
-    """End a row. With a verdict it answers so for a day; else another attempt is judged again."""
+    """Close a row. A verdict stays the answer for a day. Without a verdict, another attempt is judged again."""
     turn.end_lease(row.action_id)
     turn.ended[row.key] = None
     verdict = end.verdict if isinstance(end, Ended) else None
@@ -45,12 +45,12 @@ def free(turn: Turn, row: ActionRow) -> None:
 
 
 def confirm(turn: Turn, record: WorkloadRecord, stamp: Stamp) -> WorkloadRecord:
-    """Note that the kernel shows the present generation; close what waited for that."""
+    """Note that the kernel shows the present generation; close the rows that waited for that."""
     for row in turn.ledger.active_rows(record.key):
         if row.stage is Stage.RECORDED and row.generation == record.generation:
             close(turn, row, Ended(Verdict.SYNCHRONIZED))
         elif row.stage is Stage.HELD:
-            free(turn, row)  # what was confirmed is its rollback, or later
+            free(turn, row)  # the confirmed generation is the row's rollback, or a later one
     lost_since = record.stamp > stamp and (not record.actual_known or bool(record.wrong))
     confirmed = replace(
         record,
@@ -89,7 +89,7 @@ def roll_back(turn: Turn, record: WorkloadRecord, row: ActionRow, reason: Reason
 
 
 def let_go(turn: Turn, record: WorkloadRecord, names: frozenset[str]) -> WorkloadRecord:
-    """Desire limits no more that nobody asks for; without others the workload is not managed any more."""
+    """Remove the named limits from the desired state. If none remain, the workload is no longer managed."""
     desired = record.wished.only(set(record.wished.asked) - names)
     record = replace(record, restoring=record.restoring - names)
     if desired.empty:
@@ -116,7 +116,7 @@ def release(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
 
 
 def container_gone(turn: Turn, record: WorkloadRecord, text: str) -> WorkloadRecord:
-    """End what is under way on a container that is no more: it cannot be executed, nor must be when it returns."""
+    """End all open work on a container that is gone. It cannot run now, and must not if the container returns."""
     for row in turn.ledger.active_rows(record.key):
         if row.stage is Stage.RECORDED:
             record = roll_back(turn, record, row, Reason.UNKNOWN_WORKLOAD, text)
@@ -153,14 +153,14 @@ def end_reconcile(turn: Turn, record: WorkloadRecord, end: Ended) -> WorkloadRec
 
 
 def trust(turn: Turn) -> None:
-    """Let a ledger in place of a lost one grant, once a lease has passed: nothing it does not know is open now."""
+    """Let a replacement ledger grant again after one lease period: all unknown reservations have ended by then."""
     if turn.now.monotonic - turn.live.started >= turn.rules.lease_s:
         turn.live.claims.clear()
         turn.ledger.trust()
 
 
 def expire(turn: Turn) -> None:
-    """End the rows whose lease is over: unrecorded ones are free, of recorded ones the agent is asked."""
+    """Handle expired leases: free the rows that are not recorded, and ask the agent about the recorded ones."""
     for key in list(turn.ledger.active):
         row = turn.ledger.open_row(key)
         if row is not None:
@@ -183,7 +183,7 @@ def _expire(turn: Turn, row: ActionRow) -> None:
 
 
 def lease_answered(turn: Turn, told: StatusReply) -> None:
-    """Close a row by what its agent says is in force."""
+    """Confirm or roll back a row, depending on the limits that its agent reports."""
     asked = (action_id for action_id, lease in turn.live.leases.items() if lease.asked)
     row = next((turn.ledger.row(one) for one in asked if _question_id(one) == told.in_reply_to), None)
     record = turn.ledger.workloads.get(row.key) if row else None
@@ -212,5 +212,5 @@ def _question_id(action_id: str) -> str:
 
 
 def is_about_lease(told: StatusReply) -> bool:
-    """Whether it answers what was asked when a lease ended: about one container."""
+    """Whether a reply answers the question about one container that is sent when a lease ends."""
     return told.in_reply_to.startswith("lease:")

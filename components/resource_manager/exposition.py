@@ -1,7 +1,7 @@
 """What ResourceManager shows to Prometheus, in base units: cores and bytes.
 
-Nothing is shown of what is gone: no workload that was removed, no node that was forgotten. Labels are names of
-nodes and workloads that the ledger knows, and words of enums.
+Removed workloads and forgotten nodes are not shown. Label values are enum members, and the names of nodes and
+workloads that the ledger knows.
 """
 
 from collections.abc import Iterator
@@ -42,7 +42,7 @@ def families(ledger: Ledger, live: Live) -> Iterator[Metric]:
         ("node",),
         (((node,), int(node not in live.agents or live.agents[node].reachable)) for node in nodes),
     )
-    causes = (*ReconcileCause, ADOPTED)  # all from 0 on, or the first would be no increase
+    causes = (*ReconcileCause, ADOPTED)  # all start at 0, or the first count would show no increase
     yield totals(
         "piriscale_drift",
         "Times that limits in force were found to differ from those desired",

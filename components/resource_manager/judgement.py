@@ -1,4 +1,4 @@
-"""Applied → judged: what ActionController says an update led to, compared with what was desired.
+"""Applied → judged: compares the update result that ActionController reports with the desired state.
 
 After a target was recorded, the outcome of an action is the verdict given here.
 """
@@ -38,7 +38,7 @@ RETRYABLE: Final = frozenset(
 """Failures that may pass by themselves. Refusals are not among them: the same question gets the same answer."""
 
 LOST_AFTER_S: Final = 5.0
-"""An attempt that is so late is sent again: ActionController lost it while it waited to retry."""
+"""An attempt that is this late is sent again: ActionController lost it while it waited to retry."""
 
 
 def report(turn: Turn, told: ActualReport) -> None:
@@ -78,13 +78,13 @@ def _observe(turn: Turn, record: WorkloadRecord, told: ActualReport) -> Workload
     if told.generation == record.generation and told.attempt > record.attempt:
         seen = replace(seen, attempt=told.attempt)
     if told.generation > record.generation and credible(told.generation, turn.now.epoch_ms):
-        # This ledger is an old copy: what recorded that generation may have left no other trace.
+        # This ledger is an old copy. The newer ledger that recorded this generation may have left no other trace.
         turn.ledger.doubt(record.key, told.generation)
     return record if seen is record else turn.keep(seen)
 
 
 def _judge_action(turn: Turn, told: ActualReport, row: ActionRow) -> Ended | Refusal:
-    """What an attempt came to. A `Refusal` means RETRY; what has `Ended` has its verdict for good."""
+    """The result of an attempt. `Refusal` means RETRY; `Ended` carries the final verdict."""
     if row.ended is not None:
         return row.ended
     if told.attempt <= row.failed_attempt and row.reason is not None:
@@ -117,10 +117,10 @@ def _judge_action(turn: Turn, told: ActualReport, row: ActionRow) -> Ended | Ref
 
 
 def _forgo(turn: Turn, record: WorkloadRecord, row: ActionRow, stamp: Stamp) -> None:
-    """Send no rollback of what was refused before any write: the agent's fence, or its boot_id, stops late copies.
+    """Skip the rollback of an update refused before any write. The agent's fence or boot_id stops late copies.
 
-    Limits that nobody had asked for before are left to whoever set them. Where others are desired that were not
-    confirmed yet, or are not in force, they are sent as ever.
+    Limits that nobody had asked for before are left to whoever set them. Other desired limits are sent as usual if
+    they are not confirmed yet or not in force.
     """
     record = let_go(turn, record, row.added)
     if record.desired is None:

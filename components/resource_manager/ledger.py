@@ -34,7 +34,7 @@ _MIGRATIONS: Final = (
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
 """How long a closed row goes on answering."""
 CLOSED_MAX: Final = 50_000
-"""Closed rows kept, at most, or whoever asks without end fills the disk."""
+"""The most closed rows kept. Endless requests would otherwise fill the disk."""
 
 
 _YES: Final = "yes"
@@ -47,7 +47,7 @@ V = TypeVar("V")
 
 
 class Table(UserDict[K, V]):
-    """Frozen values by key. All that a turn changes is in `before`, as it was; None: it was not there."""
+    """Frozen values by key. `before` holds the old value of each key that a turn changes; None: it was absent."""
 
     def __init__(self) -> None:
         self.before: dict[K, V | None] = {}
@@ -66,7 +66,7 @@ class Table(UserDict[K, V]):
         return self.data.values()
 
     def undo(self) -> None:
-        """Be as before the turn."""
+        """Restore the state before the turn."""
         for key, value in self.before.items():
             if value is None:
                 self.data.pop(key, None)
@@ -101,10 +101,10 @@ class Ledger:
         self.nodes: Table[str, NodeRecord] = Table()
         self.workloads: Table[Key, WorkloadRecord] = Table()
         self.generations: Table[Key, int] = Table()
-        """The highest ever used for a name; kept when its container goes."""
+        """The highest generation ever used for a name. It is kept when the container goes."""
         self._active_rows: Table[str, ActionRow] = Table()
         self.tables = tables_of(self)
-        """All that changes with a turn, or not at all. Its owner adds others, which are not written."""
+        """The tables that a turn changes all together or not at all. The owner adds others that are not stored."""
         self._load()
         if "generation_base" not in self.meta:
             lost = _YES if self.database.set_aside is not None else _NO
@@ -135,7 +135,7 @@ class Ledger:
     def _index(self) -> None:
         """Find workloads by node and actions by workload; count again what each takes."""
         self.by_node: defaultdict[str, dict[str, Share]] = defaultdict(dict)
-        """What each workload takes, by node and name; but for those to be counted again."""
+        """The room that each workload takes, by node and name. Entries in `_uncounted` are out of date."""
         self._uncounted = set(self.workloads)
         self.active: defaultdict[Key, set[str]] = defaultdict(set)
         """Ids of actions that are open or held, by workload."""
@@ -148,12 +148,12 @@ class Ledger:
 
     @property
     def replaces_lost(self) -> bool:
-        """Whether it stands in for a lost or newer ledger, and may not know every reservation yet."""
+        """Whether this ledger replaces a lost or newer one, and may not know every reservation yet."""
         return self.meta.get("replaces_lost") == _YES
 
     @property
     def takes_over(self) -> bool:
-        """Whether the file is so new that an earlier one may have been lost: what it said is taken over."""
+        """Whether the file is so new that an earlier one may have been lost. Retained states are then adopted."""
         return self.meta.get("takes_over") == _YES
 
     def workloads_of(self, node: str) -> list[WorkloadRecord]:
@@ -177,7 +177,7 @@ class Ledger:
         return next((row for row in self.active_rows(key) if row.open), None)
 
     def taken(self, node: str, trial: Mapping[str, Share] = _NO_TRIAL) -> tuple[Amount, tuple[str, ...]]:
-        """What a node's workloads take together, and who has no limit; or if some took what `trial` says."""
+        """The room that a node's workloads take, and the names of unlimited ones. `trial` overrides shares."""
         for key in self._uncounted:
             self.by_node[key[0]][key[1]] = share(self.workloads[key], self.active_rows(key))
         self._uncounted.clear()
@@ -185,15 +185,15 @@ class Ledger:
         return together(shares.values()), tuple(sorted(name for name, one in shares.items() if one.unlimited))
 
     def reconcile_id(self, record: WorkloadRecord) -> str:
-        """Of the next reconcile. In a rebuilt ledger or an old copy counts begin anew, so the start is in it."""
+        """The next reconcile's id. It includes the start time, as counts repeat in a rebuilt or old ledger."""
         count = f"{self._opened_s}.{record.reconciles + 1}"
         return request_id("reconcile", record.node, record.name, record.generation, count)
 
     def next_generation(self, record: WorkloadRecord) -> int:
-        """Above all that was ever used for this name, here or in what agents and retained state remember.
+        """A generation above all that this name ever had: in the ledger, at agents, or in retained state.
 
-        An old copy of the file cannot be told from the latest one. So each process counts from its start: unless
-        the clock was set back, that is above whatever the lost file had come to.
+        An old copy of the file looks like the latest one. So each process counts from its start time. Unless the
+        clock was set back, that is above every generation in the lost file.
         """
         fenced = record.fence.generation if record.fence else 0
         base = max(int(self.meta["generation_base"]), self._opened_s)
@@ -202,12 +202,12 @@ class Ledger:
     # Changes: in memory at once, on disk with `commit`.
 
     def doubt(self, key: Key, generation: int) -> None:
-        """Grant nothing for now: a later ledger came to this generation, and what it granted is not known here."""
+        """Grant nothing for now: a newer ledger reached this generation, and its grants are unknown here."""
         self.meta["replaces_lost"] = _YES
         self.generations[key] = max(self.generations.get(key, 0), generation)
 
     def trust(self) -> None:
-        """What a lost ledger had granted is over."""
+        """Note that the grants of a lost ledger have expired."""
         self.meta.update({flag: _NO for flag in ("replaces_lost", "takes_over") if self.meta.get(flag) == _YES})
 
     def keep(self, record: WorkloadRecord) -> None:
@@ -238,12 +238,12 @@ class Ledger:
 
     @property
     def touched(self) -> set[str]:
-        """Nodes of which something changed since the last commit."""
+        """Nodes with changes since the last commit."""
         rows = (self._active_rows[action_id].node for action_id in self._active_rows.before)
         return {*self.nodes.before, *(node for node, _ in self.workloads.before), *rows}
 
     def commit(self) -> bool:
-        """Write down what changed, all or nothing; whether there was anything to write. Raises StorageError."""
+        """Store the changes, all or nothing. Returns whether there were any. Raises StorageError."""
         news = [key for key in self.workloads.before if self._is_news(key)]
         others = (self.meta, self.nodes, self.generations, self._active_rows)
         written = bool(news) or any(table.before for table in others)
@@ -257,13 +257,13 @@ class Ledger:
         return written
 
     def undo(self) -> None:
-        """Be as at the last commit."""
+        """Restore the state of the last commit."""
         for table in self.tables:
             table.undo()
         self._index()
 
     def _is_news(self, key: Key) -> bool:
-        """Whether a change has to be on disk. Measurements alone have not, or each snapshot would cost a write."""
+        """Whether a change must be stored. Measurements alone are not, or each snapshot would cost a write."""
         record, before = self.workloads.get(key), self.workloads.before[key]
         if record is None or before is None:
             return record is not before
@@ -272,7 +272,7 @@ class Ledger:
         return vars(record) | {name: getattr(before, name) for name in follows} != vars(before)
 
     def _write(self, connection: sqlite3.Connection, news: Collection[Key]) -> None:
-        """Write all changes, of the workloads only the news, inside the caller's transaction."""
+        """Write the changes inside the caller's transaction. Only the workloads in `news` are written."""
         put, new = connection.executemany, "INSERT OR REPLACE INTO"
         nodes = [(node, self.nodes.get(node)) for node in self.nodes.before]
         records = [(key, self.workloads.get(key)) for key in news]

@@ -42,17 +42,17 @@ from schemas.scaling import VehicleMode
 from schemas.topics import Role, address_of
 
 HOUSEKEEPING_S: Final = 0.25
-"""How often leases, holds and withheld workloads are looked at."""
+"""How often leases, holds and withheld workloads are checked."""
 PRUNE_S: Final = 60.0
 REFRESH_S: Final = 30.0
-"""How often capacities are said again, unasked: somebody may have deleted one."""
+"""How often capacities are republished: somebody may have deleted one."""
 LATER_MAX: Final = 10_000
-"""Topics of which the last word could not be taken in, since the disk was full."""
+"""The bound on topics whose last message waits to be stored, because the disk was full."""
 PROBE_S: Final = 5.0
 """How often a ledger that could not be written is tried."""
 
 Retained = ResourceState | ComponentStatus | Cleared
-"""What is said once."""
+"""Messages that their senders do not repeat."""
 
 
 class ResourceManager(Component):
@@ -71,9 +71,9 @@ class ResourceManager(Component):
         ledger.tables += tables_of(self.live)
         self._configured = self._settings = settings
         self._later: dict[str, Retained] = {}
-        """By topic: what could not be written down when it came, and does not come again by itself."""
+        """Messages that could not be stored on arrival and will not be repeated, by topic."""
         self._missed = False
-        """Whether what agents told could not be taken in, so that they have to be asked."""
+        """Whether reports from agents could not be stored, so that the agents must be asked again."""
         self._next_housekeeping = now.monotonic
         self._next_prune = now.monotonic + PRUNE_S
         self._next_probe = now.monotonic
@@ -94,7 +94,7 @@ class ResourceManager(Component):
         self.handlers = {kind: partial(self._handle, step) for kind, step in steps.items()}
 
     def misread(self, now: Instant) -> str | None:
-        """Nodes whose name another machine has by now, in words; None: none."""
+        """A notice of nodes whose name another machine has taken; None: there are none."""
         return agents.moved(self.live, now)
 
     def samples(self) -> Iterable[Metric]:
@@ -102,7 +102,7 @@ class ResourceManager(Component):
         return families(self.ledger, self.live)
 
     def connected(self, now: Instant) -> list[Output]:
-        """Say everything retained again, repeat what is open, and ask every agent what runs."""
+        """Republish all retained topics, repeat open requests, and ask every agent what runs."""
         self.live.started = min(self.live.started, now.monotonic)
         return self._turn(now, _say_all)
 
@@ -175,7 +175,7 @@ class ResourceManager(Component):
         """Do what is due."""
         ending.trust(turn)
         ending.expire(turn)
-        if self.problem is None:  # else it is we who cannot take in what they tell
+        if self.problem is None:  # otherwise the agents only seem silent: their reports cannot be stored
             if self._missed:
                 self._missed = False
                 agents.ask_all(turn)
@@ -198,7 +198,7 @@ class ResourceManager(Component):
 
 
 def _say_all(turn: Turn) -> None:
-    """Say everything again: the broker may have lost it, and others have begun anew."""
+    """Publish everything again: the broker may have lost it, and other components may have restarted."""
     turn.live.capacities.clear()
     turn.live.echoed.clear()
     for record in turn.ledger.workloads.values():

@@ -13,10 +13,10 @@ from schemas.resources import DesiredReply, DesiredRequest
 
 _OVER: Final = Refusal(Reason.EXPIRED, "the reservation has ended; validate again")
 _NOT_AHEAD: Final = Refusal(Reason.EXPIRED, "this RECORD did not wait for a grant, and does not hold")
-"""It holds only with a reservation, in its term, and under the container's own name.
+"""A RECORD sent ahead is valid only with a reservation, in the same term, and under the container's own name.
 
-From another term it may be a late copy, of an action that was refused with STORAGE_ERROR and has ended. With an
-alias, ActionController must first see whether another action on that container goes before it.
+One from another term may be a late copy for an action that already ended with STORAGE_ERROR. With an alias,
+ActionController must first check whether another action on that container comes first.
 """
 
 
@@ -40,12 +40,12 @@ def decide(turn: Turn, request: DesiredRequest) -> None:
         )
     )
     if record is not None and record.sync_state is SyncState.PENDING:
-        record = turn.publish(record)  # says PENDING, then APPLYING
+        record = turn.publish(record)  # publishes PENDING, then APPLYING
         turn.publish(turn.keep(record, SyncEvent.HANDED_OVER))
 
 
 def _record(turn: Turn, request: DesiredRequest) -> Refusal | Ended | None:
-    """Record a target. Returns why that is not done; None: it is."""
+    """Record a target. Returns why it was not recorded; None: it was."""
     row = turn.ledger.row(request.action_id)
     if row is None or row.stage is Stage.CLOSED or row.ended is not None:
         return row.ended if row and row.ended else _NOT_AHEAD if request.term else _OVER
@@ -57,7 +57,7 @@ def _record(turn: Turn, request: DesiredRequest) -> Refusal | Ended | None:
         return _NOT_AHEAD
     lease = turn.live.leases.get(row.action_id)
     if lease is not None and lease.until <= turn.now.monotonic:
-        return close(turn, row, _OVER)  # housekeeping will not be waited for
+        return close(turn, row, _OVER)  # do not wait for housekeeping
     record = turn.ledger.workloads.get(row.key)
     if record is None or not record.running:
         text = f"{row.workload} stopped in the meantime"
@@ -77,7 +77,7 @@ def _misfit(turn: Turn, request: DesiredRequest, row: ActionRow, record: Workloa
         return Ended(Verdict.FAILED, Reason.INVALID_TARGET, text)
     late = why_no_room(turn, record, row.target) if record.withheld else None
     if late is not None:
-        # Recorded, its other limits count again. They were not reserved, and others took their room meanwhile.
+        # Recording would count the withheld limits again. They were not reserved, and others took their room.
         return Refusal(Reason.EXPIRED, late.message)
     for name, why in turn.node(row.node).unsupported.items():
         if name in request.target.asked:
@@ -119,11 +119,11 @@ def _record_granted(turn: Turn, request: DesiredRequest, row: ActionRow, record:
 
 
 def rollback_of(turn: Turn, record: WorkloadRecord, target: Limits) -> tuple[Limits, frozenset[str]]:
-    """What each limit of `target` becomes again should the action fail, and which of them mean "unlimited".
+    """The value that each limit of `target` returns to if the action fails, and which of them mean "unlimited".
 
-    Per key: the last synchronized desired value if there was one, else what is in force now. While an earlier
-    failure is being taken back, its rollback, since what is in force may be its failed target. Unlimited is
-    desired as the node's total; what nobody had asked for before is then lifted by the agent.
+    Each limit returns to its last synchronized desired value, else to the value in force. While an earlier failure
+    is rolled back, that rollback is used, since the value in force may be the failed target. Unlimited is desired
+    as the node's total; the agent then lifts a limit that nobody had asked for before.
     """
     total = turn.node(record.node).total or Amount()
     held = any(row.stage is Stage.HELD for row in turn.ledger.active_rows(record.key))

@@ -34,7 +34,7 @@ Stamp = tuple[int, int]
 NEVER: Stamp = (0, 0)
 
 REVISION_CREDIBLE_MAX: Final = LARGEST_INTEGER // 2
-"""Ours grow by one with each change. After a larger one we could not say anything of the workload any more."""
+"""Our revisions grow by one per change. Adopting a larger one could leave no numbers for later states."""
 
 ATTEMPT_CREDIBLE_MAX: Final = ATTEMPT_MAX // 2
 """After a higher attempt a new generation is begun, since the next attempts might not fit into a message."""
@@ -42,7 +42,7 @@ ATTEMPT_CREDIBLE_MAX: Final = ATTEMPT_MAX // 2
 _NO_LIMITS: Final = Limits()
 _NOTHING: Final = Amount()
 NO_START: tuple[str, int] = ("", 0)
-"""Of no container."""
+"""A start that belongs to no container."""
 
 
 class SyncEvent(Enum):
@@ -55,11 +55,11 @@ class SyncEvent(Enum):
     CONFIRMED = auto()
     """The kernel shows the desired state."""
     DRIFTED = auto()
-    """The kernel shows something else, though nobody of ours is at work."""
+    """The kernel shows something else, though no action or reconcile is running."""
     REAPPEARED = auto()
-    """What was not known is known again, and the kernel shows something else; nothing will be done about it."""
+    """The limits are known again and differ from the desired ones. They will not be corrected."""
     FAILED = auto()
-    """It could not be applied, or is not known."""
+    """The desired state could not be applied, or the actual state is not known."""
     STOPPED = auto()
     """The container stopped or is gone: nothing is in force."""
     RELEASED = auto()
@@ -83,7 +83,7 @@ _TRANSITIONS: Final = {
     (_S.SYNCHRONIZED, _E.DRIFTED): _S.DRIFT_DETECTED,
     (_S.DRIFT_DETECTED, _E.DRIFTED): _S.DRIFT_DETECTED,
     (_S.FAILED, _E.REAPPEARED): _S.DRIFT_DETECTED,
-    (_S.FAILED, _E.DRIFTED): _S.FAILED,  # its cause was told already, and is not mended by a difference
+    (_S.FAILED, _E.DRIFTED): _S.FAILED,  # the cause is already reported, and drift does not remove it
 }
 
 
@@ -97,21 +97,21 @@ def transition(state: SyncState, event: SyncEvent) -> SyncState:
 
 @dataclass(frozen=True)
 class NodeRecord:
-    """One node, as its agent told."""
+    """One node, as its agent reported it."""
 
     node: str
     total: Amount | None = None
     machine: str | None = None
-    """Where its agent runs; None: it never told."""
+    """The machine on which the agent runs; None: never reported."""
     boot_id: int = 0
     heard: bool = False
-    """Whether its agent ever told this ledger what runs there."""
+    """Whether the agent ever reported the node's containers to this ledger."""
     unsupported: dict[str, str] = field(default_factory=dict)
     """Limits that cannot be changed on this node, with the remedy."""
 
     @property
     def told_all(self) -> bool:
-        """Whether it is known how large it is, and what runs there."""
+        """Whether the node's size and containers are both known."""
         return self.total is not None and self.heard
 
 
@@ -138,9 +138,9 @@ class WorkloadRecord:
     runtime_id: str = ""
     image_id: str = ""
     model: str = ""
-    """Pullpiri's model that it belongs to; empty: none."""
+    """The Pullpiri model that the container belongs to; empty: none."""
     created_with: Limits | None = None
-    """Limits of the creation of the container `created_id`, told before we sent anything to it; None: unknown."""
+    """The limits that container `created_id` was created with, reported before our first update; None: unknown."""
     created_id: str = ""
     policy: OwnPolicy | None = None
     """What the container's labels say."""
@@ -150,11 +150,11 @@ class WorkloadRecord:
 
     desired: Limits | None = None
     generation: int = 0
-    """Of the desired state; stays remembered after a release or removal."""
+    """The generation of the desired state. It is kept after a release or removal."""
     unlimited: frozenset[str] = frozenset()
     """Limits of `desired` that stand for "unlimited": written as the node's total, counted by measured use."""
     restoring: frozenset[str] = frozenset()
-    """Limits of `desired` that nobody asks for: a failed action is being taken back, then they are let go."""
+    """Limits that are in `desired` only to roll back a failed action. Afterwards they are released."""
     synchronized: Limits | None = None
     """The last desired state that was confirmed."""
     confirmed_generation: int = 0
@@ -162,12 +162,12 @@ class WorkloadRecord:
     """runtime_id and started_at of the container in which the present generation was confirmed and still held."""
 
     actual: Limits | None = None
-    """Last known; counted even while it is not known to be still so."""
+    """The last known limits. They count as allocated even while `actual_known` is false."""
     actual_known: bool = False
     stamp: Stamp = NEVER
     usage: Amount = _NOTHING
     parents: tuple[Parent, ...] = ()
-    """What limits it together with others, as it was seen last."""
+    """The pods or slices that limit this container together with others, as last seen."""
     fence: Fence | None = None
     attempt: int = 0
     """Highest attempt known for the present generation."""
@@ -181,11 +181,11 @@ class WorkloadRecord:
 
     reconcile: ReconcileRecord | None = None
     reconciles: int = 0
-    """How many were begun; makes their ids unique."""
+    """How many reconciles were begun. The count makes their ids unique."""
     dormant: bool = False
     """Absent for longer than the hold: remembered, but its room is free and its topic gone."""
     withheld: bool = False
-    """Came back when its desired limits no longer fitted: they are neither counted nor applied until they do."""
+    """The container came back when its desired limits did not fit. Until they do, they do not count or apply."""
 
     @property
     def key(self) -> Key:
@@ -219,7 +219,7 @@ class WorkloadRecord:
 
     @property
     def shown(self) -> dict[str, object]:
-        """What is published of it."""
+        """The published fields of the workload."""
         return {
             "desired": self.desired,
             "actual": self.actual if self.actual_known else None,
@@ -234,7 +234,7 @@ class WorkloadRecord:
         }
 
     def view(self) -> ResourceState:
-        """The message that publishes it."""
+        """The message that publishes the workload's state."""
         return ResourceState.model_validate({"node": self.node, "workload_id": self.name, **self.shown})
 
 
@@ -250,7 +250,7 @@ class Stage(StrEnum):
 
 @dataclass(frozen=True)
 class Ended:
-    """What an action, or a reconcile, came to."""
+    """The result of an action or a reconcile."""
 
     verdict: Verdict
     reason: Reason | None = None
@@ -276,18 +276,18 @@ class ActionRow:
     restoring: frozenset[str] = frozenset()
     """Limits of `target` that were being restored when it was recorded."""
     settled: bool = False
-    """Whether what was desired before was confirmed, or nothing was."""
+    """Whether the previous desired state was confirmed, or there was none."""
     boot_id: int = 0
-    """Of the agent for which it was recorded first."""
+    """The agent's boot id when the action was first recorded."""
     untouched: bool = True
     """Whether all failures so far came from that agent, before anything was written."""
     runtime_id: str = ""
     failures: int = 0
     failed_attempt: int = 0
-    """The last that was reported as failed; a late copy of its report must not count again."""
+    """The last attempt that was reported as failed; a late copy of its report must not count again."""
     verdict: Verdict | None = None
     reason: Reason | None = None
-    """Of the verdict, or of the last attempt that failed."""
+    """The reason for the verdict, or for the last failed attempt."""
     message: str = ""
     closed_ms: int = 0
 
@@ -298,12 +298,12 @@ class ActionRow:
 
     @property
     def ended(self) -> Ended | None:
-        """What the action came to; None: it has no verdict."""
+        """The action's result; None: it has no verdict."""
         return Ended(self.verdict, self.reason, self.message) if self.verdict is not None else None
 
     @property
     def open(self) -> bool:
-        """Whether it may still lead to a change."""
+        """Whether the action may still lead to a change."""
         return self.stage in (Stage.RESERVED, Stage.RECORDED)
 
     @property

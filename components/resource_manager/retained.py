@@ -1,6 +1,6 @@
-"""Our own retained states as the bus tells them back: echoes, what a lost ledger said, ghosts, others' words.
+"""Retained states received from the bus: our echoes, a lost ledger's states, leftovers, and foreign messages.
 
-And what people delete: the state of a workload to release it, the info of a node to forget it.
+Also deletions by people: deleting a workload's state releases it, and deleting a node's info forgets the node.
 """
 
 import logging
@@ -27,15 +27,15 @@ from schemas.resources import ResourceState, credible
 _log = logging.getLogger(__name__)
 
 RESTATE_S: Final = 5.0
-"""Another's word is said over at most once in so long: two who contradict each other must not flood."""
+"""A foreign state is overwritten at most once in this time, so that two conflicting writers cannot flood."""
 ECHO_S: Final = 60.0
-"""For so long after we deleted a retained state its deletion may be our own, and may come twice."""
+"""For this long after we delete a retained state, a received deletion may be our own echo, even a second one."""
 CLAIMS_MAX: Final = 10_000
-"""Newer states than ours that are remembered until a fence proves them."""
+"""The bound on states newer than ours that are remembered until a fence proves them."""
 
 
 def state(turn: Turn, told: ResourceState) -> None:
-    """Meet what the bus keeps of a workload."""
+    """Handle a workload's retained state from the bus."""
     key = (told.node, told.workload_id)
     before = turn.ledger.workloads.get(key)
     take_over(turn, told)
@@ -47,7 +47,7 @@ def state(turn: Turn, told: ResourceState) -> None:
 
 
 def _is_untrue(turn: Turn, record: WorkloadRecord, told: ResourceState) -> bool:
-    """Whether it is neither the present state nor an earlier one on its way back to us."""
+    """Whether a received state is neither the current one nor the echo of an earlier one."""
     latest = turn.live.echoed.get(record.key, 0)
     turn.live.echoed[record.key] = max(latest, min(told.revision, record.revision))
     if told.revision == record.revision:
@@ -57,7 +57,7 @@ def _is_untrue(turn: Turn, record: WorkloadRecord, told: ResourceState) -> bool:
 
 
 def restate(turn: Turn) -> None:
-    """Say again what somebody else has overwritten; forget deletions whose echo can come no more."""
+    """Republish states that somebody else overwrote. Forget deletions whose echo can no longer arrive."""
     now = turn.now.monotonic
     for key in [key for key in turn.live.untrue if now >= turn.live.restated.get(key, 0.0)]:
         del turn.live.untrue[key]
@@ -72,7 +72,7 @@ def restate(turn: Turn) -> None:
 
 
 def take_over(turn: Turn, told: ResourceState) -> None:
-    """Desire what retained state remembers beyond a ledger that was lost, or that a fence proves to be old."""
+    """Adopt a newer retained desired state, if the ledger was lost or a fence proves it to be old."""
     key = (told.node, told.workload_id)
     record = turn.ledger.workloads.get(key)
     known = record.generation if record else turn.ledger.generations.get(key, 0)
@@ -92,7 +92,7 @@ def take_over(turn: Turn, told: ResourceState) -> None:
         record,
         desired=told.desired,
         generation=told.generation,
-        synchronized=None,  # an old copy's; its room may be another's by now
+        synchronized=None,  # it came from an old copy; another workload may have that room now
         confirmed_generation=0,
         dormant=False,
         withheld=True,  # until it is known to fit
@@ -124,9 +124,9 @@ def _release(turn: Turn, key: Key) -> None:
 
 
 def _may_end(turn: Turn, record: WorkloadRecord) -> bool:
-    """Whether nothing is under way: a correction that is may still be written, and takes its room until then.
+    """Whether nothing is under way. An open correction may still be written, so it keeps its room.
 
-    What waits for a rollback that was refused is not, and could wait for ever.
+    Rows that wait for a refused rollback do not count: they could wait for ever.
     """
     rows = turn.ledger.active_rows(record.key)
     refused = record.key in turn.live.retry_at and all(row.stage is Stage.HELD for row in rows)

@@ -19,7 +19,7 @@ _NO_LIMITS: Final = Limits()
 
 
 def allocated(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Amount:
-    """Room one workload takes: the largest of all that is, may be, or may become its limits again.
+    """The room one workload takes: the largest of the limits that it has, may have, or may return to.
 
     That is desired, actual (last known; measured use where unlimited), and target and rollback of every action
     open or held.
@@ -27,7 +27,7 @@ def allocated(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Amount:
     if record.dormant:
         return Amount()
     active = [row for row in rows if row.counts]
-    held = record.managed or record.running  # of what is gone only what is managed keeps its room
+    held = record.managed or record.running  # a container that is gone keeps its room only if managed
     # While an action replaces "unlimited", the node's total that was written for it is still in force.
     in_force = record.unlimited.union(*(row.rollback_unlimited for row in active))
     sources = [_counted(record.actual or _NO_LIMITS, record, in_force, unset_is_use=True)] if held else [(0, 0)]
@@ -57,9 +57,9 @@ class Share(NamedTuple):
     cpu: int = 0
     memory: int = 0
     unlimited: bool = False
-    """Whether it runs without a limit of its own, so that it is counted by its use."""
+    """Whether the workload runs without a limit of its own, and is therefore counted by its usage."""
     parents: tuple[Parent, ...] = ()
-    """What it shares limits with others in, the outermost first."""
+    """The pods or slices whose limits the workload shares with others, the outermost first."""
 
 
 def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
@@ -70,7 +70,7 @@ def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
 
 
 def together(shares: Iterable[Share]) -> Amount:
-    """What some workloads take: those in a pod or slice at most its limits."""
+    """The room that workloads take together. Members of a pod or slice take at most its limits."""
     cpu = memory = 0
     members: defaultdict[str, list[Share]] = defaultdict(list)
     for one in shares:
@@ -87,7 +87,7 @@ def together(shares: Iterable[Share]) -> Amount:
 
 
 def _at_most(taken: int, told: list[int | None]) -> int:
-    """What is taken within the limit that members tell; the largest, where some told an earlier one."""
+    """Cap `taken` at the parent limit that members report. Some reports may be old, so the largest counts."""
     known = [limit for limit in told if limit is not None]
     return min(taken, max(known)) if len(known) == len(told) else taken
 
@@ -102,10 +102,10 @@ def judge(
 ) -> Refusal | None:
     """Whether a workload's allocation may go from `before` to `after` on a node; None: granted, whole.
 
-    `taken` is what all on the node would take then: a member of a pod or slice may grow within its limit.
+    `taken` is the node's allocation after the change: a member of a pod or slice may grow within its limit.
 
-    Infeasible comes first, since it is final; then what is short now, CPU named first. What does not rise needs
-    no room.
+    INFEASIBLE is reported first, since it is final. Current shortages come next, CPU first. A limit that does not
+    rise needs no room.
     """
     never, short = [], []
     for name, kind in ROOMS.items():

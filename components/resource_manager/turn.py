@@ -1,4 +1,4 @@
-"""One turn of ResourceManager: what is known, the time, the rules in force, and what is to be said at its end."""
+"""One turn of ResourceManager: the known state, the time, the rules, and the messages to send at its end."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -31,21 +31,21 @@ from schemas.operations import ComponentStatus
 from schemas.resources import Fence, NodeCapacity, ResourceState, credible
 
 _NO_CAUSE: Final = frozenset({SyncEvent.CONFIRMED, SyncEvent.RECORDED, SyncEvent.RELEASED, SyncEvent.REAPPEARED})
-"""After these nothing is left of the cause of an earlier failure."""
+"""These events clear the reason and message of an earlier failure."""
 _NO_TRIAL: Final[Mapping[str, Share]] = MappingProxyType({})
 RESERVATIONS_TOLD: Final = 32
-"""Of a node; there is one action under way for each workload."""
+"""The most reservations listed for a node. Each workload has at most one action under way."""
 
 
 @dataclass(frozen=True)
 class Heartbeat:
-    """When an agent last told something new of what is in force, and what it was asked since."""
+    """When an agent last sent a new report, and the question sent to it since."""
 
     at: float
     stamp: Stamp = NEVER
     asked_at: float | None = None
     question: str = ""
-    """Its id."""
+    """The id of that question."""
 
 
 @dataclass(frozen=True)
@@ -54,31 +54,31 @@ class Agent:
 
     presence: ComponentStatus | None = None
     coming_until: float = 0.0
-    """How long it may take to tell what its node is and what runs there, after it has connected."""
+    """The deadline for a newly connected agent to report its node's size and containers."""
     spoke: bool = False
-    """Whether it told what runs since our own start."""
+    """Whether the agent has reported its containers since this process started."""
     counted: Stamp = NEVER
     """Its latest complete snapshot that was counted."""
     heartbeat: Heartbeat | None = None
     silent: bool = False
-    """Connected, but it neither tells what is in force nor answers."""
+    """The agent is connected, but neither reports nor answers."""
 
     @property
     def away(self) -> bool:
-        """Whether it is known to be away. One that has not spoken since our own start counts as there."""
+        """Whether the agent is known to be away. An agent not heard since our own start counts as present."""
         return self.presence is not None and away(self.presence)
 
     @property
     def here(self) -> bool:
-        """Whether it is known to be connected."""
+        """Whether the agent is known to be connected."""
         return self.presence is not None and not self.away
 
     @property
     def reachable(self) -> bool:
         """Whether commands have a chance to arrive.
 
-        The ledger knows the containers of an agent that has not spoken yet. To refuse what was asked while we
-        were away would make every restart of ours visible to users.
+        The ledger knows the containers of an agent that has not reported yet. Refusing the requests that came
+        while ResourceManager was down would make each of its restarts visible to users.
         """
         return not (self.silent or self.away)
 
@@ -93,19 +93,19 @@ class Lease:
 
 @dataclass(frozen=True)
 class Contest:
-    """Limits that somebody else changed, we corrected, and the other may have changed again."""
+    """Limits that another party changed and we corrected. The other party may have changed them again."""
 
     start: tuple[str, int]
-    """Of the container; see `WorkloadRecord.start`."""
+    """The container's start; see `WorkloadRecord.start`."""
     names: frozenset[str] = frozenset()
     times: int = 0
-    """How often in a row they were corrected, and `at` what time last."""
+    """How many times in a row the limits were corrected. `at` is the time of the last correction."""
     at: float = 0.0
     seen: Limits | None = None
-    """What the other has put in force; None: it has not changed them again."""
+    """The limits that the other party put in force; None: it has not changed them again."""
     changed_at: float = 0.0
     known: str = ""
-    """What is known of the other."""
+    """How the other party's change was detected, in words."""
 
 
 @dataclass(frozen=True)
@@ -121,22 +121,22 @@ class Kept:
 class Live:
     """What only this process knows: presence, deadlines on its own clock, requests out, counters.
 
-    Nothing here must survive: after a restart leases and holds run anew from the start, as the protocol says.
+    Nothing here must survive: after a restart leases and holds begin again, as the protocol says.
     """
 
     started: float
-    """When it was first connected to the bus."""
+    """When this process was first connected to the bus."""
     term: int = 0
     """Grows with each request that was refused without a trace on disk. It begins at the start's epoch µs."""
     repeater: Repeater = field(default_factory=Repeater)
     agents: Table[str, Agent] = field(default_factory=Table)
     moved: Table[str, tuple[float, str]] = field(default_factory=Table)
-    """Nodes that became other machines: when, and what is to be told of it."""
+    """Nodes that changed machine: when, and the notice to show."""
     capacities: Table[str, NodeCapacity] = field(default_factory=Table)
-    """What was last said of each node."""
+    """The last published capacity of each node."""
     leases: Table[str, Lease] = field(default_factory=Table)
     kept: Table[Key, Kept] = field(default_factory=Table)
-    """By workload: what comes free goes to it first."""
+    """The workloads that get freed room first."""
     absent: Table[Key, float] = field(default_factory=Table)
     """Until when an absent or stopped workload is held."""
     missing: Tally[Key] = field(default_factory=Tally)
@@ -151,7 +151,7 @@ class Live:
     untrue: Table[Key, bool] = field(default_factory=Table)
     """States that somebody else has overwritten."""
     restated: Table[Key, float] = field(default_factory=Table)
-    """From when on a state may be said again over another's word."""
+    """The earliest time at which an overwritten state may be republished."""
     claims: Table[Key, ResourceState] = field(default_factory=Table)
     """Newer states than ours that came soon after the start: a fence may yet prove them."""
     counts: Tally[tuple[str, ...]] = field(default_factory=Tally)
@@ -168,7 +168,7 @@ class Turn:
         self.now = now
         self.out: list[Output] = []
         self.ended: dict[Key, None] = {}
-        """Workloads for which something under way has ended: what was seen meanwhile can be judged now."""
+        """Workloads whose action or reconcile has ended: observations made meanwhile can be judged now."""
         self._published: dict[Key, WorkloadRecord] = {}
 
     @property
@@ -202,13 +202,13 @@ class Turn:
         return self.keep(replace(record, reason=reason, message=message), SyncEvent.FAILED)
 
     def lease(self, action_id: str) -> Lease:
-        """Let an action's lease begin, or begin anew."""
+        """Start or restart an action's lease."""
         self.end_lease(action_id)
         self.live.leases[action_id] = lease = Lease(self.now.monotonic + self.rules.lease_s)
         return lease
 
     def end_lease(self, action_id: str) -> None:
-        """Forget an action's lease, and what was asked when it ended."""
+        """Forget an action's lease, and the question sent when it expired."""
         self.live.leases.pop(action_id, None)
         self.live.repeater.answered(("lease", action_id))
 
@@ -229,7 +229,7 @@ class Turn:
         return self.rules.reserved.of(node.total or Amount())
 
     def room(self, node: NodeRecord, trial: Mapping[str, Share] = _NO_TRIAL) -> NodeCapacity:
-        """The node's room as it is now; or if some workloads took what `trial` says."""
+        """The node's current room. `trial` overrides the shares of some workloads."""
         total, reserved = node.total or Amount(), self.reserved(node)
         taken, unlimited = self.ledger.taken(node.node, trial)
         return NodeCapacity(
@@ -247,13 +247,13 @@ class Turn:
         return None if node.total is None else self.room(node).available
 
     def unmeasured(self, node: str) -> tuple[str, ...]:
-        """Unlimited containers whose use is not known, since their agent has not spoken since our own start.
+        """Unlimited containers whose use is not known, since their agent has not reported since our own start.
 
-        Use is not written down, so a new process knows an old one.
+        A change of usage alone is not stored, so a new process has only old values.
         """
         return () if self.agent(node).spoke else self.ledger.taken(node)[1]
 
-    # What others say.
+    # Reports from others.
 
     def credible(self, fence: Fence | None) -> Fence | None:
         """The fence, unless no desired state of ours can have raised it so high."""
@@ -263,7 +263,7 @@ class Turn:
         """Whether an observation replaces what is known."""
         return stamp > record.stamp
 
-    # Saying.
+    # Publishing.
 
     def say(self, message: Message) -> None:
         """Publish at the end of the turn."""
@@ -304,7 +304,7 @@ class Turn:
         return self.out
 
     def tell_room(self, name: str) -> None:
-        """Publish a node's capacity, unless that was said last."""
+        """Publish a node's capacity, unless it is unchanged."""
         node = self.node(name)
         if node.total is None:
             return
