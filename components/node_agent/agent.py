@@ -1,4 +1,4 @@
-"""NodeAgent: owner of the actual state of one node. Logic only; what blocks is handed out as calls."""
+"""NodeAgent: owner of the actual state of one node. Logic only; blocking work is handed out as calls."""
 
 import itertools
 import math
@@ -28,9 +28,9 @@ from schemas.resources import credible
 from schemas.topics import Role
 
 HEEDS_AFTER_S: Final = 10.0
-"""A life of so many seconds at least: who speaks of later boots again and again must not keep it from its work."""
+"""The agent runs this long before a later boot id can restart it, so that repeated claims cannot block it."""
 OTHER_CALLS: Final = 7
-"""Calls at once besides writes: a snapshot, metrics, a closer look, bursts, info, orphans, at least one status."""
+"""Concurrent calls besides writes: snapshot, metrics, fast sampling, bursts, info, orphans, one status or more."""
 
 
 class NodeAgent(Component):
@@ -55,9 +55,9 @@ class NodeAgent(Component):
         outlive: Callable[[int], bool] = lambda _boot_id: False,
         machine: str | None = None,
     ) -> None:
-        """`node_use` tells the use of the node; `clock` gives the seconds of `Instant.monotonic`, to calls.
+        """`node_use` measures the node's usage. `clock` gives calls the seconds of `Instant.monotonic`.
 
-        `watch` begins to hear of changes in the runtime; `release` closes what the agent uses. `outlive` lets
+        `watch` subscribes to changes in the runtime; `release` closes what the agent uses. `outlive` lets
         the next boot_id be above the given one; False: it could not be written down. `machine`: see
         `Component.machine`.
         """
@@ -114,28 +114,28 @@ class NodeAgent(Component):
 
     @property
     def problem(self) -> str | None:
-        """What keeps it from knowing or changing what runs."""
+        """What keeps the agent from knowing or changing what runs."""
         return self._lost or self._snapshots.problem or self._info.problem
 
     def start(self, now: Instant) -> list[Output]:
-        """Watch, and ask what the node is; then what runs there, or nobody knew whether there is room for it."""
+        """Start watching. Ask for the node's size first, then its containers: room is judged by the size."""
         self._heeds_from = now.monotonic + HEEDS_AFTER_S
         self._commands.start(now)
         self._watch()
         return [*self._info.tick(now), *self._metrics.tick(now)]
 
     def connected(self, now: Instant) -> list[Output]:
-        """What is retained, again."""
+        """Publish the retained messages again."""
         return [said for said in (self._info.last, self._snapshots.last) if said is not None]
 
     def handle(self, item: Any, now: Instant) -> list[Output]:
-        """React to a request, to what a call brought back, or to news from the runtime."""
+        """React to a request, to the result of a call, or to news from the runtime."""
         if isinstance(item, UpdateRequest | StatusRequest):
             self._heed(item.boot_id, now)
         return super().handle(item, now)
 
     def tick(self, now: Instant) -> list[Output]:
-        """Deadlines, settling, and what is said every period."""
+        """Handle deadlines, settling, and periodic reports."""
         parts = (self._commands, self._snapshots, self._info, self._metrics, self._closer, self._bursts)
         return [output for part in parts for output in part.tick(now)]
 
@@ -153,7 +153,7 @@ class NodeAgent(Component):
         self._release()
 
     def _heed(self, known: int | None, now: Instant) -> None:
-        """A later boot of ours is known: our state directory was lost, and the clock went back. Begin above it."""
+        """Restart above a later boot id that others know: our state was lost, and the clock went back."""
         if known is None or known <= self.boot_id or not credible(known, now.epoch_ms):
             return
         if now.monotonic >= self._heeds_from and self.renewal is None and self._outlive(known):
@@ -176,7 +176,7 @@ class NodeAgent(Component):
         self._lost = notice.text
         return []
 
-    # What follows from a look, or calls for one.
+    # What follows from an observation, or requires one.
 
     def _changed(self, now: Instant) -> list[Output]:
         """An update has written."""
@@ -187,7 +187,7 @@ class NodeAgent(Component):
         return self._snapshots.want(SnapshotTrigger.UPDATE, now)
 
     def _seen_all(self, seen: Observation | FailedObservation, now: Instant) -> list[Output]:
-        """Containers were looked at for a snapshot."""
+        """Containers were observed for a snapshot."""
         if isinstance(seen, FailedObservation):
             return self._commands.unseen(seen.text)
         if seen.complete:
@@ -196,6 +196,6 @@ class NodeAgent(Component):
         return self._info.seen_total(seen.total, now)
 
     def _seen(self, seen: Observation | FailedObservation, now: Instant) -> list[Output]:
-        """Containers were looked at for metrics."""
+        """Containers were observed for metrics."""
         self._bursts.seen(seen)
         return self._snapshots.compare(seen, now)

@@ -1,8 +1,8 @@
-"""Looks at some containers between the usual looks at all, which cost little and come each second.
+"""Fast sampling of some containers, between the cheap regular observations of all containers each second.
 
-One at its limit is looked at alone, ten times a second, for a while. A glance at how often the kernel throttled
-each, and how quickly its memory fills, tells which that is. And of those that may lend room it is counted how
-much CPU they take at once.
+A container at its limit is sampled ten times a second for a while. A glance finds such containers: it reads how
+often the kernel throttled each one, and how quickly its memory fills. For containers that may lend room, the peak
+CPU usage is measured too.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -23,35 +23,35 @@ from schemas.units import BYTES_PER_MIB
 GLANCE_S: Final = 0.2
 LOOK_S: Final = 0.1
 CALM_S: Final = 1.0
-"""Without a sign for so long, a container is not looked at closer any more."""
+"""Fast sampling of a container ends after this long without a sign of shortage."""
 LONGEST_S: Final = 10.0
-"""By then it was judged, and raised if that helps; a change of its limits begins anew."""
+"""Fast sampling ends after this long, enough to judge and scale. A change of limits restarts the period."""
 REST_S: Final = 30.0
 AT_ONCE_MAX: Final = 16
-"""Containers looked at closer at a time; a node on which all of them hurt has no time for more."""
+"""The most containers sampled fast at once. A node with that many in trouble has no time for more."""
 USUAL_MAX_S: Final = 10.0
-"""Whoever measures more seldom wants no closer look either."""
+"""A metrics interval longer than this turns fast sampling off."""
 
 NEAR: Final = 0.8
-"""The share of a limit from which on a use is near it."""
+"""At this share of a limit, the usage counts as near the limit."""
 HALF: Final = 0.5
-"""With less of its memory limit in use, a container does not come to it before the next usual look."""
+"""A container below this share of its memory limit will not reach it before the next regular observation."""
 SIGN_PERCENT: Final = 1.0
-"""From so much of throttling or pressure on it is a sign."""
+"""This much throttling or memory pressure is a sign of shortage. CPU pressure needs ten times as much."""
 
 
 @dataclass(slots=True)
 class _Memory:
-    """Memory of a container since the last usual look, bytes."""
+    """Memory of a container since the last regular observation, bytes."""
 
     used: int
-    """What the kernel could not take back, at that look."""
+    """The memory that the kernel could not reclaim, at that observation."""
     limit: int
     in_use: int = 0
-    """All that was in use, at the first glance since."""
+    """All memory in use, at the first glance after that observation."""
 
     def fills(self, before: int, now: int) -> bool:
-        """Whether it is at its limit within a second, if it goes on as from one glance to the next."""
+        """Whether memory will reach the limit within a second, at the rate between the last two glances."""
         self.in_use = self.in_use or now
         return 0 < before < now and self.used + now - self.in_use + (now - before) / GLANCE_S >= self.limit
 
@@ -65,7 +65,7 @@ class _Looked:
 
 
 class Closer:
-    """Which containers are looked at closer, and when."""
+    """Decides which containers are sampled fast, and when."""
 
     def __init__(
         self, node: str, runtime: ContainerRuntime, observer: Observer, reporter: Reporter, usual_s: float
@@ -77,17 +77,17 @@ class Closer:
         self._wanted = LOOK_S < usual_s <= USUAL_MAX_S
         self._there: dict[str, Container] = {}
         self._limited: tuple[Container, ...] = ()
-        """Those that may fall short before the next usual look."""
+        """The containers that may reach a limit before the next regular observation."""
         self._glances: Mapping[str, Glance] = {}
         self._memory: dict[str, _Memory] = {}
         self._closer: dict[str, _Looked] = {}
         self._rests: dict[str, float] = {}
-        """Until when containers are left alone that were looked at for long, by id."""
+        """When fast sampling may resume for containers that had it for LONGEST_S, by id."""
         self._glance_at = self._look_at = 0.0
         self._poller = Poller("closer look")
 
     def tick(self, now: Instant) -> list[Output]:
-        """Begin what is due: a look at those that hurt, or a glance at all that may."""
+        """Begin what is due: a sample of containers near a limit, or a glance at all that may get there."""
         at = now.monotonic
         if not self._wanted or self._poller.busy or not (self._closer or self._limited):
             return []
@@ -103,12 +103,12 @@ class Closer:
     def _look(
         self, closer: tuple[Container, ...], glanced: tuple[Container, ...], fills: Collection[str]
     ) -> tuple[Observation | None, Mapping[str, Glance]]:
-        """Look at some closely, and glance at others, by id. Blocks."""
+        """Sample the `closer` containers and glance at the others. Glances are returned by id. Blocks."""
         glances = {one.id: self._runtime.glance(one, memory=one.id in fills) for one in glanced}
         return self._observer.some(closer) if closer else None, glances
 
     def seen(self, observation: Observation, uses: Iterable[ContainerUse], now: Instant) -> None:
-        """Learn from a usual look at all which containers there are, and which of them hurt."""
+        """Learn from a regular observation which containers exist, and which are near a limit."""
         read = [(look.container, look.reading) for look in observation.looks if look.reading is not None]
         self._memory = {
             one.id: _Memory(kernel.memory_bytes, limit)
@@ -121,7 +121,7 @@ class Closer:
         self._heed(uses, now.monotonic)
 
     def _read(self, found: tuple[Observation | None, Mapping[str, Glance]], now: Instant) -> list[Output]:
-        """What a closer look found, as samples of those containers alone."""
+        """Turn the result of fast sampling into metrics of those containers alone."""
         seen, glances = found
         at, said = now.monotonic, list[Output]()
         if seen is not None:
@@ -186,10 +186,10 @@ class _Burst:
 
 
 class Bursts:
-    """How much CPU containers take at once: the most in a tenth of a second, within a minute.
+    """The peak CPU usage of containers: the busiest tenth of a second in the last minute.
 
     A limit counts in each such period, so a mean over a second would hide what a container needs. Only
-    containers that may lend room are looked at: they must keep what their bursts take.
+    containers that may lend room are measured: they must keep what their bursts take.
     """
 
     def __init__(
@@ -205,7 +205,7 @@ class Bursts:
         self._poller = Poller("bursts")
 
     def seen(self, seen: Observation | FailedObservation) -> None:
-        """Learn from a usual look which containers there are."""
+        """Learn from a regular observation which containers there are."""
         if isinstance(seen, FailedObservation):
             return
         self._lenders = tuple(one.container for one in seen.looks if one.reading and self._lends(one.container))
@@ -220,7 +220,7 @@ class Bursts:
         return self._poller.poll(partial(self._look, self._lenders), self._read)
 
     def _look(self, lenders: tuple[Container, ...]) -> tuple[float, Mapping[tuple[str, int], int]]:
-        """When they were read, and by run their CPU time so far, microseconds. Blocks."""
+        """The time of reading, and the total CPU time of each container run in microseconds. Blocks."""
         times = {(one.id, one.pid): self._runtime.glance(one).cpu_time_us for one in lenders}
         return self._clock(), times
 
@@ -237,6 +237,6 @@ class Bursts:
         return []
 
     def most(self, container: Container) -> int | None:
-        """Millicores; None: it does not lend, or was not watched for a minute yet."""
+        """The peak in millicores; None: the container does not lend, or was not watched for a minute yet."""
         known = self._seen.get((container.id, container.pid))
         return known.most if known is not None and known.at - known.since >= REMEMBERED_S else None

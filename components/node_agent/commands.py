@@ -19,9 +19,9 @@ from schemas.resources import Fence, credible
 
 DEADLINE_DEFAULT_S: Final = 10.0
 OBSERVATION_S: Final = 120.0
-"""No look at containers takes so long: its calls have time-outs."""
+"""No observation of containers takes this long: its calls have time-outs."""
 ANSWERS_KEPT: Final = 512
-"""Answers to changes by hand, kept for repeats; those to commands are kept with their fence."""
+"""How many answers to manual changes are kept for repeats. Answers to commands are kept with their fence."""
 NAMES_MAX: Final = 65_536
 """Fences are never forgotten, so strangers that invent names must not fill the memory."""
 
@@ -38,7 +38,7 @@ class Fenced:
     fence: Fence
     action_id: str
     answer: UpdateReply | None = None
-    """None: it is not done."""
+    """None: the command has not finished."""
     written: bool = False
     """Whether a write of this generation was begun, or may have been."""
 
@@ -55,7 +55,7 @@ class Commands:
         changed: Callable[[Instant], list[Output]],
         settled: Callable[[Instant], list[Output]],
     ) -> None:
-        """`changed` goes on when an update has written, `settled` when a container is busy no more."""
+        """`changed` is called when an update has written, `settled` when a container is no longer busy."""
         self._node = node
         self._boot_id = boot_id
         self._procedure = procedure
@@ -66,12 +66,12 @@ class Commands:
         self._fenced: dict[str, Fenced] = {}
         self._by_hand: OrderedDict[_HandKey, UpdateReply | None] = OrderedDict()
         self._ids: dict[str, str] = {}
-        """Of containers by name, as last seen."""
+        """Container ids by name, as last seen."""
         self._all_seen = False
         """Whether all containers were seen at least once in this boot."""
 
     def start(self, now: Instant) -> None:
-        """Containers an earlier agent died writing to are busy from now on."""
+        """Mark the containers as busy that an earlier agent was writing to when it died."""
         self._settling.start(now.monotonic)
 
     def fence_of(self, name: str) -> Fence | None:
@@ -79,7 +79,7 @@ class Commands:
         fenced = self._fenced.get(name)
         return None if fenced is None else fenced.fence
 
-    # What comes.
+    # Incoming requests.
 
     def request(self, request: UpdateRequest, now: Instant) -> list[Output]:
         """Answer at once what can be answered; let the rest wait its turn."""
@@ -108,7 +108,7 @@ class Commands:
         return [*superseded, *self._begin()]
 
     def _known_command(self, write: Write) -> list[Output] | None:
-        """Raise the fence to a command. What is said to one that is not carried out now; None: it is new."""
+        """Raise the fence for a new command and return None. For any other command, return its answer, if any."""
         name, request, fence = write.name, write.request, _fence(write.request)
         known, action_id = self._fenced.get(name), request.action_id or ""
         if known is None and len(self._fenced) >= NAMES_MAX:
@@ -128,7 +128,7 @@ class Commands:
         return [_again(known.answer, request)]
 
     def _known_by_hand(self, write: Write) -> list[Output] | None:
-        """What is said to a change by hand that came before; None: it is new."""
+        """The answer to a repeated manual change; None: the change is new."""
         key = _hand_key(write)
         if key in self._by_hand:
             answer = self._by_hand[key]
@@ -138,11 +138,11 @@ class Commands:
             self._by_hand.popitem(last=False)
         return None
 
-    # What is carried out.
+    # Execution.
 
     def _begin(self) -> list[Output]:
         if self._settling and not self._all_seen:
-            return []  # which name the unsettled containers have is not known yet
+            return []  # the names of the unsettled containers are not known yet
         return [
             call(
                 "update",
@@ -167,7 +167,7 @@ class Commands:
         return [*outputs, *self._changed(now)] if result.wrote else outputs
 
     def _crashed(self, write: Write, error: Exception, now: Instant) -> list[Output]:
-        """A write ended by a bug: nobody knows how far it came, so its container stays busy for a while."""
+        """A bug ended a write. Its progress is unknown, so its container stays busy for a while."""
         write = self.turns.finished(write, now.monotonic)
         if write.name in self._ids:
             self._settling.begin(self._ids[write.name], now.monotonic)
@@ -182,7 +182,7 @@ class Commands:
             fenced.written = True
 
     def tick(self, now: Instant) -> list[Output]:
-        """Refuse what came too late, begin what waited, look at what has just settled."""
+        """Refuse expired writes, begin waiting ones, and observe containers that have just settled."""
         self.turns.forget_before(now.monotonic - OBSERVATION_S)
         settled = self.turns.settled(now.monotonic)
         outputs: list[Output] = []
@@ -198,12 +198,12 @@ class Commands:
         self._all_seen = True
 
     def unseen(self, why: str) -> list[Output]:
-        """The runtime cannot tell its containers. Before it ever did, unsettled writes forbid to begin others."""
+        """Listing the containers failed. If it never succeeded and writes are unsettled, refuse waiting writes."""
         if self._all_seen or not self._settling:
             return []
         return [self._answer(write, _refused(Reason.RUNTIME_ERROR, why)) for write in self.turns.drop_waiting()]
 
-    # What is answered.
+    # Answers.
 
     def bad(self, bad: BadRequest) -> UpdateReply:
         """The answer to a request that makes no sense."""
@@ -223,7 +223,7 @@ class Commands:
             return reply
         fenced, generation = self._fenced.get(write.name), write.request.generation
         if fenced is None or fenced.fence.generation != generation:
-            return reply  # whether anything was written, nobody knows any more
+            return reply  # it is no longer known whether anything was written
         if fenced.written or not self.turns.at_work(write.name, generation):
             reply = reply.model_copy(update={"written": fenced.written})
         if fenced.fence == _fence(write.request):
@@ -258,7 +258,7 @@ class Commands:
         )
 
     def _name_of(self, workload: str) -> str:
-        """The name of a container given by name, else by full id; what was given, if that is not known."""
+        """Resolve a name or full id to the container's name. An unknown value is returned as it is."""
         if workload in self._ids:
             return workload
         return next((name for name, full_id in self._ids.items() if full_id == workload), workload)
@@ -273,7 +273,7 @@ def _fence(request: UpdateRequest) -> Fence:
 
 
 def _hand_key(write: Write) -> _HandKey:
-    """The same id with another wish is another request: people reuse ids."""
+    """The same id with other limits is another request: people reuse ids."""
     return write.request.id, write.name, write.request.limits.model_dump_json(exclude_none=True)
 
 

@@ -1,4 +1,4 @@
-"""The labels of a container that are ours or Pullpiri's: read where they are, told with each report. Pure."""
+"""Our own and Pullpiri's container labels. The agent reads them and sends them with each report. Pure."""
 
 import math
 from collections.abc import Callable, Mapping
@@ -22,7 +22,7 @@ def pullpiris(labels: Mapping[str, str]) -> dict[str, str] | None:
 
 
 def own_policy(labels: Mapping[str, str]) -> OwnPolicy | None:
-    """What our labels say; None: nothing. One that cannot be read is named with the reason, and says nothing."""
+    """The policy in our labels; None: there are none. An unreadable label is ignored, and listed with a reason."""
     ours = sorted(key for key in labels if key.startswith(OURS) and len(key) <= LENGTH_MAX)
     said: dict[str, object] = {}
     unreadable: dict[str, str] = {}

@@ -1,4 +1,4 @@
-"""What containers use, what they needed of late, and what they suffer, from what the kernel counts."""
+"""The usage, recent peaks and strain of containers, computed from the kernel's counters."""
 
 import threading
 from collections import deque
@@ -11,16 +11,16 @@ from schemas.metrics import Strain
 from schemas.units import BYTES_PER_MIB
 
 SHORTEST_SPAN_S: Final = 0.08
-"""Closer readings tell nothing: the kernel counts CPU time in steps of some milliseconds."""
+"""Readings closer together are useless: the kernel counts CPU time in steps of some milliseconds."""
 PERIOD_S: Final = 0.2
-"""In so much time a container with work ends a CPU period, of 0.1 s mostly: it is counted at its end."""
+"""A busy container completes a CPU period (usually 0.1 s) within this time. Periods are counted at their end."""
 YOUNGEST_AGE_MS: Final = 2000
-"""Over a shorter life the average is that of the start alone, which can be more than the machine has."""
+"""A younger container's average reflects only its start, and can exceed what the machine has."""
 REMEMBERED_S: Final = 60.0
-"""How long a look counts for the most of late."""
+"""How long an observation counts for the recent peak."""
 CONTAINERS_MAX: Final = 20_000
 YOUNG_MS: Final = 5000
-"""One that started so short ago has suffered all that is counted just now."""
+"""For a container this young, everything in its counters counts as recent."""
 
 
 @dataclass(slots=True)
@@ -31,7 +31,7 @@ class _Sample:
 
 
 class UsageMeter:
-    """Turns readings of containers into use per second. Bounded by the containers it is told are there."""
+    """Turns readings of containers into usage per second. `keep_only` bounds its memory."""
 
     def __init__(self) -> None:
         self._samples: dict[str, _Sample] = {}
@@ -39,7 +39,7 @@ class UsageMeter:
     def usage(self, container: Container, reading: Enforced, at: float, epoch_ms: int) -> Amount:
         """Use between this reading, made `at` (seconds), and the one before.
 
-        The first one counts over the container's life, if that was long enough to tell; else it is 0.
+        The first reading gives the mean CPU since the container's start, or 0 if the container is too young.
         """
         memory = reading.memory_bytes // BYTES_PER_MIB
         last = self._samples.get(container.id)
@@ -59,16 +59,16 @@ class UsageMeter:
 
 
 class Highest:
-    """The most of a minute. Mostly as short as the way down from the last peak."""
+    """The maximum over the last minute. Stores only the falling values since the last peak."""
 
     __slots__ = ("_largest",)
 
     def __init__(self) -> None:
         self._largest: deque[tuple[float, int]] = deque()
-        """When how much was seen: only what no later look exceeds, so that the first is the most."""
+        """Times and values. Only values above all later ones are kept, so the first is the maximum."""
 
     def add(self, value: int, now: float) -> int:
-        """Take a look, made `now` (seconds); the most of late."""
+        """Add a value observed at `now` (seconds). Returns the recent maximum."""
         while self._largest and self._largest[-1][1] <= value:
             self._largest.pop()
         self._largest.append((now, value))
@@ -86,9 +86,9 @@ class MemoryUse:
     reclaimable: int = 0
     """Page cache, and the names and inodes of files that the kernel remembers."""
     unwritten: int = 0
-    """Of that, what must be written to a disk first; 0 on cgroup v1, which refuses a limit instead of killing."""
+    """The reclaimable part that must go to disk first; 0 on cgroup v1, which refuses a limit and does not kill."""
     highest: int = 0
-    """The most ever in use, with all that is reclaimable; 0: the kernel does not tell."""
+    """The most ever in use, with all that is reclaimable; 0: the kernel does not report it."""
 
 
 @dataclass(slots=True)
@@ -98,11 +98,11 @@ class _Looks:
 
 
 class RecentPeaks:
-    """The most memory that containers needed of late: what was in use a moment ago may be needed again at once.
+    """The recent peak memory of containers. Memory that was in use a moment ago may be needed again at once.
 
-    On cgroup v2 the kernel kills what does not fit into a lowered limit, a moment later too, and systemd then
-    ends the whole container. So the looks of a minute are remembered. What happens between two looks, or before
-    the first, shows in the kernel's own mark of the highest use, where it has one. Thread-safe, and bounded.
+    On cgroup v2 the kernel kills processes that exceed a lowered limit, even a moment later, and systemd then ends
+    the whole container. So a minute of observations is kept. Peaks between observations, or before the first, show
+    in the kernel's high-water mark, if it has one. Thread-safe, and bounded.
     """
 
     def __init__(self) -> None:
@@ -110,11 +110,11 @@ class RecentPeaks:
         self._lock = threading.Lock()
 
     def seen(self, run: tuple[str, int], use: MemoryUse, now: float) -> int:
-        """Remember what a run (id and pid of a container) uses at `now`, seconds; the most of late, bytes."""
+        """Note the usage of a run (container id and pid) at `now`, seconds. Returns the recent peak, bytes."""
         with self._lock:
             looks = self._runs.pop(run, None) or _Looks()
             needed = use.used
-            if use.highest > looks.highest:  # since the last look; how much was reclaimable then, nobody knows
+            if use.highest > looks.highest:  # a new peak; how much of it was reclaimable is unknown
                 needed = max(needed, use.highest - use.reclaimable)
                 looks.highest = use.highest
             most = looks.largest.add(needed, now)
@@ -127,15 +127,15 @@ class RecentPeaks:
 @dataclass(slots=True)
 class _Last:
     pid: int
-    """What was counted is of this run of the container."""
+    """The container run that the counters belong to."""
     at: float
     counters: Counters
     rates: Strain
-    """What was told last, without what is counted."""
+    """The last reported strain: its rates only, without the counts."""
 
 
 class StrainMeter:
-    """Turns counters into what happened since the last sample. Bounded by the containers it is told are there."""
+    """Turns counters into what happened since the last sample. `keep_only` bounds its memory."""
 
     def __init__(self) -> None:
         self._last: dict[str, _Last] = {}
@@ -143,11 +143,11 @@ class StrainMeter:
     def strain(
         self, container: Container, counters: Counters, at: float, epoch_ms: int, deaths: int = 0
     ) -> Strain:
-        """Since the last sample, made `at` (seconds); with the OOM kills that ended it.
+        """The strain between the last sample and `at` (seconds). `deaths`: OOM kills that ended the container.
 
-        The first one of a run counts only what ran out of memory, and only if it began a moment ago or was seen
-        to begin: its start alone is throttled, and says nothing of its work. One right after another tells the
-        same rates instead of none, and what is counted with the next.
+        A run's first sample counts only memory events, and only if the run is young or was seen to begin:
+        throttling during a start says nothing about later work. A sample right after another repeats the same
+        rates, and leaves the counts to the next sample.
         """
         last = self._last.get(container.id)
         if last is not None and last.pid == container.pid:
@@ -187,13 +187,13 @@ def _since(now: Counters, before: Counters, span_us: float) -> Strain:
 
 
 def _hits(now: Counters, before: Counters) -> int | None:
-    """How often it came to its memory limit and had no page cache to make room with."""
+    """How often the container reached its memory limit with no page cache left to free."""
     risen = _risen(now.memory_limit_hits, before.memory_limit_hits)
     return 0 if risen and now.cache_left else risen
 
 
 def _risen(now: int | None, before: int | None) -> int | None:
-    """By how much a counter rose; one that fell began anew."""
+    """By how much a counter rose; a counter that fell was reset."""
     if now is None:
         return None
     return now - before if before is not None and now >= before else now

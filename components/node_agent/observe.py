@@ -1,4 +1,4 @@
-"""Looks at containers: blocking work, and what it finds."""
+"""Observes containers: the blocking work, and its results."""
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
@@ -17,7 +17,7 @@ from schemas.limits import Amount
 
 @dataclass(frozen=True, slots=True)
 class ContainerSample:
-    """One container, and what binds it; no reading: it is stopped, or cannot be read."""
+    """One container and its kernel reading. A stopped or unreadable container has no reading."""
 
     container: Container
     reading: Enforced | None = None
@@ -29,18 +29,18 @@ class Observation:
 
     seq: int
     at: float
-    """Seconds of the clock that never jumps."""
+    """Monotonic seconds."""
     looks: tuple[ContainerSample, ...]
     total: Amount
     """What the machine has."""
     problem: str | None = None
     """Something that could not be read, and what to do."""
     complete: bool = True
-    """Whether there are no other containers; else the runtime could not be asked, and these are as last seen."""
+    """Whether these are all containers. If not, the runtime could not be asked, and they are as last seen."""
 
     @property
     def containers(self) -> Sequence[Container]:
-        """All that were looked at."""
+        """All observed containers."""
         return [look.container for look in self.looks]
 
 
@@ -56,7 +56,7 @@ class Observer:
     """Reads containers. Thread-safe."""
 
     def __init__(self, runtime: ContainerRuntime, stamp: Callable[[], int], clock: Callable[[], float]) -> None:
-        """`stamp` numbers observations: asked right before the kernel is read, it always gives a larger one."""
+        """`stamp` numbers observations. It is called right before the kernel is read, and always increases."""
         self._runtime = runtime
         self._stamp = stamp
         self._clock = clock
@@ -64,7 +64,7 @@ class Observer:
     def all(self, *, fresh: bool) -> Observation | FailedObservation:
         """Every container. Not `fresh`: the runtime is asked only if what it said last turns out to be stale.
 
-        While the runtime cannot be asked, the kernel still can: about the containers that were seen last.
+        If the runtime cannot be asked, the containers that were seen last are still read from the kernel.
         """
         try:
             observation, stale = self._look(self._runtime.containers(fresh=fresh))
@@ -98,7 +98,7 @@ class Observer:
         return observation
 
     def _look(self, containers: Iterable[Container]) -> tuple[Observation, bool]:
-        """Read each one that lives; also, whether one is dead though the runtime said it lives."""
+        """Read each live container. Also returns whether any was dead although the runtime listed it as alive."""
         seq, at = self._stamp(), self._clock()
         looks, stale, problem = [], False, None
         for container in containers:

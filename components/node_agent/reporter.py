@@ -36,7 +36,7 @@ class Reporter:
     ) -> None:
         """`was_busy` tells, by name, id and moment, whether a write may have disturbed an observation.
 
-        `most_cpu` tells how many millicores a container took at once of late; None: not known.
+        `most_cpu` returns a container's recent peak in millicores; None: not known.
         """
         self._most_cpu = most_cpu
         self._fence_of = fence_of
@@ -45,21 +45,21 @@ class Reporter:
         self._usage = UsageMeter()
         self._strain = StrainMeter()
         self._newest: Observation | None = None
-        """The newest look at all containers."""
+        """The newest observation of all containers."""
         self._last: dict[str, ContainerUse] = {}
         """The newest use of each container, by id."""
 
     def seen(self, all_: Observation) -> None:
-        """Learn from a look at all containers which there are, and forget the use of others."""
+        """Learn from a complete observation which containers exist, and forget the usage of others."""
         self._newest, there = all_, {container.id for container in all_.containers}
         self._usage.keep_only(there)
         self._strain.keep_only(there)
         self._last = {key: use for key, use in self._last.items() if key in there}
 
     def still_running(self, seen: Observation) -> Observation:
-        """What was seen, without containers that a later look at all shows not to run any more.
+        """The observation without the containers that a later complete observation shows as not running.
 
-        What was read before a snapshot must not be told after it.
+        A reading from before a snapshot must not be reported after that snapshot.
         """
         if self._newest is None or self._newest.seq < seen.seq:
             return seen
@@ -98,9 +98,9 @@ class Reporter:
         return report.model_copy(update=read)
 
     def uses(self, seen: Observation, epoch_ms: int, deaths: Mapping[str, int] = NO_DEATHS) -> Iterator[Uses]:
-        """Use, limits and strain of living containers, in batches that a message may carry; one batch, if it can.
+        """Usage, limits and strain of living containers, in as few batches as the message size allows.
 
-        `deaths` are OOM kills that ended containers, by id: told with what follows, or with what was seen last.
+        `deaths` are OOM kills that ended containers, by id. They go with the new sample, else with the last one.
         """
         living = {
             look.container.id: self._use(look.container, look.reading, seen.at, epoch_ms, deaths)
@@ -112,7 +112,7 @@ class Reporter:
         names = {container.id: container.name for container in known}
         uses = [*living.values()]
         for gone in deaths.keys() & names.keys() - living.keys():
-            last = self._last.get(gone)  # it used what it had, and uses nothing any more
+            last = self._last.get(gone)  # report its last memory usage, and no CPU
             memory, limits = (last.usage.memory, last.limits) if last else (0, Limits())
             uses.append(
                 ContainerUse(

@@ -1,6 +1,6 @@
 """What the agent needs of a container runtime: a small blocking protocol, each call bounded in time.
 
-Podman (`podman/`) and the simulated runtime (`simulated.py`) keep it. Errors are typed, and each knows its Reason.
+Podman (`podman/`) and the simulated runtime (`simulated.py`) implement it. Each error type has its Reason.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -23,7 +23,7 @@ _NOTHING: Final[Mapping[str, str]] = MappingProxyType({})
 def workload_name(name: str, container_id: str) -> str:
     """What a container is called on the bus: its name, or its full id where no topic can hold the name.
 
-    Left out it would not be counted, and more would be granted on its node than is there.
+    Leaving the container out would hide its allocation, and its node would be overcommitted.
     """
     return name if is_name(name) else container_id
 
@@ -41,7 +41,7 @@ class ContainerState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """One container as the runtime tells of it."""
+    """One container as the runtime reports it."""
 
     name: str
     """See `workload_name`."""
@@ -69,13 +69,13 @@ class Container:
 
     @property
     def restarting(self) -> bool:
-        """Whether it will live again by itself: it counts as running, and is given limits as soon as it starts."""
+        """Whether the container will restart by itself. It counts as running, and gets limits when it starts."""
         return self.state is ContainerState.RESTARTING
 
 
 @dataclass(frozen=True, slots=True)
 class Counters:
-    """What the kernel counted since the container's cgroup was made. None: it does not tell."""
+    """What the kernel counted since the container's cgroup was made. None: not reported."""
 
     cpu_periods: int | None = None
     """CPU periods with work."""
@@ -83,19 +83,19 @@ class Counters:
     """Those of them in which the limit was used up."""
     cpu_throttled_us: int | None = None
     cpu_pressure_us: int | None = None
-    """Time in which some of it waited for CPU, microseconds."""
+    """Time in which some of the container's tasks waited for CPU, microseconds."""
     memory_pressure_us: int | None = None
     memory_limit_hits: int | None = None
     oom_kills: int | None = None
     cache_left: bool = False
-    """Whether there still is page cache that makes room at the limit: who reads files comes to it all the time."""
+    """Whether page cache can still be freed at the limit. A container that reads files hits the limit often."""
 
 
 NOT_COUNTED: Final = Counters()
 
 
 class Glance(NamedTuple):
-    """What tells soonest that a container falls short; 0: not known."""
+    """The earliest signs that a container is short of CPU or memory; 0: not known."""
 
     throttled: int = 0
     """How often its CPU limit held it up."""
@@ -122,10 +122,10 @@ class Enforced:
     unchangeable: Mapping[str, str] = field(default_factory=lambda: _NOTHING)
     """Limits that cannot be changed for this container, and why, with the remedy."""
     peak_bytes: int = 0
-    """The most of it that was needed of late, as far as is known; 0: not known."""
+    """The recent peak of `memory_bytes`, as far as is known; 0: not known."""
     counters: Counters = NOT_COUNTED
     groups: tuple[Parent, ...] = ()
-    """The cgroups above with limits, which all in them have together; the outermost first."""
+    """The parent cgroups with limits that all their members share, the outermost first."""
 
     @property
     def memory_needed(self) -> int:
@@ -170,7 +170,7 @@ class ContainersChanged:
 
 @dataclass(frozen=True)
 class RuntimeFound:
-    """The runtime tells of changes from now on. Earlier ones may have been missed."""
+    """The runtime reports changes from now on. Earlier ones may have been missed."""
 
 
 @dataclass(frozen=True)
@@ -206,7 +206,7 @@ class RuntimeUnavailableError(ContainerRuntimeError):
 
 
 class RuntimeRefusedError(ContainerRuntimeError):
-    """The runtime answered with an error. What it did before that, only the kernel knows."""
+    """The runtime answered with an error. Only the kernel shows what it changed before that."""
 
 
 class RuntimeTimeoutError(ContainerRuntimeError):
@@ -224,11 +224,11 @@ class QueryFailedError(ContainerRuntimeError):
 class ContainerRuntime(Protocol):
     """A container runtime of one node. Called from several threads at once; every call is bounded in time.
 
-    What only some runtimes know has a default, for those that derive from this class.
+    Methods that only some runtimes support have a default, which subclasses inherit.
     """
 
     origin: str = ""
-    """Where our updates come from and go to: one that lost its caller can be found only from the same.
+    """Identifies the route of our updates. An update that lost its caller can be found only from the same origin.
 
     Bounded in length. Empty: none can ever be found.
     """
@@ -240,32 +240,32 @@ class ContainerRuntime(Protocol):
         """The machine as the kernel shows it. Cheap. Raises QueryFailedError."""
 
     def watch(self, tell: Callable[[Notice], None]) -> None:
-        """Tell of changes from now on, from a thread of its own, until it is closed."""
+        """Report changes to `tell`, from a separate thread, until the runtime is closed."""
 
     def containers(self, *, fresh: bool) -> Sequence[Container]:
         """All containers, stopped ones too.
 
-        Not `fresh`: as last seen, without asking the runtime if that can be avoided; and when it cannot be asked.
+        Unless `fresh`, the last seen list is returned if it is still valid, or if the runtime cannot be asked.
         Raises ContainerRuntimeError.
         """
 
     def resolve(self, workload: str) -> Container:
         """The container with this exact name, else with this full id, as it is now.
 
-        Raises UnknownContainerError when there is none, or another ContainerRuntimeError when that cannot be told.
+        Raises UnknownContainerError when there is none, or another ContainerRuntimeError when that is not known.
         """
 
     def read(self, container: Container) -> Enforced:
         """What the kernel enforces now. Raises NotRunningError, or QueryFailedError."""
 
     def glance(self, container: Container, *, memory: bool = False) -> Glance:
-        """What tells soonest that a limit hurts. Much cheaper than `read`. `memory`: that, too."""
+        """The earliest signs that a limit is too low. Much cheaper than `read`. `memory`: read memory too."""
         return Glance()
 
     def oom_deaths(self) -> Mapping[str, int]:
         """How often containers, by full id, were ended by an OOM kill since this was asked last.
 
-        What was counted for a container goes with it, so that nobody can read it there any more.
+        A container's counters vanish with it, so these kills cannot be read from its cgroup.
         """
         return {}
 
@@ -281,7 +281,7 @@ class ContainerRuntime(Protocol):
         """
 
     def lift(self, container: Container, names: frozenset[str]) -> None:
-        """Let a container be without `cpu_limit` or `memory_limit`, where that can be. Never raises."""
+        """Remove a container's `cpu_limit` or `memory_limit`, where possible. Never raises."""
 
     def await_start(self, container: Container, within_s: float) -> Container:
         """A restarting container as soon as it can be given limits, if possible before its program begins.
@@ -292,7 +292,7 @@ class ContainerRuntime(Protocol):
         raise NotRunningError(f"{container.name} does not run; start it first")
 
     def lives_on(self, container: Container) -> bool:
-        """Whether a container was not about to end once more when it was given limits. Takes a moment for that."""
+        """Whether a container keeps running after it was given limits. The check takes a moment."""
         return True
 
     def has_ended(self, container_id: str) -> bool:

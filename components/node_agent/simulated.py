@@ -32,7 +32,7 @@ TOTAL_MIN: Final = Amount(cpu=8000, memory=16_384)
 AT_FIRST: Final = Amount(cpu=500, memory=256)
 USAGE: Final = Amount(cpu=250, memory=64)
 ROOM: Final = 8
-"""A node made for n containers has room for so many times what they have at first."""
+"""A simulated node has room for this many times its containers' initial limits."""
 
 
 @dataclass
@@ -49,7 +49,7 @@ class Simulated:
 
 
 class SimulatedRuntime(ContainerRuntime):
-    """Containers that run for ever, and always use as much. Thread-safe."""
+    """Containers that run for ever, with constant usage. Thread-safe."""
 
     def __init__(
         self,
@@ -130,7 +130,7 @@ class SimulatedRuntime(ContainerRuntime):
             )
 
     def glance(self, container: Container, *, memory: bool = False) -> Glance:
-        """What tells soonest that it falls short."""
+        """The earliest signs that the container is short of CPU or memory."""
         with self._lock:
             one = self._counted(container)
             return Glance(int(one.throttled), int(one.cpu_time_us), one.usage.memory * BYTES_PER_MIB)

@@ -1,4 +1,4 @@
-"""What is in force on the node: published as a snapshot of all containers, and told to whoever asks."""
+"""What is in force on the node: published as a snapshot of all containers, and reported to whoever asks."""
 
 import logging
 import math
@@ -19,9 +19,9 @@ _log = logging.getLogger(__name__)
 DEBOUNCE_S: Final = 0.05
 """Events of a restart come in a row; one snapshot serves them all."""
 RETRY_S: Final = 2.0
-"""After a look that failed."""
+"""The delay after a failed observation."""
 OPEN_MAX: Final = 16
-"""Questions that are answered at once."""
+"""The most status requests handled at the same time."""
 
 _WEIGHT: Final = {
     SnapshotTrigger.PERIODIC: 0,
@@ -32,7 +32,7 @@ _WEIGHT: Final = {
 
 
 class Snapshots:
-    """At most one is being read at a time; what is asked meanwhile becomes one more."""
+    """Takes one snapshot at a time. All requests that arrive meanwhile are served by one more."""
 
     def __init__(
         self,
@@ -42,10 +42,10 @@ class Snapshots:
         interval_s: float,
         seen: Callable[[Observation | FailedObservation, Instant], list[Output]],
     ) -> None:
-        """`here`: fields that tell whose a message is. `seen` is told what each look at all containers found."""
+        """`here`: the fields that identify the sender. `seen` receives each observation of all containers."""
         self.last: NodeSnapshot | None = None
         self.problem: str | None = None
-        """Why the last look failed, or saw too little."""
+        """Why the last observation failed, or was incomplete."""
         self._here = here
         self._observer = observer
         self._reporter = reporter
@@ -59,7 +59,7 @@ class Snapshots:
         self._poller = Poller("snapshot")
 
     def start(self, now: Instant) -> list[Output]:
-        """The first one, before which there is none, whoever asks; later it is no news."""
+        """Take the first snapshot. No request triggers one before this call. Later calls do nothing."""
         if self._started:
             return []
         self._started = True
@@ -69,7 +69,7 @@ class Snapshots:
     def want(
         self, trigger: SnapshotTrigger, now: Instant, *, after_s: float = 0.0, fresh: bool = True
     ) -> list[Output]:
-        """Ask for one; the weightiest trigger is told. Not `fresh`: the runtime need not be asked what runs."""
+        """Request a snapshot. The most important trigger is reported. Unless `fresh`, a cached list will do."""
         due_at = now.monotonic + after_s
         self._due_at = due_at if self._wanted is None else min(self._due_at, due_at)
         if self._wanted is None or _WEIGHT[trigger] > _WEIGHT[self._wanted]:
@@ -85,7 +85,7 @@ class Snapshots:
         return self._begin(now)
 
     def compare(self, seen: Observation | FailedObservation, now: Instant) -> list[Output]:
-        """Look anew when a later observation shows other limits than were told: nobody tells who changed them."""
+        """Request a snapshot if a later observation shows other limits than reported: no event may announce it."""
         if self.last is None or isinstance(seen, FailedObservation) or seen.seq <= self.last.seq:
             return []
         told = {report.runtime_id: report.actual for report in self.last.containers}
@@ -119,7 +119,7 @@ class Snapshots:
         self.last = NodeSnapshot(
             **self._here,
             seq=seen.seq,
-            # One that is not complete does not fulfil what was asked for, so it does not claim to.
+            # An incomplete snapshot does not fulfil the request, so it does not name the request's trigger.
             trigger=trigger if seen.complete else SnapshotTrigger.PERIODIC,
             truncated=not (whole and seen.complete),
             containers=reports,
@@ -129,11 +129,11 @@ class Snapshots:
         return [self.last, *again, *told]
 
     def _crashed(self, trigger: SnapshotTrigger, error: Exception, now: Instant) -> list[Output]:
-        """A look ended by a bug."""
+        """A bug ended an observation."""
         return self._failed(trigger, f"the agent failed to look at its containers: {error}; see its log", now)
 
     def _failed(self, trigger: SnapshotTrigger, text: str, now: Instant) -> list[Output]:
-        """Say nothing, since an empty snapshot would say that all containers are gone; look again soon."""
+        """Publish nothing, since an empty snapshot would mean that all containers are gone. Retry soon."""
         if self.problem != text:
             _log.warning("no snapshot: %s", text)
         self.problem = text
@@ -141,17 +141,17 @@ class Snapshots:
 
 
 class Questions:
-    """What is in force, for whoever asks. A look has no effect, so a repeated question may be answered afresh."""
+    """Answers status requests. An observation changes nothing, so a repeated request may get a fresh answer."""
 
     def __init__(self, here: Mapping[str, Any], observer: Observer, reporter: Reporter) -> None:
-        """`here`: fields that tell whose a message is."""
+        """`here`: the fields that identify the sender."""
         self._here = here
         self._observer = observer
         self._reporter = reporter
         self._open: set[str] = set()
 
     def request(self, request: StatusRequest, now: Instant) -> list[Output]:
-        """Look, unless the same request is being answered, or too many are."""
+        """Begin an observation, unless the same request is being answered, or too many are."""
         if request.id in self._open:
             return []
         if len(self._open) >= OPEN_MAX:

@@ -1,4 +1,4 @@
-"""What an agent keeps over its own death, and by what its machine is told from others.
+"""The state that an agent keeps across restarts, and the id that distinguishes its machine from others.
 
 It keeps its last boot_id, and which containers it was writing to. Such an intent needs to outlive the agent, not
 the machine: with the machine, its containers go too. It is synced all the same, into a file made beforehand, since
@@ -38,7 +38,7 @@ class IntentStore(Protocol):
         """The write is over, as far as anyone can know. Without effect when none was noted. Never raises."""
 
     def pending(self) -> Mapping[str, str]:
-        """Containers, by id, whose write has not ended, and its origin; after a crash, of the agent before."""
+        """The origin of each unfinished write, by container id. After a crash these are the previous agent's."""
 
 
 class _Slot(NamedTuple):
@@ -160,11 +160,11 @@ def _sync_directory(directory: Path) -> None:
 
 
 def machine_id(root: Path = Path("/")) -> str | None:
-    """Which machine this is, told from others of the same disk image; None: there is nothing to tell it by.
+    """An id that distinguishes this machine from others with the same disk image; None: none can be found.
 
-    It has a word for each network card, since one may come or go. The machine-id serves where no card is seen, as
+    It has a part for each network card, since one may come or go. The machine-id serves where no card is seen, as
     in a container: machines flashed alike may share one, and a read-only disk gets another with each start. Only
-    hashes are told, as machine-id(5) asks.
+    hashes are published, as machine-id(5) asks.
     """
     cards = [device.parent for device in (root / "sys/class/net").glob("*/device")]
     built_in = sorted(_read(card / "address") for card in cards if _read(card / "addr_assign_type") == b"0")

@@ -1,4 +1,4 @@
-"""What an agent says unasked of its node: metrics every period, and what the node is and can do."""
+"""What an agent reports by itself about its node: periodic metrics, and the node's size and capabilities."""
 
 from collections.abc import Callable, Mapping
 from itertools import chain
@@ -31,7 +31,7 @@ class MachineUse:
         self._last = psutil.cpu_times()
 
     def __call__(self, node: str) -> NodeMetrics:
-        """As it is now; of CPU since the call before, whatever thread that was in: psutil would count for each."""
+        """The current usage. CPU counts since the previous call in any thread; psutil would count per thread."""
         last, self._last = self._last, psutil.cpu_times()
         spent = [max(0.0, now - before) for now, before in zip(self._last[:8], last[:8], strict=True)]
         idle, whole = spent[3] + spent[4], sum(spent)  # idle, and idle while it waits for disks
@@ -65,7 +65,7 @@ class Metrics:
         interval_s: float,
         seen: Callable[[Observation | FailedObservation, Instant], list[Output]],
     ) -> None:
-        """`seen` is told what each look found."""
+        """`seen` receives each observation."""
         self._node = node
         self._node_use = node_use
         self._runtime = runtime
@@ -104,7 +104,7 @@ class Metrics:
 
 
 class Info:
-    """What the node is: said at first, when it changes, and now and then, since somebody may have deleted it."""
+    """The node's info: published at the start, on changes, and periodically, in case somebody deleted it."""
 
     def __init__(
         self,
@@ -113,7 +113,7 @@ class Info:
         interval_s: float,
         known: Callable[[Instant], list[Output]],
     ) -> None:
-        """`here`: fields that tell whose a message is. `known` goes on when the runtime was asked."""
+        """`here`: the fields that identify the sender. `known` is called after the runtime was asked."""
         self.last: NodeInfo | None = None
         self.problem: str | None = None
         self._here = here
@@ -144,14 +144,14 @@ class Info:
         return self._poller.poll(self._ask, self._read, self._failed)
 
     def _ask(self) -> RuntimeInfo | str:
-        """What the runtime is; or, as text, why it cannot be told. Blocks."""
+        """The runtime's info, or a text that says why it is unavailable. Blocks."""
         try:
             return self._runtime.info()
         except ContainerRuntimeError as error:
             return str(error)
 
     def _read(self, found: RuntimeInfo | str, now: Instant) -> list[Output]:
-        """The info, if it is news."""
+        """Publish the info if it has changed."""
         said: list[Output] = []
         if isinstance(found, str):
             missed = self._wanted  # the runtime may have come while it was asked
@@ -162,7 +162,7 @@ class Info:
         return [*said, *self._known(now)]
 
     def _failed(self, error: Exception, now: Instant) -> list[Output]:
-        """Asking ended by a bug, which reads like a runtime that cannot tell."""
+        """A bug ended the query. It is treated like a runtime that cannot answer."""
         return self._read(f"the agent failed to ask the runtime what it is: {error}; see its log", now)
 
     def _say(self, info: NodeInfo, now: Instant) -> list[Output]:

@@ -35,7 +35,7 @@ class Write:
 
     @property
     def command(self) -> tuple[int | None, int, str | None]:
-        """The same for all repeats."""
+        """The command's identity, which is the same for all repeats."""
         return self.request.generation, self.request.attempt, self.request.action_id
 
 
@@ -43,19 +43,19 @@ class Turns:
     """Waiting and active writes. One may wait per container; a newer one takes its place."""
 
     def __init__(self, settling: "Settling") -> None:
-        """None begins on a container that is `settling`."""
+        """No write begins on a container that is `settling`."""
         self._settling = settling
         self._waiting: dict[str, Write] = {}
         self._active: dict[str, Write] = {}
         self._active_ids: dict[str, str] = {}
-        """Their containers, by the name of the write: one may be renamed meanwhile."""
+        """The container id of each active write, by name: a container may be renamed meanwhile."""
         self._ended: dict[str, float] = {}
         """When containers, by name or id, were busy last."""
 
     def queue(self, write: Write) -> Write | None:
-        """Let a write wait its turn; the one that gives way to it, or itself if there is no place for it.
+        """Queue a write. Returns the write that it replaces, or the write itself if there is no place for it.
 
-        One by hand gives way to a command.
+        A manual write gives way to a command.
         """
         older = self._waiting.get(write.name)
         full = older is None and len(self._waiting) >= WAITING_MAX
@@ -72,7 +72,7 @@ class Turns:
                 table[repeat.name] = replace(write, request=repeat.request)
 
     def expired(self, now: float) -> list[Write]:
-        """Waiting writes whose deadline has passed; they leave."""
+        """Remove and return the waiting writes whose deadline has passed."""
         late = [write for write in self._waiting.values() if write.order.deadline < now]
         for write in late:
             del self._waiting[write.name]
@@ -99,18 +99,18 @@ class Turns:
         return active is not None and active.request.generation == generation
 
     def drop_waiting(self) -> list[Write]:
-        """All waiting writes; they leave."""
+        """Remove and return all waiting writes."""
         dropped = list(self._waiting.values())
         self._waiting.clear()
         return dropped
 
     def finished(self, write: Write, now: float) -> Write:
-        """A write is over, as far as we waited for it; the same with the request that came last."""
+        """Note that the wait for a write is over. Returns the write with its latest request."""
         self._ended[write.name] = self._ended[self._active_ids.pop(write.name, write.name)] = now
         return self._active.pop(write.name, write)
 
     def settled(self, now: float) -> bool:
-        """Whether a container is busy no more since this was last asked."""
+        """Whether any container has settled since the last call."""
         over = self._settling.over(now)
         self._ended.update(dict.fromkeys(over, now))
         return bool(over)
@@ -122,7 +122,7 @@ class Turns:
         return any(self._ended.get(key, since) > since for key in (name, container_id))
 
     def forget_before(self, moment: float) -> None:
-        """Forget what ended before; no observation that began so early is outstanding."""
+        """Forget writes that ended before `moment`. No observation that began so early is still running."""
         self._ended = {key: at for key, at in self._ended.items() if at >= moment}
 
 
@@ -138,12 +138,12 @@ class Settling:
         self._settle_s = settle_s
         self._until: dict[str, float] = {}
         self._elsewhere: set[str] = set()
-        """Those whose call is of another origin than this agent, so that its end cannot be known."""
+        """Containers whose call has another origin than this agent's, so that its end cannot be known."""
         self._asker = Poller("orphans")
         self._ask_at = 0.0
 
     def start(self, now: float) -> None:
-        """Containers that an earlier agent died writing to are busy from now on."""
+        """Mark the containers as busy that an earlier agent was writing to when it died."""
         origin = self._runtime.origin
         for container_id, began in self._intents.pending().items():
             self.begin(container_id, now)
@@ -161,11 +161,11 @@ class Settling:
         return container_id in self._until
 
     def __bool__(self) -> bool:
-        """Whether any is."""
+        """Whether any container is busy."""
         return bool(self._until)
 
     def ask(self, now: Instant, then: Callable[[Instant], list[Output]]) -> list[Output]:
-        """Ask the runtime which calls have ended, when that is due; `then` goes on with the answer."""
+        """Ask the runtime which calls have ended, when that is due; `then` is called after the answer."""
         breaks = {key: until for key, until in self._until.items() if key not in self._elsewhere}
         if self._asker.busy or not breaks or now.monotonic < self._ask_at:
             return []
@@ -178,17 +178,17 @@ class Settling:
         return self._asker.poll(partial(self._ended, breaks), answered)
 
     def _ended(self, breaks: Mapping[str, float]) -> frozenset[str]:
-        """Of which of these containers it is known that their call has ended. Blocks."""
+        """The containers whose call is known to have ended. Blocks."""
         return frozenset(filter(self._runtime.has_ended, breaks))
 
     def _end(self, ended: frozenset[str], breaks: Mapping[str, float], now: float) -> None:
-        """The answer says nothing of a call that broke later than it was asked."""
+        """Mark ended calls as settled. The answer does not cover a call that broke after the question."""
         for container_id in ended:
             if self._until.get(container_id) == breaks[container_id]:
                 self._until[container_id] = now
 
     def over(self, now: float) -> list[str]:
-        """Containers, by id, that are busy no more; told once."""
+        """The ids of containers that are no longer busy. Each is returned once."""
         over = [container_id for container_id, until in self._until.items() if until <= now]
         for container_id in over:
             del self._until[container_id]

@@ -40,18 +40,18 @@ class UpdateOrder:
     deadline: float
     """Never begin to write after this, by the clock's seconds."""
     runtime_id: str | None = None
-    """The full id it is meant for; None: whichever has the name."""
+    """The full id of the intended container; None: whichever container has the name."""
     lifted: frozenset[str] = frozenset()
-    """Limits of `target` that stand for none, and are lifted once they are in force."""
+    """Limits of `target` that mean "unlimited", and are lifted once they are in force."""
 
 
 @dataclass(frozen=True)
 class Updated:
-    """What became of it."""
+    """The result of an update."""
 
     success: bool = False
     partial: bool = False
-    """Some of what was to change did, not all."""
+    """Whether only some of the limits changed."""
     reason: Reason | None = None
     message: str = ""
     container: Container | None = None
@@ -66,7 +66,7 @@ class Updated:
     """Whether a call may still be at work in the runtime: the container stays busy."""
 
     def but(self, reason: Reason, message: str) -> "Updated":
-        """The same, and why it is no success."""
+        """A copy with the reason for the failure."""
         return replace(self, reason=reason, message=message)
 
 
@@ -89,9 +89,9 @@ class UpdateProcedure:
         self._margin_mib = margin_mib
         self._clock = clock
         self._writing: dict[str, UpdateOrder] = {}
-        """By container id. A last net: the agent already keeps writers of one name apart."""
+        """By container id. A last safeguard: the agent already keeps writers of one name apart."""
         self._untold = set(intents.pending())
-        """Containers, by id, whose last call broke: the kernel may have what the runtime was never told."""
+        """The ids of containers whose last call broke: the kernel may have limits that the runtime never got."""
 
     def run(self, order: UpdateOrder) -> Updated:
         """Check, write, read back, compare. Never raises for what a runtime can do."""
@@ -113,7 +113,7 @@ class UpdateProcedure:
             del self._writing[container.id]
 
     def _until_it_lives(self, order: UpdateOrder, container: Container) -> Updated:
-        """Update it. If it restarts by itself, try again at each start until it survives."""
+        """Update the container. If it restarts by itself, try again at each start until it survives."""
         wrote = False
         while True:
             result = self._once(order, container, wrote=wrote)
@@ -126,7 +126,7 @@ class UpdateProcedure:
                 now = self._runtime.resolve(order.workload)
             except ContainerRuntimeError as error:
                 return result.but(error.reason, _unknown(str(error), None))
-            # Podman may not know yet that it ended.
+            # Podman may not know yet that the container ended.
             dead = result.reason is Reason.NOT_RUNNING and (ran.restarting or ran.restarted)
             ended = dead or now.restarting or now.pid != ran.pid
             if not ended or refuse_container(now, order.runtime_id) is not None:
@@ -137,7 +137,7 @@ class UpdateProcedure:
             container = replace(now, state=ContainerState.RESTARTING)
 
     def _once(self, order: UpdateOrder, container: Container, *, wrote: bool) -> Updated:
-        """Update one run of it, which one that restarts by itself has to survive."""
+        """Update one run of the container. A container that restarts by itself must survive this run."""
         try:
             if container.restarting:
                 container = self._runtime.await_start(container, order.deadline - self._clock())
@@ -150,7 +150,7 @@ class UpdateProcedure:
             return Updated(reason=error.reason, message=str(error), container=container, wrote=wrote)
 
     def _update(self, order: UpdateOrder, container: Container, seen: Updated) -> Updated:
-        """Raises ContainerRuntimeError when it cannot be looked at; then nothing was written."""
+        """Raises ContainerRuntimeError when the container cannot be read; then nothing was written."""
         seq = self._stamp()
         present = self._runtime.read(container)
         seen = replace(seen, actual=present.limits, seq=seq)
@@ -183,9 +183,9 @@ class UpdateProcedure:
             return done.but(unread.reason, _unknown(str(unread), failure))
 
     def _write(self, container: Container, calls: list[Limits]) -> ContainerRuntimeError | None:
-        """Call the runtime; the error that ended it. If lowering one limit fails, no other is raised.
+        """Call the runtime, and return its error if any. If lowering one limit fails, no other limit is raised.
 
-        The intent stays when something else than the runtime fails: then nobody knows how far it came.
+        The intent stays if anything other than the runtime fails: the write's progress is then unknown.
         """
         try:
             for limits in calls:
@@ -260,7 +260,7 @@ def judge(
 
 
 def _in_force(target: Limits, present: Limits) -> str:
-    """What a container holds of a target that needs no change, and for what other numbers it counts."""
+    """Describe the limits in force for a target that needs no change, and the requested values if they differ."""
     held = present.only(set(target.asked))
     near = target.only({name for name, wanted in target.asked.items() if getattr(held, name) != wanted})
     return str(held) if near.empty else f"{held}, which counts as the {near} asked for"

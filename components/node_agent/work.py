@@ -10,7 +10,7 @@ from schemas.node import UpdateRequest
 
 Found = TypeVar("Found")
 Take = Callable[[Found, Instant], list[Output]]
-"""What takes a result, in the agent's turn."""
+"""A function that receives a result, in the agent's turn."""
 
 
 @dataclass(frozen=True)
@@ -22,9 +22,9 @@ class Work(Generic[Found]):
     """Blocks, outside of the agent's turn."""
     take: Take[Found]
     failed: Take[Exception]
-    """Goes on after a bug in `run`."""
+    """Called after a bug in `run`."""
     request: UpdateRequest | None = None
-    """What it carries out, for the log."""
+    """The request that this work carries out, for the log."""
 
     def __call__(self) -> "Done[Found]":
         """Blocks."""
@@ -56,7 +56,7 @@ def call(
 
 
 class Poller:
-    """Looks at something again and again, but not while it is still being looked at."""
+    """Runs a read repeatedly. `busy` shows callers that the previous read has not ended."""
 
     def __init__(self, name: str) -> None:
         self.busy = False
@@ -65,7 +65,7 @@ class Poller:
     def poll(
         self, read: Callable[[], Found], take: Take[Found], failed: Take[Exception] = lambda _error, _now: []
     ) -> list[Output]:
-        """Begin. After a bug in `run` the next look tries again."""
+        """Begin a read. After a bug in `read`, the next poll tries again."""
         self.busy = True
         return [call(self._name, read, partial(self._ended, take), partial(self._ended, failed))]
 

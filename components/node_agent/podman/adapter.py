@@ -45,15 +45,15 @@ FIRST_WITH_UPDATE: Final = (4, 3)
 FIRST_THAT_STORES: Final = (5, 1)
 FIRST_THAT_MERGES: Final = (5, 4)
 CLOSE_LOOKS_MAX: Final = 200
-"""Containers inspected for their exact start in one listing; the others' is known to the second."""
+"""The most containers inspected for their exact start in one listing. Other starts are known to the second."""
 ASK_AGAIN_S: Final = 5.0
-"""How long a Podman that could not tell its containers is not asked again where memory will do."""
+"""After Podman failed to list its containers, the cached list is used for this long where possible."""
 START_LOOK_S: Final = 0.01
-"""How often it is looked whether a restarting container has started; it may crash some milliseconds later."""
+"""How often to check whether a restarting container has started; it may crash some milliseconds later."""
 LIVES_S: Final = 0.3
 """For how long a container that restarted by itself has to run with new limits."""
 YOUNG_MS: Final = 2_000
-"""One that was started again less than this ago may be about to end once more."""
+"""A container that restarted less than this long ago may be about to end again."""
 
 
 class PodmanRuntime(ContainerRuntime):
@@ -71,7 +71,7 @@ class PodmanRuntime(ContainerRuntime):
         self._ask_again_at = 0.0
 
     def watch(self, tell: Callable[[Notice], None]) -> None:
-        """Hear Podman's events."""
+        """Subscribe to Podman's events."""
         self._watcher = EventWatcher(self._rest, self._catalog, self._deaths, tell)
 
     def close(self) -> None:
@@ -83,20 +83,20 @@ class PodmanRuntime(ContainerRuntime):
     # An update.
 
     def hindrance(self, container: Container, changes: Limits) -> str | None:
-        """A cgroup inside the container that has more."""
+        """Describes a cgroup inside the container that has more than `changes` allow, if any."""
         return self._kernel.hindrance(container, changes)
 
     def update(self, container: Container, changes: Limits) -> None:
-        """A higher CPU limit first in the kernel; then one REST call for all that Podman knows; then the rest."""
+        """Raise the CPU limit in the kernel, make one REST call, then write the limits that Podman lacks."""
         told = changes.only([name for name, kind in CGROUP_KINDS.items() if kind.tell])
         if not told.empty:
             self._tell(container, told)
         self._kernel.write_untold(container, changes)
 
     def _tell(self, container: Container, changes: Limits) -> None:
-        """Have Podman make changes. What the kernel had ahead of it is taken back if that failed.
+        """Have Podman make the changes. If that fails, undo what was written to the kernel beforehand.
 
-        A burst above the new quota, which the kernel forbids, is lowered to it first.
+        The kernel forbids a burst above the quota, so such a burst is first lowered to the new quota.
         """
         own = self._kernel.own_values(container)
         stores = self._rest.numbers >= FIRST_THAT_STORES
@@ -121,16 +121,16 @@ class PodmanRuntime(ContainerRuntime):
             raise
         else:
             return
-        # Outside the handler, or a failure of the take-back would be told as one that came of the refusal.
+        # Outside the handler, or an error while undoing would be reported as caused by the refusal.
         if stores:
             self._store_again(container, changes, own, shown, refused)
         raise refused
 
     def _complete(self, container: Container, body: Resources, own: OwnValues) -> Resources:
-        """The body with all that must be said besides, by version, so that nothing else changes.
+        """Add the values that this Podman version needs in the body to leave other limits unchanged.
 
         Since 5.1 Podman gives the runtime all it has stored, so a limit that others changed in the kernel would
-        fall back unless it is said, too. 5.1 to 5.3 even forget what is not said.
+        fall back unless it is sent, too. 5.1 to 5.3 even forget what is not sent.
         """
         if self._rest.numbers < FIRST_THAT_STORES:
             return body
@@ -166,11 +166,11 @@ class PodmanRuntime(ContainerRuntime):
             raise RuntimeRefusedError(text) from cause
 
     def lift(self, container: Container, names: frozenset[str]) -> None:
-        """In the kernel: some versions of Podman make 1 % of a quota of -1."""
+        """Lift limits directly in the kernel: some Podman versions turn a quota of -1 into 1 %."""
         self._kernel.lift(container, names)
 
     def await_start(self, container: Container, within_s: float) -> Container:
-        """Podman answers as soon as it has started one that it is just starting."""
+        """Poll until the container runs. During a start, Podman answers as soon as the start is done."""
         give_up = time.monotonic() + within_s
         while True:
             seen = self._inspect(container.id)
@@ -183,7 +183,7 @@ class PodmanRuntime(ContainerRuntime):
             time.sleep(START_LOOK_S)
 
     def lives_on(self, container: Container) -> bool:
-        """Watched for a moment, if it was started again by itself just now."""
+        """Whether the container keeps running. It is watched for a moment if it has just restarted by itself."""
         young = container.restarted and time.time() * 1000 - container.started_at < YOUNG_MS
         give_up = time.monotonic() + (LIVES_S if container.restarting or young else 0.0)
         while time.monotonic() < give_up:
@@ -193,7 +193,7 @@ class PodmanRuntime(ContainerRuntime):
         return True
 
     def has_ended(self, container_id: str) -> bool:
-        """Seen in the kernel, if /proc is the one of Podman: then it shows some container's first process."""
+        """Ask the kernel. That needs Podman's /proc, recognized by any container's first process in it."""
         return any(map(self._kernel.cgroups.alive, self._catalog.all())) and self._orphans.ended(container_id)
 
     # What there is.
@@ -217,7 +217,7 @@ class PodmanRuntime(ContainerRuntime):
         return self._kernel.host()
 
     def containers(self, *, fresh: bool) -> Sequence[Container]:
-        """All containers; not `fresh`: from memory while no event told of a change, or Podman cannot be asked."""
+        """All containers. Unless `fresh`, from the cache if no event reported a change or Podman is down."""
         known = [] if fresh else self._catalog.all()
         if not fresh and (self._catalog.complete or (known and time.monotonic() < self._ask_again_at)):
             return known
@@ -278,11 +278,11 @@ class PodmanRuntime(ContainerRuntime):
         return reading
 
     def glance(self, container: Container, *, memory: bool = False) -> Glance:
-        """What tells soonest that it falls short."""
+        """The earliest signs that the container is short of CPU or memory."""
         return self._kernel.glance(container, memory=memory)
 
     def oom_deaths(self) -> Mapping[str, int]:
-        """Containers that the kernel ended for want of memory."""
+        """Containers that the kernel ended for lack of memory."""
         return self._deaths.take()
 
 

@@ -1,4 +1,4 @@
-"""Which containers there are, as Podman last told, so that hot paths need not ask again."""
+"""Which containers there are, as Podman last reported, so that hot paths need not ask again."""
 
 import threading
 from collections.abc import Mapping, Sequence
@@ -28,7 +28,7 @@ _STATES: Final = {
 def from_list(row: Mapping[str, Any]) -> Container:
     """A container from a row of `containers/json`. Its start is known to the second only.
 
-    Whether one that is RESTARTING has a restart policy is not told here.
+    The row does not show whether a RESTARTING container has a restart policy.
     """
     return Container(
         name=workload_name(str((row.get("Names") or [""])[0]), str(row["Id"])),
@@ -112,14 +112,14 @@ class Catalog:
         self._containers: dict[str, Container] = {}
         """By id."""
         self._starts: dict[str, Container] = {}
-        """By id: the last run that was looked at closely."""
+        """The last inspected run of each container, by id."""
         self._complete = False
         self._watchers = 0
         self._lock = threading.Lock()
 
     @property
     def complete(self) -> bool:
-        """Whether it holds all containers, as far as events tell; never while nobody hears events."""
+        """Whether the catalog holds all containers, judging by events. False without an event stream."""
         return self._complete and self._watchers > 0
 
     def all(self) -> list[Container]:
@@ -132,21 +132,21 @@ class Catalog:
         return next(named, self._containers.get(workload))
 
     def replace(self, containers: Sequence[Container], changes: int) -> None:
-        """Take over a complete list that was asked for when `changes` stood so."""
+        """Store a complete list. `changes` is the change count at the time the list was requested."""
         with self._lock:
             self._containers = {container.id: container for container in containers}
             self._starts = {key: run for key, run in self._starts.items() if key in self._containers}
             self._complete = changes == self.changes
 
     def put(self, container: Container) -> None:
-        """Take over what a close look at one container told. None other has its name any more."""
+        """Store an inspected container, and drop any other container with the same name."""
         with self._lock:
             others = {key: one for key, one in self._containers.items() if one.name != container.name}
             self._containers = others | {container.id: container}
             self._starts[container.id] = container
 
     def changed(self, container_id: str) -> None:
-        """Something happened to a container: what is known of it is not to be trusted."""
+        """Something happened to a container: its cached data is no longer valid."""
         with self._lock:
             self.changes += 1
             self._complete = False

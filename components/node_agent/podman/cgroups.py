@@ -40,7 +40,7 @@ class Placement:
 
     @property
     def complete(self) -> bool:
-        """Whether it has a cgroup of its own everywhere; while it is being made it joins them one by one."""
+        """Whether the container has its own cgroup in every hierarchy. A new one joins them one by one."""
         return all(levels.own for levels in self.levels.values())
 
 
@@ -52,7 +52,7 @@ class _Mount:
 
 @dataclass(frozen=True, slots=True)
 class _Found:
-    """Where a container was found, by the membership of its first process, and when that was started."""
+    """A container's placement, with the cgroup memberships and start time of its first process."""
 
     memberships: str
     began: str
@@ -71,7 +71,7 @@ def read_text(path: str) -> str:
 class Cgroups:
     """The mounted cgroup hierarchies, and where containers lie in them. Thread-safe.
 
-    `root` is "/" but for tests, which bring a tree of files.
+    `root` is "/" except in tests, which bring a tree of files.
     """
 
     def __init__(self, root: Path, controllers: frozenset[str]) -> None:
@@ -137,12 +137,12 @@ class Cgroups:
         return placement
 
     def last_of(self, container: Container) -> Placement | None:
-        """The same as it was found last, without any look; None: it was not."""
+        """The container's last found placement, without reading anything; None: it was not found before."""
         known = self._found.get((container.id, container.pid))
         return None if known is None else known.placement
 
     def forget(self, container: Container) -> None:
-        """Look for it anew next time."""
+        """Forget the container's placement, so that it is looked up again."""
         self._found.pop((container.id, container.pid), None)
 
     def alive(self, container: Container) -> bool:
@@ -162,7 +162,7 @@ class Cgroups:
             raise QueryFailedError(f"cannot read /proc/{pid}/cgroup: {error}; {NAMESPACE_REMEDY}") from error
 
     def _began(self, pid: int) -> str:
-        """When a process was started: with its pid that tells it from every other. Not of one that is ending."""
+        """A process's start time, which with the pid is unique. Raises NotRunningError if it is ending or gone."""
         try:
             fields = read_text(f"{self._root}/proc/{pid}/stat").rpartition(")")[2].split()
             ending = fields[0] in "ZX" or int(fields[_FLAGS]) & _PF_EXITING

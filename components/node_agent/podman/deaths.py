@@ -1,7 +1,7 @@
-"""Containers that ended because the kernel killed them for want of memory.
+"""Containers that ended because the kernel killed them for lack of memory.
 
-Their cgroups are gone with what these had counted, and whether Podman notices depends on versions. But the machine
-counts all its OOM kills: one that no living container shows, when a container died of SIGKILL, was of that one.
+Their cgroups and counters are gone, and only some Podman versions notice. But the machine counts all OOM kills. A
+kill that no living container shows is attributed to a container that died of SIGKILL at that time.
 """
 
 import threading
@@ -15,22 +15,22 @@ from components.node_agent.runtime import Counters
 KILLED: Final = 137
 """The exit code of a first process that was ended by SIGKILL."""
 TOGETHER_S: Final = 5.0
-"""A kill and the death that it brought are told so close to each other."""
+"""A kill and the death that it caused are reported within this time of each other."""
 RUNS_MAX: Final = 20_000
 
 
 class OomDeaths:
-    """Brings together deaths, as Podman tells them, and kills, as the kernel counts them. Thread-safe."""
+    """Matches the deaths that Podman reports with the kills that the kernel counts. Thread-safe."""
 
     def __init__(self, machine: Callable[[], int | None], clock: Callable[[], float] = time.monotonic) -> None:
-        """`machine` tells how many processes were killed on the whole machine; None: nobody knows."""
+        """`machine` returns how many processes were killed on the whole machine; None: nobody knows."""
         self._machine = machine
         self._clock = clock
         self._counted = machine()
         self._spare: list[float] = []
         """When kills were seen that no living container showed."""
         self._killed: list[tuple[float, str]] = []
-        """When which container died of SIGKILL."""
+        """The time and id of each container that died of SIGKILL."""
         self._of_run: dict[tuple[str, int], int] = {}
         self._shown = 0
         self._lock = threading.Lock()
@@ -60,7 +60,7 @@ class OomDeaths:
                 return {}
             more = counted - self._counted - self._shown
             self._counted, self._shown = counted, 0
-            # Fewer than none: a container shows only now a kill that the machine had counted before.
+            # Negative: a container shows only now a kill that the machine had counted before.
             self._spare = self._spare[: len(self._spare) + more] if more < 0 else [*self._spare, *[now] * more]
             found = Counter(name for _, name in self._killed[: len(self._spare)])
             self._killed, self._spare = self._killed[len(self._spare) :], self._spare[len(self._killed) :]

@@ -1,6 +1,6 @@
-"""Hears Podman's events in a thread of its own, and tells the agent that something changed.
+"""Receives Podman's events in a thread of its own, and tells the agent that something changed.
 
-Events come twice and get lost, so they only say when to look.
+Events can come twice or get lost, so they only trigger an observation.
 """
 
 import logging
@@ -25,9 +25,9 @@ _log = logging.getLogger(__name__)
 BACKOFF_FIRST_S: Final = 0.2
 BACKOFF_SLOWEST_S: Final = 15.0
 STEADY_S: Final = 10.0
-"""A stream that stood so long resets the back-off."""
+"""A stream that stayed open this long resets the back-off."""
 LIMITS_CHANGED: Final = "update"
-"""The action of an event that tells of changed limits, ours or others' (since Podman 5.1)."""
+"""The action of an event that reports changed limits, ours or others' (since Podman 5.1)."""
 RELEVANT: Final = ("start", "died", "remove", "rename", "pause", "unpause", LIMITS_CHANGED)
 
 
@@ -74,7 +74,7 @@ class EventWatcher:
             pause_s = min(pause_s * 2, BACKOFF_SLOWEST_S)
 
     def _watch(self) -> None:
-        """Hear one stream to its end. Raises ContainerRuntimeError when it breaks."""
+        """Read one stream to its end. Raises ContainerRuntimeError when it breaks."""
         stream = self._stream = self._rest.open_events(RELEVANT, self._since)
         self._since = self._since or time.time()
         if self._stop.is_set():

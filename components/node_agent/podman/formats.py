@@ -1,6 +1,6 @@
 """How cgroup v1 and v2 write down limits and use.
 
-Memory is in bytes, time in microseconds. None: there is no limit, or nobody tells. Files that cannot be read raise
+Memory is in bytes, time in microseconds. None: unlimited, or not reported. Files that cannot be read raise
 OSError or ValueError.
 """
 
@@ -59,10 +59,10 @@ class V1:
         return (None, False) if text is None else (_bounded(text), True)
 
     def memory_use(self, directory: str, machine_slab: Callable[[], int]) -> MemoryUse:
-        """Memory in use. `machine_slab` tells the reclaimable slab of the whole machine."""
+        """Memory in use. `machine_slab` returns the reclaimable slab of the whole machine."""
         used = int(read_text(f"{directory}/{self.memory_file}"))
         stat = _fields(read_text(f"{directory}/memory.stat"))
-        # How much of a cgroup's kernel memory is reclaimable, v1 does not tell: no more than on the whole machine.
+        # v1 does not report a cgroup's reclaimable kernel memory. The whole machine's value is an upper bound.
         slab = min(machine_slab(), int(_text(f"{directory}/memory.kmem.usage_in_bytes") or 0))
         reclaimable = slab + sum(stat.get(f"total_{kind}", 0) for kind in _FILE_CACHE)
         highest = int(_text(f"{directory}/memory.max_usage_in_bytes") or 0)
@@ -73,7 +73,7 @@ class V1:
         return int(read_text(f"{directory}/cpuacct.usage")) // 1000
 
     def counters(self, cpu: Sequence[str], memory: str) -> Counters:
-        """What is counted of throttling, pressure and killing; `cpu` are all levels that may have a quota."""
+        """The counters of throttling, limit hits and OOM kills; `cpu` are all levels that may have a quota."""
         stat = throttling(cpu)
         waited_ns = stat.get("throttled_time")
         return Counters(
@@ -125,7 +125,7 @@ class V2:
         return (None if swap is None else swap + (self.memory(directory) or 0)), _text(file) is not None
 
     def memory_use(self, directory: str, machine_slab: Callable[[], int]) -> MemoryUse:
-        """The kernel tells the reclaimable slab of each cgroup."""
+        """The kernel reports the reclaimable slab of each cgroup."""
         used = int(_text(f"{directory}/{self.memory_file}") or 0)
         stat = _fields(_text(f"{directory}/memory.stat") or "")
         reclaimable = sum(stat.get(kind, 0) for kind in (*_FILE_CACHE, "slab_reclaimable"))
@@ -165,7 +165,7 @@ Format = V1 | V2
 
 
 def number(path: str) -> int | None:
-    """What stands in a file; None: it is absent, or says that there is no limit."""
+    """The number in a file; None: the file is absent, or says that there is no limit."""
     text = _text(path)
     return None if text is None or text == "max" else int(text)
 
@@ -195,7 +195,7 @@ def _bounded(text: str) -> int | None:
 
 
 def _waited_us(path: str) -> int | None:
-    """The time in which some waited, from a file of PSI; None: the kernel does not count it here."""
+    """The time in which some tasks waited, from a PSI file; None: the kernel does not count it here."""
     try:
         text = _text(path) or ""
     except OSError:  # there, but switched off

@@ -34,9 +34,9 @@ _log = logging.getLogger(__name__)
 
 PARENT_ID_MAX: Final = 256
 CGROUPS_MAX: Final = 1000
-"""So many cgroups inside a container are looked at."""
+"""At most this many cgroups inside a container are checked."""
 CACHE_LEFT: Final = 0.1
-"""Page cache of so much of a memory limit makes room."""
+"""With page cache of this share of its memory limit, a container can still make room."""
 _NO_LEVELS: Final = Levels((), ())
 
 NO_CGROUP: Final = (
@@ -61,7 +61,7 @@ def no_file(kind: CgroupKind) -> str:
 class Kernel:
     """The cgroups of one machine. Thread-safe.
 
-    What is about a container raises NotRunningError when it does not run, or QueryFailedError.
+    Methods about a container raise NotRunningError when it does not run, or QueryFailedError.
     """
 
     def __init__(self, root: Path = Path("/")) -> None:
@@ -88,7 +88,7 @@ class Kernel:
         return Host(Amount(cpu=len(cpus) * MILLICORES_PER_CPU, memory=memory // BYTES_PER_MIB), cpus)
 
     def oom_kills(self) -> int | None:
-        """Processes killed for want of memory on the whole machine, since it started; None: not told."""
+        """Processes killed for lack of memory on the whole machine, since it started; None: not reported."""
         try:
             lines = read_text(str(self._root / "proc/vmstat")).splitlines()
         except OSError:
@@ -144,7 +144,7 @@ class Kernel:
         )
 
     def glance(self, container: Container, *, memory: bool) -> Glance:
-        """What tells soonest that it falls short, in the fewest reads; nothing of one that was never read."""
+        """The earliest signs of shortage, in the fewest reads. Empty for a container that was never read."""
         placement = self.cgroups.last_of(container)
         if placement is None:
             return Glance()
@@ -199,12 +199,12 @@ class Kernel:
                     raise RuntimeRefusedError(f"{name}: {file} cannot be written: {error}") from error
 
     def shares_asked(self, container: Container, shares: int) -> None:
-        """Remember which CPU shares Podman is about to make a weight of."""
+        """Remember which CPU shares Podman is about to convert to a weight."""
         for level in self.cgroups.of(container).levels["cpu"].own:
             self.weights.asked(level, shares)
 
     def lower_bursts(self, container: Container, quota_us: int) -> Written:
-        """Lower a saved-up burst above the quota to come, or the kernel refuses that; what it was before.
+        """Lower any burst above the new quota, or the kernel refuses the quota. Returns the old values.
 
         Raises RuntimeRefusedError when that cannot be done; then nothing is lowered.
         """
@@ -216,7 +216,7 @@ class Kernel:
             raise RuntimeRefusedError(text) from error
 
     def raise_quotas(self, container: Container, cpu_limit: int) -> Written:
-        """Raise each quota of the container to a limit in millicores, in its own period; what they were before.
+        """Raise each quota of the container to `cpu_limit` millicores, keeping its period. Returns old values.
 
         This is done ahead of Podman, which starts an OCI runtime for each update. That takes most of the time
         until a limit is in force.
@@ -253,7 +253,7 @@ def put_back(before: Written) -> None:
 
 
 def _write(texts: Mapping[str, str]) -> Written:
-    """Write to files of cgroups, all or none; what they held before. Raises OSError."""
+    """Write to cgroup files, all or none. Returns their old contents. Raises OSError."""
     before: dict[str, str] = {}
     try:
         for file, text in texts.items():

@@ -1,6 +1,6 @@
-"""How each kind of limit is read from the kernel, and what Podman is told to change it.
+"""How each kind of limit is read from the kernel, and what is sent to Podman to change it.
 
-Podman is told a bare OCI `LinuxResources`, safe with every version and OCI runtime. The pairs belong together: a
+Podman is sent a bare OCI `LinuxResources`, safe with every version and OCI runtime. The pairs belong together: a
 quota without its period resets the period with old runc, a memory limit above the stored memory+swap is refused.
 A wrapper around the body would be ignored with 201; zeros mean "leave", or 0.
 """
@@ -24,7 +24,7 @@ Resources = dict[str, dict[str, Any]]
 
 @dataclass(frozen=True, slots=True)
 class OwnValues:
-    """What stands in a container's own cgroup, as the OCI runtime wrote it. None: unlimited."""
+    """The values in a container's own cgroup, as the OCI runtime wrote them. None: unlimited."""
 
     quota_us: int | None
     period_us: int
@@ -53,39 +53,39 @@ def least(values: Iterable[int | None]) -> int | None:
 
 
 def nearest(values: Iterable[Any]) -> Any:
-    """What the nearest cgroup tells."""
+    """The value of the nearest cgroup that has one."""
     return next((value for value in values if value is not None), None)
 
 
 @dataclass(frozen=True, kw_only=True)
 class CgroupKind:
-    """Where a kind of limit lies, and how Podman is told of it."""
+    """Where a kind of limit is in the cgroup, and how it is sent to Podman."""
 
     controller: str
     """Its name in cgroup v1. In v2 it is the first word of the file."""
     files: tuple[str, str]
-    """Of cgroup v1 and v2. Where the file is absent the limit cannot be changed."""
+    """The file names in cgroup v1 and v2. Where the file is absent the limit cannot be changed."""
     value: Callable[[Format, str], Any] | None = None
-    """What the cgroup of a directory has, where that is not simply the number in its file."""
+    """Reads the limit from a cgroup directory, if it is not simply the number in the file."""
     binds: Callable[[Iterable[Any]], Any]
     """Which of the values from the container's own cgroup up to the root is in force."""
     inherited: bool = True
     """Whether cgroups above the container's own bind it, too."""
     tell: Callable[[Any, OwnValues], Resources] | None = None
-    """The resources that change it; None: Podman's API does not know it."""
+    """Builds the OCI resources that change the limit; None: Podman's API does not support it."""
     write: Callable[[Format, str, Any], str] = lambda _form, _directory, value: str(value)
-    """What the agent itself writes to its file in a directory, where Podman cannot."""
+    """Builds the text that the agent itself writes to the file, if Podman cannot set the limit."""
     since: tuple[int, ...] = ()
-    """The first Linux that has it."""
+    """The first Linux version that has this limit."""
 
     def read(self, form: Format, directory: str) -> Any:
-        """What the cgroup of a directory has; None: no limit."""
+        """The limit of the cgroup in a directory; None: no limit."""
         if self.value is not None:
             return self.value(form, directory)
         return number(f"{directory}/{self.files[form.version - 1]}")
 
     def own_files(self, placement: Placement) -> list[str]:
-        """Of the container's own cgroups, the nearest first."""
+        """The limit's files in the container's own cgroups, the nearest first."""
         levels, file = placement.levels.get(self.controller), self.files[placement.version - 1]
         return [f"{directory}/{file}" for directory in levels.own] if levels else []
 
@@ -164,7 +164,7 @@ CGROUP_KINDS: Final[Mapping[str, CgroupKind]] = MappingProxyType(
 )
 """By their names on the wire."""
 CONTROLLERS: Final = frozenset({"cpuacct", *(kind.controller for kind in CGROUP_KINDS.values())})
-"""The cgroup controllers that are looked at."""
+"""The cgroup controllers that are read."""
 
 
 def resources_for(changes: Limits, own: OwnValues) -> Resources:
@@ -199,7 +199,7 @@ def before(changed: Limits, own: OwnValues, shown: Limits, host: Host) -> Resour
 def full_set(body: Resources, own: OwnValues, stored: Mapping[str, Any]) -> Resources:
     """`body` over everything else that is in force or stored.
 
-    `stored` is the HostConfig of `inspect`, for versions that forget what is not said; else empty.
+    `stored` is the HostConfig of `inspect`, for versions that forget what is not sent; else empty.
     """
     cpu: dict[str, Any] = {
         "shares": stored.get("CpuShares"),

@@ -1,6 +1,6 @@
 """Orphans: updates inside Podman whose caller is gone, so that nobody is told when they end.
 
-One is (1) a request that waits in a socket of the service, (2) a handler in the service, or (3) an OCI runtime
+An orphan is (1) a request waiting in a socket of the service, (2) a handler in the service, or (3) an OCI runtime
 that the service started, and that may outlive it. Go's HTTP server closes its side of a connection only when the
 handler has returned, so while (1) or (2) lasts, the kernel shows a connection of the service whose client is gone.
 """
@@ -46,7 +46,7 @@ class Orphans:
         parts = urlsplit(url)
         self._path = parts.path if parts.scheme in _SCHEMES else ""
         self.origin = ""
-        """What our calls, after our death, are to be looked for by; empty: they cannot be found."""
+        """Identifies where a later agent can find our calls after we die; empty: they cannot be found."""
         if self._path:
             with suppress(OSError):  # the service's side of a connection is in the *client's* network namespace
                 self.origin = f"{self._path} net:{Path('/proc/self/ns/net').stat().st_ino}"
@@ -60,7 +60,7 @@ class Orphans:
         if not self._path:
             return False
         try:
-            # One look may miss a connection in the very moment in which it is accepted.
+            # One query may miss a connection in the very moment in which it is accepted.
             return not self._deserted() and not self._deserted() and not _runtime_at_work(container_id)
         except OSError as error:
             _log.debug("cannot tell whether calls to Podman have ended: %s", error)
@@ -103,16 +103,16 @@ class _Socket(NamedTuple):
     """
 
     name: bytes
-    """The path it, or the listener that it was accepted from, was bound to."""
+    """The path to which this socket, or its listener, was bound."""
     file: int
     """The inode number of that path's file, 32 bits; 0: not known."""
     listens: bool
     clients: tuple[int, ...]
-    """Inodes of the client's sockets: of a listener, of all that wait to be accepted. 0: the client is gone."""
+    """Inodes of the client sockets; for a listener, of all that wait to be accepted. 0: the client is gone."""
 
 
 def _named_sockets() -> Iterator[_Socket]:
-    """All of this network namespace, as `ss -x` asks for them. Raises OSError when the kernel does not tell."""
+    """All named sockets of this network namespace, as `ss -x` gets them. Raises OSError if the kernel refuses."""
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, _SOCK_DIAG) as asked:
         asked.settimeout(TIMEOUT_S)
         body = _REQUEST.pack(socket.AF_UNIX, 0, 0, _ALL, 0, _SHOW, _ALL, _ALL)

@@ -104,7 +104,7 @@ class PrivatePodman:
         return ["podman", *place, "--tmpdir", str(self.directory / "tmp"), "--storage-driver", "vfs", *arguments]
 
     def command(self, *arguments: str, timeout_s: float = COMMAND_TIMEOUT_S) -> str:
-        """Run podman with these arguments; what it printed. Raises PrivatePodmanError with its complaint."""
+        """Run podman with these arguments and return its output. Raises PrivatePodmanError with its error text."""
         try:
             done = subprocess.run(
                 self._command(*arguments),
@@ -222,7 +222,7 @@ class PrivatePodman:
             shutil.rmtree(self.directory, ignore_errors=True)
 
     def _remove_containers(self) -> None:
-        """Podman refuses one that ends just then, as one that restarts by itself does; it is asked again."""
+        """Remove all containers, with retries: Podman refuses one that is just ending or restarting."""
         for _ in range(REMOVE_TRIES):
             with suppress(PrivatePodmanError):
                 self.command("rm", "--all", "--force", "--time", "0")
@@ -231,7 +231,7 @@ class PrivatePodman:
         self.command("rm", "--all", "--force", "--time", "0")
 
     def _await_stragglers(self) -> None:
-        """Wait for what cleans up after ended containers in the background: it would make the directory anew."""
+        """Wait for the background cleanup of ended containers: it would create the directory again."""
         give_up = time.monotonic() + STRAGGLERS_TIMEOUT_S
         while (left := _processes_in(self.directory)) and time.monotonic() < give_up:
             time.sleep(0.05)

@@ -27,9 +27,9 @@ from components.node_agent.runtime import (
 )
 
 EVENTS_IDLE_S: Final = 120.0
-"""A stream that is silent for so long is opened anew."""
+"""A stream that is silent for this long is reopened."""
 EVENTS_OVERLAP_S: Final = 2.0
-"""A stream begins so long before it must, since time stamps of events are not quite in order."""
+"""A stream begins this much earlier than needed, since time stamps of events are not quite in order."""
 TEXT_MAX: Final = 600
 ROOTFUL_URL: Final = "unix:///run/podman/podman.sock"
 
@@ -90,7 +90,7 @@ class PodmanRest:
             raise QueryFailedError(f"Podman at {self.url} answered {path} with no JSON: {error}") from error
 
     def _ask(self, method: Callable[..., Any], path: str, **how: Any) -> Any:
-        """The response to one call. Raises what went wrong by its name."""
+        """The response to one call. A failure raises the matching ContainerRuntimeError."""
         try:
             response = method(path, **({"timeout": self._timeout} | how))
             response.raise_for_status()
@@ -119,9 +119,9 @@ class PodmanRest:
         self._ask(self._api.post, f"/containers/{container_id}/update", data=body, headers=headers)
 
     def open_events(self, actions: Sequence[str], since: float | None) -> "PodmanEvents":
-        """Events of containers from `since` (epoch seconds; None: from now) on; returns when the stream stands.
+        """Events of containers from `since` (epoch seconds; None: from now) on; returns when the stream is open.
 
-        A new stream may mean another Podman, so its version is asked for anew. Raises ContainerRuntimeError.
+        A new stream may mean another Podman, so its version is asked for again. Raises ContainerRuntimeError.
         """
         self._version = None
         filters = {"type": ["container"], "event": list(actions)}
@@ -159,7 +159,7 @@ class PodmanEvent(NamedTuple):
     action: str
     time_nano: int
     exit_code: int | None
-    """Of a container that died."""
+    """Set for a container that died."""
 
 
 class PodmanEvents:
