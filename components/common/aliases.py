@@ -1,4 +1,4 @@
-"""By which other names a node's containers are known: full id, or Pullpiri's model where it has just one there."""
+"""Aliases of a node's containers: the full id, or the Pullpiri model if it has just one container there."""
 
 from collections import defaultdict
 
@@ -6,7 +6,7 @@ from schemas.node import NodeSnapshot
 
 
 class Aliases:
-    """Names of the containers of one node by their aliases, as its snapshots tell them."""
+    """Names of the containers of one node by their aliases, as its snapshots report them."""
 
     def __init__(self) -> None:
         self.known: dict[str, str] = {}
@@ -14,7 +14,7 @@ class Aliases:
         self._models: dict[str, str] = {}
 
     def learn(self, told: NodeSnapshot) -> None:
-        """Take ids, and models of running containers from their labels. A container's own name stays that."""
+        """Learn the ids, and the models of running containers. A container's own name never becomes an alias."""
         names = {container.workload_id for container in told.containers}
         members: defaultdict[str, list[str]] = defaultdict(list)
         for container in told.containers:
@@ -26,5 +26,5 @@ class Aliases:
         self.known = {**ids, **self._models}
 
     def name_of(self, given: str) -> str:
-        """The container's name, where `given` is an alias; else as it is."""
+        """The container's name if `given` is an alias; else `given` itself."""
         return self.known.get(given, given)

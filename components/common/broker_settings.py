@@ -11,9 +11,9 @@ from schemas.message import Wire
 from schemas.topics import RESERVED, reserved_text
 
 IDENTITY: Final = "{identity}"
-"""Stands in names of files, and in `username`, for whoever connects: `resource_manager`, `node_agent/hpc-1`."""
+"""A placeholder in file names and `username` for the client: `resource_manager`, `node_agent/hpc-1`."""
 USER: Final = "{user}"
-"""The same as ejabberd has it: `node_agent+hpc-1`."""
+"""The same placeholder in ejabberd's notation: `node_agent+hpc-1`."""
 
 
 class Section(BaseModel):
@@ -42,7 +42,7 @@ class BrokerSettings(Section):
     url: str | None = None
     port: Annotated[int, Field(ge=1, le=65_535)] = 1883
     data_dir: Path | None = None
-    """Where the managed one keeps its messages; by default a folder per port in the state directory."""
+    """Where the managed broker keeps its messages; by default a folder per port in the state directory."""
     tls: TlsSettings | None = None
     username: str | None = None
     password_file: Path | None = None
@@ -79,7 +79,7 @@ class BrokerSettings(Section):
 
     @property
     def names_identities(self) -> bool:
-        """Whether each connects under its own name, so that the broker's rules can hold it to that name."""
+        """Whether each client connects under its own name, so that the broker's rules can enforce that name."""
         return self.of("anybody") != self
 
     @property
@@ -93,7 +93,7 @@ class BrokerSettings(Section):
 
 
 def _filled(section: Section, identity: str) -> dict[str, str | Path]:
-    """The values of a section that name an identity, with its name."""
+    """The values of a section that contain a placeholder, with the identity filled in."""
     return {
         name: type(value)(str(value).replace(IDENTITY, identity).replace(USER, user_of(identity)))
         for name, value in section

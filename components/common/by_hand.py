@@ -18,7 +18,7 @@ _FIELDS: Final = {
     "wait_s": ("wait_s", "seconds, at most a day"),
     "priority": ("priority", f"0 to {PRIORITY_MAX}"),
 }
-"""By what people write: the field of the action, and what is to be written there."""
+"""For each key that people write: the action's field, and a description of its allowed values."""
 _LIMITS: Final = {kind.option: (name, kind.write) for name, kind in KINDS.items()}
 _WRITE: Final = {field: f"{key}: write {how}" for key, (field, how) in {**_FIELDS, **_LIMITS}.items()}
 
@@ -26,7 +26,7 @@ _WRITE: Final = {field: f"{key}: write {how}" for key, (field, how) in {**_FIELD
 def action_of(written: Mapping[str, Any], action_id: str, cause: CauseType) -> ScalingAction:
     """The action that somebody wrote: "node", "workload", and "cpu": "500m" or another limit.
 
-    What is None or empty was not asked for. Raises ValueError that says what to write.
+    Values that are None or empty are ignored. Raises ValueError that says what to write.
     """
     asked = {key: value for key, value in written.items() if value is not None and str(value).strip()}
     if unknown := asked.keys() - _FIELDS.keys() - _LIMITS.keys():

@@ -58,40 +58,40 @@ class CallFailed:
 
 
 Input = Message | Cleared | BadRequest | Delivery
-"""What comes from the bus. `Delivery`, undecoded, only to a component that is `Raw`."""
+"""What comes from the bus. `Delivery`, undecoded, only to a component that sets `raw`."""
 Output = Message | Cleared | Call | Frame
-"""What goes out. `Frame`, already encoded, only from one that speaks no messages of its own (debug_tap)."""
+"""What goes out. `Frame`, already encoded, only from a component with no messages of its own (debug_tap)."""
 
 
 class Component:
     """One component of the chain. Its methods are never called at the same time.
 
-    Each default suits a component that has nothing to say or to do there.
+    Each default suits a component that does not need that feature.
     """
 
     role: Role
     handlers: dict[type, Callable[[Any, Instant], list[Output]]]
-    """What it does with each type of item. It subscribes to the messages among them, and ignores other types."""
+    """The handler for each item type. The component subscribes to these message types, and ignores others."""
     only: Mapping[str, str] = {}
     """Narrows its subscriptions by fields of their topics."""
     instance: str = "main"
     """The node's name for agents, the share of the nodes for one of several MonitoringServers."""
     persistent: bool = False
-    """Whether requests sent while it is away shall wait for it at the broker."""
+    """Whether the broker keeps requests for the component while it is away."""
     raw: bool = False
-    """Whether it takes deliveries as they came, not decoded."""
+    """Whether the component receives deliveries undecoded."""
     onlooker: bool = False
-    """Whether no scaling waits for it. Then it gets its messages a moment later, each with the time it came."""
+    """Whether the component only observes. It then gets its messages a moment later, with their arrival times."""
     database: "Database | None" = None
-    """Where it keeps what must outlive it."""
+    """The component's durable state."""
     calls_at_once: int = 4
     """How many of its calls may run at a time."""
     boot_id: int | None = None
-    """The number of this start, if it counts them itself; else it is the start's epoch milliseconds."""
+    """The number of this start, if the component counts starts. Otherwise the start's epoch ms are used."""
     machine: str | None = None
-    """Which machine it is of, if one of the same name on another machine is not it, and may not be both."""
+    """The machine's id. Set it if components on two machines must not share one name."""
     renewal: str | None = None
-    """Why it has to begin anew, as after a restart of its process; None: it need not."""
+    """Why the component must be restarted, as if its process had ended; None: it need not."""
 
     @property
     def problem(self) -> str | None:
@@ -99,7 +99,7 @@ class Component:
         return None
 
     def subscriptions(self) -> Sequence[Subscription]:
-        """What it listens to. Metrics come with QoS 0: a flood of them with QoS 1 would wait before all else."""
+        """The topics to subscribe to. Metrics use QoS 0: with QoS 1, a flood of them would delay all else."""
         heard = [topic_of(kind) for kind in self.handlers if issubclass(kind, Message)]
         return [Subscription(topic.filter(**self.only), topic.qos) for topic in heard]
 
@@ -112,17 +112,17 @@ class Component:
         return []
 
     def connected(self, now: Instant) -> list[Output]:
-        """Called on every connection: retained state again, since the broker may have lost it."""
+        """Called on every connection: returns the retained state, since the broker may have lost it."""
         return []
 
     def disconnected(self, now: Instant) -> None:
-        """Called when the connection is lost: nobody hears it until `connected`."""
+        """Called when the connection is lost: no message leaves until `connected`."""
 
     def handle(self, item: Any, now: Instant) -> list[Output]:
         """React to one `Input`, or to the result of a `Call`.
 
-        What it changes durably is committed when it returns. It may raise: then nothing was changed, and the
-        shell tries again a bounded number of times before it asks `failed`.
+        Durable changes are committed when this method returns. If it raises, nothing was changed. The shell then
+        retries a bounded number of times before it calls `failed`.
         """
         handler = self.handlers.get(type(item))
         return handler(item, now) if handler else []
@@ -136,7 +136,7 @@ class Component:
         return []
 
     def misread(self, now: Instant) -> str | None:
-        """Which strangers say what makes no sense, in words; None: all makes sense."""
+        """Describes outside senders whose messages make no sense; None: there are none."""
         return None
 
     def samples(self) -> "Iterable[Metric]":
@@ -144,7 +144,7 @@ class Component:
         return ()
 
     def sync(self) -> None:
-        """Wait until all that was committed is on disk. Called before anything is said. Raises StorageError."""
+        """Wait until all that was committed is on disk. Called before anything is sent. Raises StorageError."""
         if self.database is not None:
             self.database.sync()
 

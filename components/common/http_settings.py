@@ -11,7 +11,7 @@ from components.common.broker_settings import Section
 
 
 class MetricsSettings(Section):
-    """Where /metrics and /healthz are served: on loopback, unless told otherwise; the port is that of `up`."""
+    """Where /metrics and /healthz are served: on loopback, by default; the port is that of `up`."""
 
     host: Annotated[str, Field(min_length=1)] = "127.0.0.1"
     port: Annotated[int, Field(ge=0, le=65_535)] = 9464
@@ -28,17 +28,17 @@ class FormUse(StrEnum):
 
 
 class DashboardSettings(Section):
-    """The web page of `up` and `run dashboard`. A port has no login, so only on loopback one scales through it."""
+    """The web page of `up` and `run dashboard`. A port has no login, so it allows scaling only on loopback."""
 
     port: Annotated[int, Field(ge=0, le=65_535)] = 9465
     """0: not served."""
     socket: Path | None = None
-    """A Unix socket in place of the port: who may open the file may use the page."""
+    """A Unix socket in place of the port: whoever may open the file may use the page."""
     host: Annotated[str, Field(min_length=1)] = "127.0.0.1"
     names: tuple[Annotated[str, Field(min_length=1, max_length=128)], ...] = ()
-    """Host names under which it is reached, besides `host` and those of loopback: a proxy's, say."""
+    """Host names of the page besides `host` and the loopback names, for example a proxy's name."""
     scale_form: bool | None = None
-    """Whether one scales through the page; None: with an open broker."""
+    """Whether the page allows scaling; None: only if the broker does not use TLS."""
 
     @model_validator(mode="after")
     def _strangers_only_look(self) -> "DashboardSettings":

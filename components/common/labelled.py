@@ -1,4 +1,4 @@
-"""Policies and thresholds: what the configuration says, and where it is silent, the container's labels. Pure."""
+"""Policies and thresholds: the configuration comes first, and container labels fill its gaps. Pure."""
 
 from components.common.settings import PolicySettings, Settings, StartupSettings, ThresholdSettings
 from schemas.labels import OwnPolicy
@@ -36,7 +36,7 @@ def thresholds_for(settings: Settings, workload: str, own: OwnPolicy | None) -> 
 
 
 def thresholds_of_lender(settings: Settings, workload: str, own: OwnPolicy | None) -> ThresholdSettings:
-    """Those of a workload that lends room: in any case its use is watched, by what its policy calls short."""
+    """The thresholds of a workload that lends room. Its usage is always watched, with its policy's percentages."""
     found = thresholds_for(settings, workload, own) or ThresholdSettings(workload=workload)
     names = {"cpu_percent", "memory_percent", "throttled_percent"}
     return found.model_copy(update=settings.policy_of(workload).model_dump(include=names))

@@ -9,7 +9,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 _BUCKETS_S: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300)
 
 Values = Iterable[tuple[Sequence[str], float]]
-"""Each with its labels."""
+"""Each value with its labels."""
 
 
 def counter(name: str, text: str, *labels: str) -> Counter:
@@ -32,12 +32,12 @@ def durations() -> Histogram:
 
 
 def gauges(name: str, text: str, labels: Sequence[str], values: Values) -> Metric:
-    """Values as they are now. A series ends with what it measures."""
+    """Values as they are now. A series ends when its subject is gone."""
     return _filled(GaugeMetricFamily(name, text, labels=labels), values)
 
 
 def totals(name: str, text: str, labels: Sequence[str], values: Values) -> Metric:
-    """Counts that are kept with what they count, and end with it."""
+    """Counts that are stored with their subject. A series ends when its subject is gone."""
     return _filled(CounterMetricFamily(name, text, labels=labels), values)
 
 

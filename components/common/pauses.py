@@ -10,7 +10,7 @@ PAUSES_MAX: Final = 1_000
 
 @dataclass(frozen=True)
 class Pause:
-    """One word of a person: paused, or not, for what it names (None: all)."""
+    """A person's command to pause or resume the named node and workload (None: all)."""
 
     paused: bool
     node: str | None = None
@@ -21,23 +21,23 @@ class Pause:
         return f"for {self.workload} {where}" if self.workload else where
 
     def covers(self, other: "Pause") -> bool:
-        """Whether it is about all that `other` is about."""
+        """Whether this command applies to every workload that `other` applies to."""
         return self.node in (None, other.node) and self.workload in (None, other.workload)
 
     def meets(self, other: "Pause") -> bool:
-        """Whether any workload can be one that both are about."""
+        """Whether both commands can apply to the same workload."""
         same_node = self.node is None or other.node in (None, self.node)
         return same_node and (self.workload is None or other.workload in (None, self.workload))
 
 
 class TooManyPausesError(Exception):
-    """One more would not be remembered."""
+    """There is no room to remember another pause."""
 
 
 def after(pauses: tuple[Pause, ...], control: ScalingControl) -> tuple[Pause, ...]:
-    """The pauses after one more word. The later wins; what it covers is forgotten.
+    """The pauses after one more command. The later command wins, and removes those that it covers.
 
-    So "resume node a" after "pause everything" leaves all but `a` paused, and hearing a word again changes
+    So "resume node a" after "pause everything" leaves all but `a` paused, and repeating a command changes
     nothing. Raises TooManyPausesError above 1,000.
     """
     newest = Pause(control.paused, control.node, control.workload)

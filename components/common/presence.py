@@ -18,7 +18,7 @@ CONTROL_PLANE: Final = (
 
 
 def at_odds(statuses: Iterable[ComponentStatus]) -> str | None:
-    """Who of the control plane works by which rules, in words; None: all by the same."""
+    """Lists the control plane's components by configuration; None: all use the same one."""
     found = defaultdict(set)
     for status in statuses:
         if status.component in CONTROL_PLANE and status.configuration is not None and not away(status):
@@ -35,27 +35,27 @@ def away(status: ComponentStatus) -> bool:
 
 
 def is_rival(own: ComponentStatus, said: ComponentStatus) -> bool:
-    """Whether a component of another machine lives under our name."""
+    """Whether a component on another machine runs under our name."""
     return not same_machine(own.machine, said.machine) and not away(said)
 
 
 def same_machine(one: str | None, other: str | None) -> bool:
-    """Whether these may be one machine: they have a word in common, or one is not known."""
+    """Whether two ids may name one machine: they have a part in common, or one id is unknown."""
     return one is None or other is None or not set(one.split("-")).isdisjoint(other.split("-"))
 
 
 def yields(own: ComponentStatus, rival: ComponentStatus) -> bool:
-    """Whether we leave the name to a rival: who holds it keeps it; of two alike, the one that began earlier."""
+    """Whether we leave the name to a rival. The holder keeps it; if both are in the same state, the older does."""
     if own.state is rival.state:
         return (rival.boot_id, rival.machine or "") < (own.boot_id, own.machine or "")
     return rival.state is ConnectionState.READY
 
 
 def supersedes(known: ComponentStatus | None, said: ComponentStatus) -> bool:
-    """Whether what is said of a component replaces what is known of it.
+    """Whether a received status replaces the known status of a component.
 
-    The broker may publish the will of an earlier life after the birth of the present one: a `lost` of another
-    boot_id than the known one is of the past, and so is the goodbye of an earlier one.
+    The broker may publish the will of an earlier process run after the birth message of the current one. So a
+    `lost` with another boot_id is outdated, and so is a goodbye with an earlier boot_id.
     """
     if known is None:
         return True

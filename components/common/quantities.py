@@ -20,7 +20,7 @@ MEMORY_LIMIT_MAX: Final = 2**24
 
 
 def read_cpu(written: Any) -> int:
-    """Millicores of a CPU limit as people write it. Raises ValueError when it is none that a kernel enforces."""
+    """Millicores of a CPU limit as people write it. Raises ValueError when no kernel can enforce it."""
     millicores: int = parse_cpu(written) if isinstance(written, str) else written
     if isinstance(millicores, int) and millicores < CPU_LIMIT_MIN:
         raise ValueError(f'this is {millicores}m, at least {CPU_LIMIT_MIN}m are needed; "2" in quotes is 2 CPUs')
@@ -28,7 +28,7 @@ def read_cpu(written: Any) -> int:
 
 
 def read_memory(written: Any) -> int:
-    """MiB of a memory limit as people write it. Raises ValueError when it is none."""
+    """MiB of a memory limit as people write it. Raises ValueError when it is invalid."""
     mib: int = parse_memory(written) if isinstance(written, str) else written
     if isinstance(mib, int) and mib > MEMORY_LIMIT_MAX:
         raise ValueError(f"this is {mib} MiB, at most {MEMORY_LIMIT_MAX} can be; bytes are written in quotes")
@@ -76,7 +76,7 @@ class ReservedSettings(BaseModel):
         return _kept(self, total)
 
 
-@lru_cache  # asked for with every container that is heard of
+@lru_cache  # called for every container that is reported
 def _kept(reserved: ReservedSettings, total: Amount) -> Amount:
     return Amount(
         cpu=_share(reserved.cpu, total.cpu, parse_cpu, RESERVED_CPU_MIN),

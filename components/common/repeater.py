@@ -1,4 +1,4 @@
-"""Requests that wait for their answer: said again, with the same id, further and further apart.
+"""Requests that wait for their answer. They are repeated with the same id, at growing intervals.
 
 The broker is a carrier, not a memory, so whoever asks repeats until the answer comes or the purpose is gone.
 """
@@ -16,7 +16,7 @@ SLOWEST_REPEAT_S: Final = 16.0
 
 
 def request_id(*parts: object) -> str:
-    """An id made of what a request is about: always the same for the same, and never longer than an id may be."""
+    """An id made from a request's subject. Equal parts give equal ids, and the id is never too long."""
     text = ":".join(str(part) for part in parts)
     if len(text) <= ID_LENGTH_MAX:
         return text
@@ -61,7 +61,7 @@ class Repeater:
         return self._waiting.pop(key, None) is not None
 
     def due(self, now: float) -> list[Message]:
-        """Requests to be said again now."""
+        """Requests to be repeated now."""
         again = []
         while self._heap and self._heap[0][0] <= now:
             due, _, key = heapq.heappop(self._heap)
@@ -74,7 +74,7 @@ class Repeater:
         return again
 
     def repeat_all(self, now: float, such: Callable[[Message], bool] = lambda _: True) -> list[Message]:
-        """All such outstanding requests, to be said again at once: who was to hear them may not have."""
+        """The outstanding requests that match `such`, to repeat at once: their receiver may have missed them."""
         again = [(key, waiting.message) for key, waiting in self._waiting.items() if such(waiting.message)]
         for key, message in again:
             self._schedule(key, _Waiting(message, FIRST_REPEAT_S, now + FIRST_REPEAT_S))

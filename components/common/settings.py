@@ -21,7 +21,7 @@ from schemas.scaling import PRIORITY_DEFAULT
 from schemas.topics import RESERVED, Role, reserved_text
 
 _WITH_PASSWORD: Final = re.compile(r"(://).*@")
-"""Where somebody wrote one into a url, which is refused, and not repeated in the refusal."""
+"""Finds a password in a URL. Such a URL is refused, and the error text must not repeat the password."""
 
 
 class SettingsError(ValueError):
@@ -65,11 +65,11 @@ class NodeAgentSettings(Section):
 
 
 class ThresholdSettings(Section):
-    """From when on a workload is degraded. Workloads by exact name or glob; the first match counts.
+    """When a workload counts as degraded. Workloads match by exact name or glob; the first match counts.
 
-    One with a `mode` counts only in that mode of the vehicle, and before those without.
+    An entry with a `mode` applies only in that vehicle mode, and comes before entries without one.
 
-    "off" watches that use not at all. Without `throttled_percent`, throttling is a cause, but no degradation.
+    "off" disables that threshold. Without `throttled_percent`, throttling can explain an episode, not start one.
     """
 
     workload: Pattern
@@ -114,14 +114,14 @@ class StartupSettings(Section):
 
     cpu: Cpu
     for_s: Seconds = 30.0
-    """At most; until its application does well, if that is sooner."""
+    """The longest boost. It ends sooner if the application does well."""
 
 
 class PolicySettings(Section):
     """How a workload is scaled. Workloads by exact name or glob; the first match counts.
 
-    One with a `mode` counts only in that mode of the vehicle, and before those without. Its `min` and `max` are
-    then brought into force at once.
+    An entry with a `mode` applies only in that vehicle mode, and comes before entries without one. Its `min` and
+    `max` are then enforced at once.
     """
 
     workload: Pattern = "*"
@@ -135,19 +135,19 @@ class PolicySettings(Section):
     max_shares: Annotated[int, Field(ge=CPU_SHARES_MIN, le=CPU_SHARES_MAX)] = 8192
     """Most CPU weight that a container without a CPU limit is raised to while its node is busy."""
     baseline: WrittenLimits = Limits()
-    """Where `restore_after_s` returns to; by default the limits before the first scaling."""
+    """The limits to return to after `restore_after_s`; by default the limits before the first scaling."""
     cooldown_s: Annotated[float, Field(ge=0, le=86_400)] = 10.0
     patience: Annotated[int, Field(ge=1, le=100)] = 2
-    """Scalings of one episode that may not help before no more is given."""
+    """Scaling stops for an episode after this many scalings that did not help."""
     undo: bool = True
-    """Whether what did not help is given back."""
+    """Whether scalings that did not help are undone."""
     restore_after_s: Seconds | None = None
     priority: Annotated[int, Field(ge=0, le=100)] = PRIORITY_DEFAULT
-    """Who waits for room with more goes first."""
+    """Among workloads that wait for room, the higher priority goes first."""
     mode: Mode | None = None
     startup: StartupSettings | None = None
     lend: bool = False
-    """Whether what it does not use is lent to others on its node that need it."""
+    """Whether the workload lends its unused room to others on its node."""
 
     @model_validator(mode="after")
     def _min_below_max(self) -> "PolicySettings":
@@ -223,7 +223,7 @@ class Settings(Section):
 
     @property
     def form_use(self) -> FormUse:
-        """What the page's form does: with a broker that wants certificates, nothing through a port."""
+        """What the page's form may do. If the broker uses TLS, a page served on a port may do nothing."""
         if self.broker.tls is not None and self.dashboard.socket is None:
             return FormUse.NOTHING
         asked_for = self.dashboard.scale_form
@@ -231,7 +231,7 @@ class Settings(Section):
         return FormUse.SCALE if scales else FormUse.ASK
 
     def kept_in(self, folder: Path) -> "Settings":
-        """The same, but all that outlives a component is kept in this folder."""
+        """A copy that keeps all durable state in this folder."""
         databases = {
             str(name): getattr(self, name).model_copy(update={"database": folder / f"{name}.sqlite3"})
             for name in (Role.RESOURCE_MANAGER, Role.ACTION_CONTROLLER, Role.POLICY_MANAGER)
@@ -242,17 +242,17 @@ class Settings(Section):
 
     @property
     def fingerprint(self) -> str:
-        """A hash of the rules that all of the control plane must share: equal means the same."""
+        """A hash of the rules that the whole control plane must share. Equal hashes mean equal rules."""
         rules = self.model_dump_json(include={"monitoring", "policy", "resource_manager", "pullpiri", "mode"})
         own = '"(partition|database)":("[^"]*"|null)'
         return hashlib.sha256(re.sub(own, "", rules).encode()).hexdigest()[:8]
 
     def in_mode(self, mode: str | None) -> "Settings":
-        """The same in another mode of the vehicle; None: in that of the configuration."""
+        """The settings for another vehicle mode; None: for the configured mode."""
         return self if mode is None else self.model_copy(update={"mode": mode})
 
     def _present(self, entries: Iterable[_Moded]) -> list[_Moded]:
-        """Those that count in the present mode, its own before the others."""
+        """The entries that apply in the current mode. Entries that name the mode come first."""
         return sorted((one for one in entries if one.mode in (None, self.mode)), key=lambda one: one.mode is None)
 
     def policy_of(self, workload: str) -> PolicySettings:
@@ -299,7 +299,7 @@ def _explain(error: ValidationError) -> str:
         key = ".".join(str(part) for part in mistake["loc"])
         if mistake["type"] == "extra_forbidden":
             texts.append(f"{key}: no such key; allowed here: {', '.join(_keys_beside(mistake['loc']))}")
-        elif not key:  # of the whole
+        elif not key:  # an error of the whole configuration
             texts.append(mistake["msg"].removeprefix("Value error, "))
         elif mistake["type"] == "tuple_type":
             how = f"one [[{key}]] each" if isinstance(mistake["input"], dict) else "in [ ]"

@@ -1,4 +1,4 @@
-"""SQLite files as components keep them: durable before it is said, set aside when broken, versioned."""
+"""The components' SQLite files: synced before messages are sent, set aside when broken, versioned."""
 
 import contextlib
 import fcntl
@@ -23,10 +23,10 @@ class StorageError(Exception):
 
 
 def _keep_private(path: Path) -> None:
-    """For its owner alone, whatever the umask is; what SQLite puts beside it gets the same mode."""
+    """Make the file private to its owner, whatever the umask. SQLite's side files get the same mode."""
     os.close(os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, PRIVATE))
     for each in (path, *(path.with_name(f"{path.name}-{kind}") for kind in ("wal", "shm"))):
-        with contextlib.suppress(OSError):  # another's, who gave us leave to write
+        with contextlib.suppress(OSError):  # the file may belong to another user who lets us write
             each.chmod(PRIVATE)
 
 
@@ -36,9 +36,9 @@ class Database:
     A transaction outlives the process at once, and a loss of power after the next `sync`. That is SQLite's
     synchronous FULL, with one wait for the disk for many transactions (group commit).
 
-    A file that is corrupt, or written by a newer version, is set aside under a name that says so, and a new one
-    begins; `fresh` tells, so that the owner rebuilds from what runs. It has one owner at a time: what a component
-    keeps in memory beside it would otherwise be overwritten by a second instance, started by mistake.
+    A file that is corrupt, or written by a newer version, is renamed, and a new one is created. `fresh` is then
+    true, so that the owner can rebuild its state from what runs. A file has one owner at a time. Otherwise a
+    second instance, started by mistake, would overwrite data that the first also keeps in memory.
     """
 
     def __init__(self, path: Path | None, migrations: tuple[str, ...]) -> None:
@@ -151,14 +151,14 @@ class Database:
     def sync(self) -> None:
         """Wait until all transactions are on disk.
 
-        Raises StorageError. Then nobody knows what the disk has, so the owner must end, and begin again from it.
+        Raises StorageError. The disk's contents are then unknown, so the owner must end and reload from the disk.
         """
         if self.unsynced and self._wal is not None:
             try:
                 os.fdatasync(self._wal)
             except OSError as error:
                 self._broken = f"{self.path}: the disk did not take what was written: {error}; check the disk"
-        if self._broken:  # Linux tells of a lost write once; the next sync would seem to succeed
+        if self._broken:  # Linux reports a lost write once; the next sync would seem to succeed
             raise StorageError(self._broken)
         self.unsynced = False
 

@@ -20,7 +20,7 @@ KINDS: Final = ("Model", "Pod")
 ENDINGS: Final = (".yaml", ".yml")
 
 _UNDERSTOOD: Final = {"cpu": re.compile(r"\d+(\.\d+)?"), "memory": re.compile(r"\d+(Ki|Mi|Gi|K|M|G)?")}
-"""What Pullpiri's own agent can read; anything else it leaves out, and the container has no such limit."""
+"""The formats that Pullpiri's own agent can read. It ignores other values, and sets no limit for them."""
 
 
 @dataclass(frozen=True)
@@ -30,15 +30,15 @@ class Described:
     workload: str
     """The name Pullpiri gives it: {model}_{container}."""
     limits: Limits
-    """What it begins with."""
+    """The container's initial limits."""
     requests: Limits
-    """What it needs at least."""
+    """What the container needs at least."""
     place: str
     """File and line."""
 
 
 def read_models(paths: Iterable[Path]) -> dict[str, Described]:
-    """Every container that the models in these files and folders make, by name. Folders are read with all below.
+    """Every container that the models in these files and folders make, by name. Folders are read recursively.
 
     Raises ModelError naming file, line and field; also when two models describe one container differently.
     """

@@ -10,7 +10,7 @@ import yaml
 from components.common.settings import SettingsError
 
 FILE_BYTES_MAX: Final = 64 * 1024
-"""A model has some hundred; YAML takes seconds for a megabyte, and components wait for it as they start."""
+"""A model has a few hundred bytes. Parsing a megabyte of YAML takes seconds, and would delay the start."""
 _NULL: Final = "tag:yaml.org,2002:null"
 
 
@@ -27,19 +27,19 @@ class Place:
     node: yaml.Node
 
     def wrong(self, text: str) -> ModelError:
-        """The error that this value is."""
+        """An error that points at this value."""
         return ModelError(f"{self.file}:{self.node.start_mark.line + 1}: {self.path or 'document'}: {text}")
 
     @property
     def text(self) -> str:
-        """A scalar as it is written. Raises ModelError when it is none, or empty."""
+        """A scalar as it is written. Raises ModelError when the value is not a scalar, or is empty."""
         if not isinstance(self.node, yaml.ScalarNode) or self.empty:
             raise self.wrong("a text or number is needed")
         return str(self.node.value)
 
     @property
     def empty(self) -> bool:
-        """Whether nothing stands here."""
+        """Whether the value is null or empty."""
         return isinstance(self.node, yaml.ScalarNode) and (self.node.tag == _NULL or not self.node.value)
 
     def find(self, key: str) -> "Place | None":
@@ -62,7 +62,7 @@ class Place:
         return found
 
     def each(self) -> Iterator["Place"]:
-        """The entries of a list. Raises ModelError when this is none."""
+        """The entries of a list. Raises ModelError when the value is not a list."""
         if not isinstance(self.node, yaml.SequenceNode):
             raise self.wrong("a list is needed")
         for number, inner in enumerate(self.node.value):
@@ -70,7 +70,7 @@ class Place:
 
 
 def documents(file: Path) -> Iterator[Place]:
-    """The maps among the documents of a file. Raises ModelError for what is no YAML, or more than 64 KiB."""
+    """The maps among the documents of a file. Raises ModelError for invalid YAML, or more than 64 KiB."""
     try:
         size = file.stat().st_size
         if not file.is_file():

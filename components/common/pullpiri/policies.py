@@ -1,4 +1,4 @@
-"""Policies made from models: a model's limits are the baseline of its containers, its requests their least."""
+"""Policies made from models: a model's limits are the baseline of its containers, its requests their minimum."""
 
 import logging
 import math
@@ -13,7 +13,7 @@ _log = logging.getLogger(__name__)
 def with_models(settings: Settings) -> Settings:
     """The settings with a policy for every container that the configured models describe, before all others.
 
-    What a `[[policy]]` says of a workload stands; the model fills in what it leaves open. Raises ModelError.
+    A workload's `[[policy]]` takes precedence; the model fills in the missing values. Raises ModelError.
     """
     if not settings.pullpiri.models:
         return settings

@@ -18,7 +18,7 @@ CALLS_OPEN_MAX: Final = 10_000
 
 
 class Calls:
-    """Runs calls; what they return, or a `CallFailed`, goes to `done`. All but the calls happens on the loop."""
+    """Runs calls in threads, and passes each result or `CallFailed` to `done`. All else runs on the loop."""
 
     def __init__(self, done: Callable[[object], None], at_once: int) -> None:
         self._done = done
@@ -37,7 +37,7 @@ class Calls:
             soon(self._done, CallFailed(call, OverflowError(f"{CALLS_OPEN_MAX} calls are open already")))
 
     async def end(self, within_s: float) -> None:
-        """Wait for so long for those that are open; what they return later is lost."""
+        """Wait up to `within_s` for the open calls. Later results are lost."""
         if self._running:
             self._none_open.clear()
             with contextlib.suppress(TimeoutError):

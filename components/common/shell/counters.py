@@ -50,7 +50,7 @@ class Counted(Protocol):
 
     @property
     def up(self) -> bool:
-        """Whether it runs and is connected."""
+        """Whether the component runs and is connected."""
 
     @property
     def problem(self) -> str | None:
@@ -123,7 +123,7 @@ class CertificateCollector:
 
 
 def new_registry(shells: Iterable[Counted], *others: "Collector") -> "CollectorRegistry":
-    """A registry of this process's components, of itself, and of what else is given; apart from the global one."""
+    """A separate registry with the metrics of the components, the process, and the `others`."""
     from prometheus_client import CollectorRegistry, ProcessCollector
 
     registry = CollectorRegistry(auto_describe=False)

@@ -1,4 +1,4 @@
-"""Dead letters: messages nobody could use, told to people, but never so many that they become the trouble."""
+"""Dead letters: reports of messages that nobody could use. Their rate is limited, so they cannot flood."""
 
 from typing import Final
 
@@ -22,7 +22,7 @@ class DeadLetters:
         self.topic = topic_of(DeadLetter).address({"component": role})
 
     def of(self, malformed: Malformed, monotonic: float) -> DeadLetter | None:
-        """The letter, or None when there were too many of late."""
+        """The letter, or None when there were too many recently."""
         self._tokens = min(BURST, self._tokens + max(0.0, monotonic - self._then) * LETTERS_PER_S)
         self._then = monotonic
         if self._tokens < 1:

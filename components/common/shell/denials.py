@@ -5,19 +5,19 @@ from collections.abc import Mapping
 from typing import Final
 
 ECHO_WITHIN_S: Final = 10.0
-"""A granted subscription to its own topic brings it what it says; if not, the broker's rules withhold it."""
+"""A component's own status must come back within this time. If not, the broker's rules withhold it."""
 
 
 class Denials:
-    """Knows of publications that were refused, and whether what it says of itself comes back to it."""
+    """Tracks refused publications, and whether the component's own status comes back to it."""
 
     def __init__(self, own_topic: str, refused: Mapping[str, str]) -> None:
-        """`refused`: topics on which the broker does not let it publish, and why; it changes."""
+        """`refused`: a live map of the topics on which the broker refuses publications, with the reasons."""
         self._own_topic = own_topic
         self._refused = refused
         self._echo_by: float | None = None
         self._heard_own = False
-        """Whether that came on this connection; it may come before the word that it is connected."""
+        """Whether the own status arrived on this connection. It may arrive before the `Connected` event."""
 
     @property
     def problem(self) -> str | None:
@@ -32,7 +32,7 @@ class Denials:
         return None
 
     def connected(self) -> None:
-        """A new connection has to show anew what is allowed."""
+        """A new connection has to show again what is allowed."""
         self._echo_by = None if self._heard_own else time.monotonic() + ECHO_WITHIN_S
 
     def disconnected(self) -> None:

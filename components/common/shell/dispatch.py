@@ -1,4 +1,4 @@
-"""What happens to one thing that came: decode, handle, publish, acknowledge. No threads here.
+"""What happens to one incoming item: decode, handle, publish, acknowledge. No threads here.
 
 Rules: an acknowledgement comes after the effect is committed, and always comes; what cannot be used or keeps
 failing goes to the dead letters and stops nobody.
@@ -30,7 +30,7 @@ RETRY_AFTER_S: Final = (0.0, 0.01, 0.05)
 """How long to wait before each retry of a handler that raised."""
 
 EARLY_MAX: Final = 64
-"""Deliveries that wait until the name is ours: few, so that the broker still tells whose it is."""
+"""The most deliveries held until the name is ours. Few, so that the broker still sends the status topic."""
 
 KEPT_BY_THE_BROKER: Final = (
     "published with the retain flag, so it would come again at each connection: only those who hear it live carry "
@@ -61,7 +61,7 @@ class Dispatcher:
         self.problem: str | None = None
         """What was wrong with the component at the last tick, in words; None when all was well."""
         self.beside: str | None = None
-        """What is wrong around it, in words: told by whoever runs it."""
+        """A problem outside the component, in words. The shell sets it."""
         self._component = component
         self._outbox = Outbox(component, bus, submit, self.counters, wire, now)
         self._in_turn = False
@@ -76,7 +76,7 @@ class Dispatcher:
         self._early: list[Delivery] = []
 
     def turn(self, work: Callable[..., object], *given: object) -> None:
-        """Do `work`, and send together what is said and acknowledged in it. Outside a turn each leaves alone."""
+        """Do `work`, then send its messages and acknowledgements together. Outside a turn each is sent alone."""
         self._in_turn = True
         try:
             work(*given)
@@ -85,11 +85,11 @@ class Dispatcher:
         self._outbox.send()
 
     def start(self) -> None:
-        """Start the component; what it says waits for the connection. Raises what the component raises."""
+        """Start the component; its messages wait for the connection. Raises what the component raises."""
         self._first_outputs = self._component.start(self._now())
 
     def connected(self, event: Connected) -> None:
-        """Say everything that is retained, and then that we are ready; as soon as the name is ours."""
+        """As soon as the name is ours, publish all retained state and then the ready status."""
         _log.info("connected to the broker", extra={"session_present": event.session_present})
         self._status.connected(self._now())
         self._greeting = True
@@ -109,13 +109,13 @@ class Dispatcher:
             self._take(delivery)
 
     def disconnected(self) -> None:
-        """Tell the component that nobody hears it."""
+        """Tell the component that the connection is lost."""
         self._status.disconnected()
         self._early.clear()
         self._component.disconnected(self._now())
 
     def say_retained(self) -> None:
-        """Let the component say everything that is retained, and what is open."""
+        """Let the component publish its retained state and open requests."""
         try:
             self.publish(self._attempt(lambda: self._component.connected(self._now())))
         except _GaveUpError as error:
@@ -129,9 +129,9 @@ class Dispatcher:
         self.publish([self._status.now()])
 
     def delivered(self, delivery: Delivery, came: Instant | None = None) -> None:
-        """Handle a message and acknowledge it; while the name is not ours yet, it waits, or is another's.
+        """Handle a message and acknowledge it. Until the name is ours, the message waits or is dropped.
 
-        `came` is the time that the component is given with it; None: the present.
+        `came` is the arrival time to pass to the component; None: now.
         """
         self.counters.received += 1
         if self._status.held or delivery.topic == self._status.topic:
@@ -178,8 +178,8 @@ class Dispatcher:
         self._greet()
 
     def publish(self, outputs: Iterable[Output]) -> None:
-        """Send messages and begin calls. While the name is not ours, only the status is said."""
-        if not self._status.held:  # the rest is asked for again, or said again
+        """Send messages and begin calls. While the name is not ours, only the status is sent."""
+        if not self._status.held:  # the rest is requested or published again later
             outputs = [output for output in outputs if isinstance(output, Call | ComponentStatus)]
         self._outbox.outputs += outputs
         if not self._in_turn:
@@ -272,14 +272,14 @@ class _GaveUpError(Exception):
 
 
 def _only_deletes(delivery: Delivery) -> bool:
-    """Whether somebody deletes what was retained where nothing should be, as the letter about it asks to."""
+    """Whether the delivery only deletes a wrongly retained message, as the dead letter advises."""
     return not delivery.payload and not may_be_retained(delivery.topic)
 
 
 def _action_of(item: object) -> str | None:
     if isinstance(item, BadRequest):
         return item.identity.get("action_id")
-    # A message is slow to say that it lacks an attribute.
+    # getattr is slow on a message that lacks the attribute.
     action_id = vars(item).get("action_id") if isinstance(item, Message) else getattr(item, "action_id", None)
     return action_id if isinstance(action_id, str) else None
 

@@ -9,13 +9,13 @@ from broker.thinning import PER_TOPIC, Thinned, sender_of
 
 WAITING_MAX: Final = 10_000
 CROWDED: Final = 512
-"""Messages that wait, from which on a topic keeps its newest only."""
+"""With this many messages waiting, each topic keeps only its newest ones."""
 PER_SENDER: Final = 1000
-"""Messages of one sender that may wait; of what is retained, which comes once, as many as there is room for."""
+"""The most waiting messages of one sender. Retained messages are exempt, because they come only once."""
 
 
 class FairQueue:
-    """QoS 0 deliveries that wait: senders by turns, of each its topics by turns, of each the newest."""
+    """Waiting QoS 0 deliveries. Senders take turns, and so do each sender's topics. Old ones are dropped first."""
 
     def __init__(self, most: int = WAITING_MAX) -> None:
         self.thinned = Thinned()
@@ -28,7 +28,7 @@ class FairQueue:
         return self._length
 
     def put(self, delivery: Delivery) -> None:
-        """Take one more, without room in the place of an older one of its sender. What is lost is counted."""
+        """Add a delivery. If there is no room, it replaces an older one of its sender. Losses are counted."""
         topic = delivery.topic
         sender = sender_of(topic)
         topics: Mapping[str, deque[Delivery]] = self._senders.get(sender, {})

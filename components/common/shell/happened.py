@@ -1,4 +1,4 @@
-"""The log of a component as a story: one line for each thing that its messages tell has happened."""
+"""The log of a component as a story: one line for each event that its messages report."""
 
 import logging
 from collections import OrderedDict
@@ -11,14 +11,14 @@ from schemas.operations import DeadLetter
 from schemas.resources import ResourceState
 
 SUBJECTS_MAX: Final = 1000
-"""Of so many workloads, nodes and components the newest line is known; a repeat of it is not news."""
+"""The newest line is remembered for this many workloads, nodes and components, to detect repeats."""
 _GIST: Final = ("action_id", "event_id", "node", "workload_id", "phase", "outcome", "verdict", "reason")
 """Fields that tell a reader of the log what a message is about, and how it went."""
 _TROUBLE: Final = (Level.WARN, Level.BAD)
 
 
 class Happened:
-    """Logs what a component's messages tell that happened, however often it is said; the rest is for debug."""
+    """Logs each event in a component's messages once, even if repeated. The rest is logged at debug level."""
 
     def __init__(self, logger: logging.Logger) -> None:
         self._log = logger
@@ -38,7 +38,7 @@ class Happened:
     def _news(self, message: Message, cause: str | None) -> Event | None:
         event = None if isinstance(message, DeadLetter) else event_of(message, 0)
         if event is None:
-            return None  # whoever gives up a message says so in words of its own
+            return None  # the dispatcher logs dead letters itself
         subject = (event.kind, event.node, event.workload)
         told = (event.text, cause)
         repeated = self._newest.pop(subject, None) == told

@@ -1,4 +1,4 @@
-"""/metrics for Prometheus and /healthz for supervisors, on loopback unless told otherwise."""
+"""/metrics for Prometheus and /healthz for supervisors, on loopback by default."""
 
 import contextlib
 import logging
@@ -22,7 +22,7 @@ REQUEST_WITHIN_S: Final = 5.0
 """From the connection to the end of the answer."""
 STOP_POLL_S: Final = 0.1
 CONNECTIONS_MAX: Final = 32
-"""Each has a thread and a file, which the component needs for other things."""
+"""Each connection takes a thread and a file, which the component needs for other things."""
 
 
 class PortTakenError(Exception):
@@ -30,7 +30,7 @@ class PortTakenError(Exception):
 
 
 class _Server(ThreadingTCPServer):
-    """Who is slow makes room: when there are too many connections the oldest without a request ends."""
+    """Slow clients make room: with too many connections, the oldest one without a request is closed."""
 
     allow_reuse_address = True
     daemon_threads = True
@@ -50,9 +50,7 @@ class _Server(ThreadingTCPServer):
             if len(self._asking) + len(self._answered) >= CONNECTIONS_MAX:
                 held = self._asking or self._answered
                 oldest = next(iter(held))
-                del held[
-                    oldest
-                ]  # its thread ends in a moment; until then the next one is to make room, not it again
+                del held[oldest]  # its thread ends in a moment; it must not be chosen again meanwhile
                 _end(oldest)
             self._asking[request] = time.monotonic()
         super().process_request(request, client_address)
@@ -134,7 +132,7 @@ class HealthServer:
 
 
 def _end(connection: Any) -> None:
-    """Let its thread find it at its end, and close it."""
+    """Shut a connection down, so that its thread sees the end and closes it."""
     with contextlib.suppress(OSError):  # it is closed already
         connection.shutdown(socket.SHUT_RDWR)
 
@@ -152,7 +150,7 @@ def _handler(registry: "CollectorRegistry", problems: Callable[[], list[str]]) -
             self.server.asked(self.request)
             match self.path.partition("?")[0]:
                 case "/metrics":
-                    with scraping:  # one after the other: it is work, and /healthz is not to wait for it
+                    with scraping:  # one scrape at a time: scrapes are costly, and must not delay /healthz
                         answer = _exposition(registry, self.headers.get("Accept", ""))
                     self._answer(HTTPStatus.OK, *answer)
                 case "/healthz":

@@ -1,4 +1,4 @@
-"""Who a component is to the broker: client id, subscriptions, first and last words."""
+"""Who a component is to the broker: client id, subscriptions, birth message and will."""
 
 from broker.access import component_identity
 from broker.bus import Identity, Subscription
@@ -14,7 +14,7 @@ from schemas.topics import Role
 def identity_of(
     component: Component, status: OwnStatus, wire: Wire = Wire.MSGPACK, topic_prefix: str = ""
 ) -> Identity:
-    """How it connects. The shell hears the component's own status, whether the component wants that or not."""
+    """How a component connects. The shell always subscribes to the component's own status."""
     own = () if hears(component, status.topic) else (Subscription(status.topic),)
     return Identity(
         client_id=client_id_of(component.role, component.instance, topic_prefix, component.machine),
@@ -28,20 +28,20 @@ def identity_of(
 
 
 def hears(component: Component, topic: str) -> bool:
-    """Whether it subscribes to a topic."""
+    """Whether a component subscribes to a topic."""
     return any(matches(one.filter, topic) for one in component.subscriptions())
 
 
 def client_id_of(role: Role, instance: str, topic_prefix: str = "", machine: str | None = None) -> str:
     """The MQTT client id: one per component and vehicle, so that a second instance takes over the first.
 
-    An agent's is of its machine, too: one of another machine shall be told, and not throw it out.
+    An agent's id includes its machine: an agent on another machine must see the conflict, not evict this one.
     """
     vehicle = f"{topic_prefix.replace('/', ':')}-" if topic_prefix else ""
     return f"piriscale-{vehicle}{role}-{instance}{f'-{machine}' if machine else ''}"
 
 
 def status_frame(status: OwnStatus, state: ConnectionState, wire: Wire) -> Frame:
-    """A status that the bus or the broker says for the component."""
+    """A status that the bus or the broker publishes for the component."""
     said = status.now(state)
     return encode(said, wire, {"id": f"{said.boot_id}-{state}"})

@@ -93,7 +93,7 @@ def _quoted_text(text: str) -> str:
 
 
 def _visible(text: str) -> str:
-    """JSON with escapes for what commands a terminal, turns the writing round or ends a line: U+009B, U+202E."""
+    """Escape JSON characters that control a terminal, reverse the text or end a line: U+009B, U+202E."""
     return text if text.isprintable() else "".join(c if c.isprintable() else json.dumps(c)[1:-1] for c in text)
 
 

@@ -7,14 +7,14 @@ from typing import Final
 from broker.thinning import Thinned
 
 LOOK_S: Final = 10.0
-"""How often it is looked at, and said anew."""
+"""How often the losses are checked and reported."""
 WORTH_A_WORD: Final = 100
-"""Messages left out between two looks."""
+"""Losses are reported if at least this many messages were left out between two checks."""
 NAMED: Final = 3
 
 
 class Noise:
-    """What was left out since the last look. All methods belong to the component's worker."""
+    """The messages left out since the last check. All methods belong to the component's worker."""
 
     def __init__(self, *sources: Thinned) -> None:
         self._sources = sources
@@ -24,7 +24,7 @@ class Noise:
         self._text: str | None = None
 
     def heed(self, now: float) -> str | None:
-        """What to say of it now (monotonic seconds); None: all could be handled."""
+        """The current report of losses (`now` in monotonic seconds); None: too few were lost to report."""
         if now >= self._look_at:
             self._look_at = now + LOOK_S
             total, by_topic = sum(each.total for each in self._sources), noisiest(*self._sources)

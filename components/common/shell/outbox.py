@@ -1,4 +1,4 @@
-"""What a component says in one turn. Nothing leaves before the turn's changes are on disk."""
+"""A component's output in one turn. Nothing leaves before the turn's changes are on disk."""
 
 import logging
 import os

@@ -21,11 +21,11 @@ _log = logging.getLogger(__name__)
 END_WITHIN_S: Final = 10.0
 """How long all components together may take to end; then the process ends without them."""
 HANDLERS_RUN_S: Final = 1.0
-"""Python runs handlers of signals only between its own steps, of which a wait without end has none."""
+"""Python runs signal handlers only between its own steps, so a wait must end now and then."""
 ALLOCATIONS_PER_COLLECTION: Final = 100_000
-"""How many new objects make Python look for cycles among them; with its 700 MonitoringServer is a third slower.
+"""New objects between two garbage collections. With Python's default, 700, MonitoringServer is a third slower.
 
-What it keeps of each container is new with every message and in no cycle, so looking at it finds nothing.
+Its data on each container is new with every message and has no cycles, so a collection finds nothing.
 """
 
 
@@ -44,10 +44,10 @@ class Process:
         configuration: str | None = None,
         also: Callable[[], str | None] = lambda: None,
     ) -> None:
-        """`metrics_port` 0 takes a free one, None serves nothing. `also` tells of trouble beside the components.
+        """`metrics_port` 0 takes a free one, None serves nothing. `also` reports trouble outside the components.
 
-        `configuration`: the hash of the rules by which they work.
-        `collectors` tell more metrics than the components do.
+        `configuration`: the hash of the rules by which the components work.
+        `collectors` add further metrics.
         Raises PortTakenError.
         """
         self.shells: list[Shell] = []
@@ -72,7 +72,7 @@ class Process:
     def add(self, build: Build, *, needed: bool = True) -> Component:
         """Make a component and its shell. Raises what `build` raises.
 
-        When it ends by itself, the others go on if it is not `needed`, or another instance does its work.
+        If the component ends by itself, the others go on if it is not `needed` or another instance replaced it.
         """
         self.shells.append(self._made(build, needed=needed))
         return self.shells[-1].component
@@ -89,7 +89,7 @@ class Process:
         return shell
 
     def _ended(self, shell: Shell, build: Build, *, needed: bool) -> None:
-        """A component ended by itself, for good or to begin anew. The last that it does."""
+        """A component ended by itself, for good or to be restarted. This is its shell's last call."""
         if shell.fatal is not None:
             others = [other for other in self.shells if other is not shell and other.fatal is None]
             if others and (shell.replaced or not needed):
@@ -106,7 +106,7 @@ class Process:
                 return
             self.shells[self.shells.index(shell)] = fresh
             fresh.start()
-            if self._stopping:  # since it was asked above
+            if self._stopping:  # a stop may have come since the check above
                 fresh.stop()
 
     def problems(self) -> list[str]:
@@ -115,7 +115,7 @@ class Process:
         return [text for text in texts if text]
 
     def start(self) -> None:
-        """Let all components work. Python's garbage collection looks less often from then on."""
+        """Let all components work. Python's garbage collection runs less often from then on."""
         gc.set_threshold(ALLOCATIONS_PER_COLLECTION, *gc.get_threshold()[1:])
         if self._http:
             self._http.start()

@@ -31,14 +31,14 @@ if TYPE_CHECKING:
 _log = logging.getLogger(__name__)
 
 TURN_S: Final = 0.005
-"""So long a component handles metrics that wait; then it is another's turn."""
+"""A component handles waiting metrics for this long; then another component has its turn."""
 ONLOOKER_S: Final = 0.03
-"""So long messages wait for a component that only looks. Most scalings have ended by then."""
+"""Messages for an onlooker component wait this long. Most scalings have ended by then."""
 ONLOOKER_WAITING: Final = 50
-"""So many wait no longer: the broker stops sending at 100 that are not acknowledged."""
+"""This many waiting messages are handled at once: the broker stops sending at 100 unacknowledged ones."""
 TICK_S: Final = 0.05
 IDLE_TICK_S: Final = 0.25
-"""The longest pause between two ticks, after a while in which nothing came: 200 idle agents are to cost little."""
+"""The longest pause between two ticks, reached when no messages come. 200 idle agents must cost little."""
 GROWTH: Final = 1.5
 POSTED_MAX: Final = 10_000
 STALLED_S: Final = 10.0
@@ -52,14 +52,14 @@ DENIED_AGAIN_S: Final = 30.0
 Build = Callable[[Callable[[object], None]], Component]
 """Makes a component, which may give itself items from threads of its own."""
 Connect = Callable[[Identity, Callable[[BusEvent], None]], Bus]
-"""Makes the bus for an identity, which gives what comes to the component; it is not started yet."""
+"""Makes the bus for an identity, not started yet. The bus passes incoming events to the callback."""
 
 
 class Shell:
     """Runs one component until it is stopped, or until its connection is refused for good.
 
-    `on_end` is called, from a thread of its own, when it ended by itself: `fatal` then says why, or `renewal` says
-    why another shell shall begin anew in its place.
+    `on_end` is called from a separate thread when the component ends by itself. Then `fatal` says why it ended, or
+    `renewal` says why a new shell must replace this one.
     """
 
     def __init__(
@@ -76,9 +76,9 @@ class Shell:
         self.fatal: str | None = None
         self.renewal: str | None = None
         self.replaced = False
-        """Whether another instance does its work, which is why it ended."""
+        """Whether the component ended because another instance does its work."""
         self.beside: str | None = None
-        """What is wrong beside it and is nobody else's to tell; set from any thread."""
+        """A problem outside the component that nobody else reports. Any thread may set it."""
         self._posts = self._dropped_posts = 0
         self.component = component = build(self.post)
         self._on_end = on_end
@@ -99,7 +99,7 @@ class Shell:
         self._busy_since: float | None = None
         self._started = self._stopping = False
         self._has_voice = False
-        """Whether it may speak under its name; not before it connects, nor when somebody else may do it."""
+        """Whether the shell may publish under its name: not before it starts, nor after it was expelled."""
         self._ending: asyncio.Task[None] | None = None
         self._ended = threading.Event()
         self._disconnected: str | None = "not connected to the broker yet"
@@ -120,7 +120,7 @@ class Shell:
 
     @property
     def up(self) -> bool:
-        """Whether it runs and is connected."""
+        """Whether the component runs and is connected."""
         return self._disconnected is None
 
     @property
@@ -179,11 +179,11 @@ class Shell:
         soon(self._end)
 
     def join(self, timeout_s: float) -> bool:
-        """Wait until it has ended; False when it has not."""
+        """Wait until the component has ended; False when it has not."""
         return self._ended.wait(timeout_s)
 
     def _turn(self, work: Callable[..., None], *given: object) -> None:
-        """Do some work, then send what it says. What breaks it ends the component."""
+        """Do some work, then send its output. An exception ends the component."""
         self._busy_since = time.monotonic()
         with about(component=self.name):
             try:
@@ -259,7 +259,7 @@ class Shell:
         self._took()
 
     def _took(self) -> None:
-        """Something may be due soon, or the component may have to begin anew."""
+        """Something may be due soon, or the component may have to restart."""
         self._pause_s = TICK_S
         self._tick_within(TICK_S)
         if self.component.renewal is not None and not self._stopping:
@@ -326,7 +326,7 @@ class Shell:
         self._ended.set()
 
     def _let_go(self) -> None:
-        """Say goodbye, disconnect, close: each in any case, since nobody is left to raise to."""
+        """Say goodbye, disconnect, close. Errors are only logged, since no caller is left to handle them."""
         self._status.state = ConnectionState.DISCONNECTED
         last = status_frame(self._status, self._status.state, self._wire) if self._has_voice else None
         for step in (partial(self._bus.stop, last), self.component.close):

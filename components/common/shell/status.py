@@ -1,8 +1,8 @@
-"""A component's own status topic: birth, will, goodbye, and healing when the topic tells an untruth.
+"""A component's own status topic: birth, will, goodbye, and repair when the topic is wrong.
 
-An agent is of one machine, and only one machine may speak under a node's name. So on each connection an agent
-looks at what its topic says, then says `init` there, and does nothing else until that came back to it: by then it
-has heard whether another machine's agent held the name. If so, that one is given time to say that it lives.
+Only one machine may publish under a node's name. So on each connection an agent reads its status topic, publishes
+`init` there, and does nothing else until that message comes back. By then the agent knows whether another
+machine's agent held the name. If so, the other agent gets time to show that it is alive.
 """
 
 import importlib.metadata
@@ -17,12 +17,12 @@ from schemas.operations import ComponentStatus
 from schemas.topics import Role, topic_of
 
 HEAL_INTERVAL_S: Final = 1.0
-"""At most once in so long is an untrue status overwritten: two that contradict each other must not flood."""
+"""A wrong status is overwritten at most once in this time, so that two conflicting writers cannot flood."""
 ECHO_S: Final = 3.0
-"""How long an agent waits for its own word; a broker may withhold it."""
+"""How long an agent waits for the echo of its own status; a broker may withhold it."""
 PROBLEM_MAX: Final = 1024
 CONTEST_S: Final = 30.0
-"""How long another machine's agent may take to say that it lives: a dead one's will has come within 23 s."""
+"""How long another machine's agent may take to show that it is alive. A dead agent's will comes within 23 s."""
 
 
 def version() -> str:
@@ -34,7 +34,7 @@ def version() -> str:
 
 
 class OwnStatus:
-    """What a component says of itself on `component/{role}/{instance}`."""
+    """What a component publishes about itself on `component/{role}/{instance}`."""
 
     def __init__(
         self,
@@ -57,13 +57,13 @@ class OwnStatus:
         self.state = ConnectionState.INIT
         self.topic = topic_of(ComponentStatus).address({"component": role, "instance": instance})
         self.held = machine is None
-        """Whether the name is ours on this connection; until then nothing is said under it, and nothing done."""
+        """Whether the name is ours on this connection. Until it is, only the status is published or handled."""
         self.gives_way: str | None = None
-        """Why another machine's component keeps the name, in words, for good."""
+        """Why this component gave up its name for good to another machine, in words."""
         self.contest: str | None = None
-        """Whose name it may still be, in words."""
+        """Describes the rival that may still hold the name."""
         self._told: dict[str, str | None] = {}
-        """Words on what is wrong, by field of the status."""
+        """Problem texts, by field of the status."""
         self._held_at = inf
         self._untrue = False
         self._heal_from = 0.0
@@ -73,28 +73,28 @@ class OwnStatus:
         return self._template.model_copy(update={"state": state or self.state, **self._told})
 
     def connected(self, now: Instant) -> None:
-        """A new connection: the name counts as ours in a while even if our word does not come back.
+        """A new connection: the name counts as ours in a while even if our status does not come back.
 
-        That word, or a rival's, may have come before the news of the connection.
+        That status, or a rival's, may have arrived before the `Connected` event.
         """
         if not self.held and self.contest is None:
             self._held_at = now.monotonic + ECHO_S
 
     def disconnected(self) -> None:
-        """Others may take the name now: whoever shares it with other machines has to claim it again."""
+        """Others may take the name now. A component that is tied to a machine must claim it again."""
         if self._template.machine is not None:
             self.held, self.state, self.contest = False, ConnectionState.INIT, None
             self._held_at = inf
 
     def tell(self, field: Literal["problem", "noisy", "misread"], words: str | None) -> None:
-        """Note what is wrong, to be said in this field of the status; None: nothing."""
+        """Note what is wrong, to be published in this field of the status; None: nothing."""
         words = words and words[:PROBLEM_MAX]
         if words != self._told.get(field):
             self._told[field] = words
             self._untrue = True
 
     def heard(self, said: Decoded, now: Instant, *, retained: bool = False) -> None:
-        """Note what the own topic says; it is an untruth unless this life of ours said it before it ends."""
+        """Check a message on the own status topic. It is wrong unless it shows this process run as present."""
         if not isinstance(said, ComponentStatus):
             self._untrue = True  # cleared, or unreadable, while we live
             return
@@ -119,7 +119,7 @@ class OwnStatus:
         )
 
     def due(self, now: Instant) -> list[ComponentStatus]:
-        """The status to be said again, if the topic tells an untruth."""
+        """The status to publish again, if the topic is wrong."""
         if not self.held and now.monotonic >= self._held_at:
             self.held, self.contest = True, None
         if not self._untrue or now.monotonic < self._heal_from:
