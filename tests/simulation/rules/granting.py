@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from tests.simulation.rules.rule import rule
+from tests.simulation.rules.rule import Edit, rule
 
 _ADMISSION: Final = "components.resource_manager.admission:"
 _ENDING: Final = "components.resource_manager.ending:"
@@ -96,6 +96,11 @@ RULES: Final = (
         _RECORDING + "_record",
         "request.workload_id != row.workload",
         "False",
+        Edit(
+            "components.action_controller.nodes:Node.seems_to_fit",
+            "action.workload_id not in self.aliases.known.values()",
+            "False",
+        ),
     ),
     rule(
         "record-within-lease",

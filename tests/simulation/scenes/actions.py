@@ -52,15 +52,19 @@ def queue_after_a_crash(stage: Stage) -> Script:
 
 
 def disk_full_between_attempts(stage: Stage) -> Script:
-    """The disk fills when an action is recorded, and has to be tried again; sometimes the ledger is lost of it."""
+    """The disk fills when an action is recorded, and has to be tried again."""
     stage.runtime(Mood.FAILING)
     stage.ask(cpu=1500)
     yield "actual/reply"
     stage.system.break_storage()
     yield 15
     stage.system.mend_storage()
-    if stage.world.chance(0.5):
-        stage.system.lose_database("resource_manager", old_copy=False)
+
+
+def full_disk_loses_the_ledger(stage: Stage) -> Script:
+    """The same, and the action is abandoned to a ledger that never knew it."""
+    yield from disk_full_between_attempts(stage)
+    stage.system.lose_database("resource_manager", old_copy=False)
 
 
 def refused_action_comes_again(stage: Stage) -> Script:
@@ -150,6 +154,7 @@ SCENES: Final = (
     Scene(crashes_while_waiting),
     Scene(queue_after_a_crash),
     Scene(disk_full_between_attempts),
+    Scene(full_disk_loses_the_ledger),
     Scene(refused_action_comes_again),
     Scene(id_meets_name),
     Scene(record_comes_late),

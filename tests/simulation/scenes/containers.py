@@ -113,6 +113,14 @@ def without_limits(stage: Stage) -> Script:
     stage.by_hand("w1", stage.kernel.total.cpu)
 
 
+def rival_insists(stage: Stage) -> Script:
+    """Somebody else changes a limit again as soon as it is corrected."""
+    yield from stage.scale(cpu=1500)
+    stage.by_hand("w1", 700)
+    yield "actual/reply"
+    stage.by_hand("w1", 700)
+
+
 SCENES: Final = (
     Scene(restart_before_the_report, drift=("report", "adopt")),
     Scene(created_anew_in_an_action),
@@ -122,4 +130,5 @@ SCENES: Final = (
     Scene(name_is_used_again),
     Scene(node_is_away),
     Scene(without_limits),
+    Scene(rival_insists, drift=("enforce",)),
 )

@@ -18,13 +18,21 @@ def ledger_is_lost(stage: Stage) -> Script:
     yield from stage.scale(cpu=1200)
 
 
-def one_trace_is_left(stage: Stage) -> Script:
-    """Ledger and broker forget all. Either the fences or the clock still tell which generations were used."""
+def only_fences_remember(stage: Stage) -> Script:
+    """Ledger and broker forget which generations were used, and the clock is set back."""
     yield from stage.scale(cpu=1500)
-    if stage.world.chance(0.5):
-        stage.system.central.jump(-3600)
-    else:
-        stage.kill(stage.agent)
+    stage.system.central.jump(-3600)
+    yield from _forget_and_ask(stage)
+
+
+def only_the_clock_remembers(stage: Stage) -> Script:
+    """Ledger, broker and agent forget which generations were used."""
+    yield from stage.scale(cpu=1500)
+    stage.kill(stage.agent)
+    yield from _forget_and_ask(stage)
+
+
+def _forget_and_ask(stage: Stage) -> Script:
     stage.system.lose_database(_LEDGER, old_copy=False)
     stage.faults.broker("nothing", 0.2)
     yield 6
@@ -79,7 +87,8 @@ def release_on_a_full_disk(stage: Stage) -> Script:
 
 SCENES: Final = (
     Scene(ledger_is_lost),
-    Scene(one_trace_is_left),
+    Scene(only_fences_remember),
+    Scene(only_the_clock_remembers),
     Scene(old_copy_corrects_again, drift=("enforce",)),
     Scene(old_copy_is_rebuilt),
     Scene(others_speak),
