@@ -28,8 +28,6 @@ ANSWER_WITHIN_S: Final = 10.0
 """How long an agent may take to say what is in force, once the lease of an action ended."""
 SEEN_LATE_S: Final = 10.0
 """How long before it is said a snapshot may have been seen."""
-FORGED_ATTEMPT: Final = 1000
-"""Attempts of somebody who speaks for ActionController begin here."""
 
 
 class Transitions:
@@ -51,6 +49,8 @@ class Transitions:
         self._failures: dict[tuple[str, int], int] = {}
         self._seen: dict[tuple[str, Stamp], float] = {}
         self._verdicts: set[str] = set()
+        self._forged: set[tuple[int, int]] = set()
+        """Generation and attempt of commands by somebody who speaks for ActionController."""
         self._absences = Absences()
         self._over: dict[str, int] = {}
         """By action: the attempt whose reservation has ended, without a verdict."""
@@ -68,9 +68,11 @@ class Transitions:
         self._synchronized.pop(key, None)
 
     def said(self, process: Process, frame: Frame, message: Any) -> None:
-        """Note when snapshots are said, and what agents are asked when a lease ended."""
+        """Note when snapshots are said, what others command, and what agents are asked when a lease ended."""
         if isinstance(message, NodeSnapshot):
             self._seen[message.node, (message.boot_id, message.seq)] = self._system.world.now
+        elif process.name == "client":
+            self._forged.add((message.generation, message.attempt))
         elif frame.topic.endswith("status/get") and message.id.startswith("lease:"):
             about, now = (process.this_life, message.id.partition(":")[2]), self._system.world.now
             self._asked.setdefault(about, now)
@@ -211,7 +213,7 @@ class Transitions:
                     "9 (asked before it fails)", f"{row.action_id}: its agent was not asked what is in force"
                 )
         fence = item.fence if isinstance(item, ActualReport) and row.reason is Reason.SUPERSEDED else None
-        if fence is not None and fence.generation == row.generation and fence.attempt < FORGED_ATTEMPT:
+        if fence is not None and fence.generation == row.generation and fence.key not in self._forged:
             self._fail("6 (not superseded by itself)", f"{row.action_id}: {fence}")
 
     def _rollback_is_right(self, row: ActionRow, before: WorkloadRecord | None) -> None:

@@ -118,6 +118,7 @@ def rival_insists(stage: Stage) -> Script:
     yield from stage.scale(cpu=1500)
     stage.by_hand("w1", 700)
     yield "actual/reply"
+    yield 0.2
     stage.by_hand("w1", 700)
 
 
