@@ -62,14 +62,16 @@ def overfull(ledger: Any, settings: Settings, key: Key) -> Iterator[str]:
             yield f"{key}: {what} {taken} of {getattr(total, what)}"
 
 
-def uncovered(kernels: Mapping[str, Kernel], ledger: Any) -> Iterator[str]:
+def uncovered(kernels: Mapping[str, Kernel], ledger: Any, released: set[Key]) -> Iterator[str]:
     """What is in force through us, or may come into force, and is not allocated, in words."""
     for node, kernel in kernels.items():
         for truth in kernel.containers_by_name.values():
             if truth.running and (truth.ours or kernel.writing):
                 forced = [truth.limits.only(set(truth.ours))]
                 forced += [w.changes for w in kernel.writing if w.truth is truth and _commanded(w)]
-                yield from _beyond(ledger, known_as(ledger, node, truth), forced)
+                key = known_as(ledger, node, truth)
+                if key not in released or (key in ledger.workloads and ledger.workloads[key].managed):
+                    yield from _beyond(ledger, key, forced)
 
 
 def known_as(ledger: Any, node: str, truth: Truth) -> Key:

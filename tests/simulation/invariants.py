@@ -290,7 +290,7 @@ class Monitor:
         """Invariant 2: what is in force through us, or may come into force, is allocated."""
         if self.ledger is None or self._rebuilding():
             return
-        for text in uncovered(self.system.kernels, self.ledger):
+        for text in uncovered(self.system.kernels, self.ledger, self.released):
             self.fail("2 (the kernel is covered)", text)
 
     def _rebuilding(self) -> bool:

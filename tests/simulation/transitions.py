@@ -99,7 +99,8 @@ class Transitions:
             self._row(life, before, row, item, records)
         if isinstance(item, ActualReport):
             self._repeat_changes_nothing(item, rows)
-        if isinstance(item, NodeInfo | NodeSnapshot | StatusReply):
+        tells = not isinstance(item, StatusReply) or (item.success and item.node in ledger.nodes)
+        if isinstance(item, NodeInfo | NodeSnapshot | StatusReply) and tells:
             self._boots[item.node] = max(item.boot_id, self._boots.get(item.node, 0))
             for record in ledger.workloads.data.values():
                 begun = record.reconcile if record.node == item.node else None
