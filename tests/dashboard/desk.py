@@ -9,7 +9,7 @@ from broker.bus import Delivery
 from components.common.component import Instant, Output
 from components.common.http_settings import FormUse
 from components.tools.dashboard.dashboard import Dashboard
-from components.tools.dashboard.items import Asked, AskError, Document, Joined, Left, ScalingAsked
+from components.tools.dashboard.items import Document, Query, QueryError, Viewer
 from schemas.codec import encode
 from schemas.enums import ActionOutcome, Phase, Reason, SyncState, TaskState
 from schemas.limits import Amount, Limits
@@ -85,24 +85,24 @@ class Desk:
 
     def watch(self) -> Screen:
         screen = Screen()
-        self.dashboard.handle(Joined(screen), self.now)
+        self.dashboard.handle(Viewer(screen.send, watches=True), self.now)
         return screen
 
     def leave(self, screen: Screen) -> None:
-        self.dashboard.handle(Left(screen), self.now)
+        self.dashboard.handle(Viewer(screen.send, watches=False), self.now)
 
-    def ask(self, asked: Asked) -> Document:
-        """The answer. Raises AskError."""
+    def ask(self, asked: Query) -> Document:
+        """The answer. Raises QueryError."""
         self.dashboard.handle(asked, self.now)
         return asked.answer.result(0)
 
-    def submit(self, **fields: Any) -> tuple[Document | AskError, list[ScalingAction]]:
+    def submit(self, **fields: Any) -> tuple[Document | QueryError, list[ScalingAction]]:
         """The answer to a form, and the actions that were said."""
         form = {"node": NODE, "workload": WORKLOAD, "cpu": "2", "dry_run": False, **fields}
-        asked = ScalingAsked(form)
+        asked = Query("scale", (form,))
         said = actions(self.dashboard.handle(asked, self.now))
         error = asked.answer.exception(0)
-        assert error is None or isinstance(error, AskError)
+        assert error is None or isinstance(error, QueryError)
         return error or asked.answer.result(0), said
 
 

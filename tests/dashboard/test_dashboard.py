@@ -8,7 +8,7 @@ from broker.bus import Delivery
 from broker.frames import matches
 from components.common.component import Instant
 from components.tools.dashboard.dashboard import FineClock
-from components.tools.dashboard.items import AskError, SeriesAsked, TimelineAsked
+from components.tools.dashboard.items import Query, QueryError
 from schemas.codec import Cleared, clear
 from schemas.enums import (
     CauseType,
@@ -167,18 +167,18 @@ def test_one_scaling_can_be_looked_at_step_by_step_from_the_metric_on() -> None:
         desk.hear(message)
         desk.pass_time(0.02)
 
-    document = desk.ask(TimelineAsked("a-1"))
+    document = desk.ask(Query("timeline", ("a-1",)))
 
     titles = [step["title"] for step in document["steps"]]
     assert titles[0] == "degraded" and titles[-1] == "outcome told"
     assert "450 > 300 ms" in document["steps"][0]["text"]
     assert [step["since_start_ms"] for step in document["steps"]] == pytest.approx([0, 20, 40, 60, 80])
-    assert desk.ask(TimelineAsked("e-1")) == document
+    assert desk.ask(Query("timeline", ("e-1",))) == document
 
 
 def test_a_scaling_nobody_knows_is_said_to_be_unknown() -> None:
-    with pytest.raises(AskError, match="not known") as caught:
-        Desk().ask(TimelineAsked("nothing"))
+    with pytest.raises(QueryError, match="not known") as caught:
+        Desk().ask(Query("timeline", ("nothing",)))
     assert caught.value.status == 404
 
 
@@ -200,10 +200,10 @@ def test_latency_and_limit_of_a_workload_come_together_and_then_only_what_is_new
     used = ContainerUse(workload_id=WORKLOAD, usage=Amount(cpu=900, memory=64), limits=Limits(cpu_limit=1000))
     desk.hear(ContainerMetrics(node=NODE, containers=(used,)))
 
-    first = desk.ask(SeriesAsked(NODE, WORKLOAD, 0))
+    first = desk.ask(Query("series", (NODE, WORKLOAD, 0)))
     desk.pass_time(1)
     desk.hear(AppMetrics(node=NODE, workload_id=WORKLOAD, latency_ms=120))
-    later = desk.ask(SeriesAsked(NODE, WORKLOAD, START.epoch_ms))
+    later = desk.ask(Query("series", (NODE, WORKLOAD, START.epoch_ms)))
 
     assert first["measured"]["latency_ms"] == [450]
     assert (first["used"]["cpu_use"], first["used"]["cpu_limit"]) == ([900], [1000])
@@ -218,8 +218,8 @@ def test_latency_and_limit_of_a_workload_come_together_and_then_only_what_is_new
 
 
 def test_measures_of_a_workload_nobody_knows_are_refused_and_make_no_room_for_it() -> None:
-    with pytest.raises(AskError) as caught:
-        Desk().ask(SeriesAsked(NODE, "ghost", 0))
+    with pytest.raises(QueryError) as caught:
+        Desk().ask(Query("series", (NODE, "ghost", 0)))
     assert caught.value.status == 404
 
 
@@ -301,7 +301,7 @@ def test_the_chart_of_a_container_has_what_its_application_measures_under_the_co
         AppMetrics(node=NODE, workload_id="f" * 64, latency_ms=450),
     )
 
-    assert desk.ask(SeriesAsked(NODE, WORKLOAD, 0))["measured"]["latency_ms"] == [450]
+    assert desk.ask(Query("series", (NODE, WORKLOAD, 0)))["measured"]["latency_ms"] == [450]
 
 
 def test_where_names_are_proved_the_page_asks_below_its_own() -> None:
@@ -325,11 +325,11 @@ def test_where_names_are_proved_nobody_changes_on_the_page_what_another_asked() 
     )
     by_hand = asked.model_copy(update={"action_id": "cli-1", "cause": Cause(type=CauseType.CLI)})
     desk.hear(signed(asked, DECIDER), signed(by_hand, "cli/alice"))
-    before = [desk.ask(TimelineAsked(key)) for key in ("e-1", "cli-1")]
+    before = [desk.ask(Query("timeline", (key,))) for key in ("e-1", "cli-1")]
     assert [document["steps"][0]["who"] for document in before] == ["policy_manager", "cli"]
 
     for action_id in ("act-e-1", "cli-1", "another"):
         forged = asked.model_copy(update={"action_id": action_id, "target": Limits(cpu_limit=1), "dry_run": True})
         desk.hear(forged, signed(forged, "cli/mallory"))
 
-    assert [desk.ask(TimelineAsked(key)) for key in ("e-1", "cli-1")] == before
+    assert [desk.ask(Query("timeline", (key,))) for key in ("e-1", "cli-1")] == before

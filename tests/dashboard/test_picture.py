@@ -11,7 +11,7 @@ from components.common.http_settings import FormUse
 from components.tools import dashboard
 from components.tools.dashboard import picture as shown
 from components.tools.dashboard.picture import difference, sections_of
-from components.tools.dashboard.stream import FRAMES_WAITING_MAX, Stream
+from components.tools.dashboard.web import FRAMES_WAITING_MAX, Stream
 from components.tools.overview.overview import Overview
 from components.tools.overview.timeline import Timelines
 from schemas.enums import Reason, SyncState
@@ -29,14 +29,14 @@ def test_a_difference_leads_from_any_picture_to_any_other_of_the_same_sections(
     change = difference(before, after)
 
     made = {section: dict(rows) for section, rows in before.items()}
-    for section, keys in change.gone.items():
+    for section, keys in change["gone"].items():
         for key in keys:
             del made[section][key]
-    for section, rows in change.put.items():
+    for section, rows in change["put"].items():
         made.setdefault(section, {}).update(rows)
 
     assert made == {section: rows for section, rows in after.items() if rows or section in before}
-    assert bool(change) == (made != before)
+    assert any(change.values()) == (made != before)
 
 
 def test_of_too_many_workloads_those_in_trouble_are_shown() -> None:
@@ -54,11 +54,11 @@ def test_of_too_many_workloads_those_in_trouble_are_shown() -> None:
 
 def test_a_browser_that_does_not_keep_up_is_cut_off_and_keeps_no_more_memory() -> None:
     async def slow() -> tuple[int, bool]:
-        stream = Stream(asyncio.get_running_loop())
+        stream = Stream()
         for number in range(FRAMES_WAITING_MAX * 4):
             stream.send(b"%d" % number)
         await asyncio.sleep(0)
-        stream.close()
+        stream.send(None)
         return len([frame async for frame in stream.frames()]), stream.cut_off
 
     assert asyncio.run(slow()) == (0, True)
@@ -66,10 +66,10 @@ def test_a_browser_that_does_not_keep_up_is_cut_off_and_keeps_no_more_memory() -
 
 def test_a_browser_that_keeps_up_gets_everything_in_order() -> None:
     async def quick() -> list[bytes]:
-        stream = Stream(asyncio.get_running_loop())
+        stream = Stream()
         for number in range(FRAMES_WAITING_MAX - 1):
             stream.send(b"%d" % number)
-        stream.close()
+        stream.send(None)
         return [frame async for frame in stream.frames()]
 
     assert asyncio.run(quick()) == [b"%d" % number for number in range(FRAMES_WAITING_MAX - 1)]

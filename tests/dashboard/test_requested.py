@@ -1,7 +1,7 @@
 """The form as the bus hears it: said like any client's action, repeated until answered, bounded, switched off."""
 
 from components.common.http_settings import FormUse
-from components.tools.dashboard.items import AskError
+from components.tools.dashboard.items import QueryError
 from components.tools.dashboard.requested import OPEN_MAX, PATIENCE_S
 from schemas.enums import CauseType, OnShortage
 from schemas.limits import Limits
@@ -45,7 +45,7 @@ def test_the_form_keeps_only_so_much_under_way() -> None:
 
     answer, said = desk.submit()
 
-    assert isinstance(answer, AskError) and answer.status == 429
+    assert isinstance(answer, QueryError) and answer.status == 429
     assert said == []
     desk.hear(refused("web-1"))
     assert len(desk.submit()[1]) == 1, "one has ended, so there is room"
@@ -55,7 +55,7 @@ def test_switched_off_the_form_still_asks_but_never_scales() -> None:
     desk = Desk(form_use=FormUse.ASK)
 
     answer, said = desk.submit()
-    assert isinstance(answer, AskError) and answer.status == 403
+    assert isinstance(answer, QueryError) and answer.status == 403
     assert said == []
 
     _, (asked,) = desk.submit(dry_run=True)
@@ -64,6 +64,6 @@ def test_switched_off_the_form_still_asks_but_never_scales() -> None:
 
 def test_a_form_that_means_nothing_is_told_what_to_write() -> None:
     answer, said = Desk().submit(cpu="fast")
-    assert isinstance(answer, AskError) and answer.status == 422
+    assert isinstance(answer, QueryError) and answer.status == 422
     assert "'fast' is no CPU quantity" in str(answer)
     assert said == []

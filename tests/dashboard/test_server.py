@@ -21,8 +21,7 @@ from components.common.settings import Settings
 from components.tools.dashboard import build, server
 from components.tools.dashboard.gate import HEADERS
 from components.tools.dashboard.server import PortTakenError
-from components.tools.dashboard.stream import STREAMS_MAX
-from components.tools.dashboard.web import BODY_BYTES_MAX
+from components.tools.dashboard.web import BODY_BYTES_MAX, STREAMS_MAX
 from schemas.enums import ActionOutcome, Phase, Reason, TaskState
 from schemas.scaling import ScalingStatus
 from tests.dashboard.desk import NODE, WORKLOAD, capacity, state

@@ -106,7 +106,7 @@ def watchers(**by_name: str) -> list[str]:
     for name, now in by_name.items():
         for one in ("ready", now):
             overview.hear(component(Role.MONITORING_SERVER, names[name], one))
-    return [str(need) for need in attention(overview)]
+    return [need.text for need in attention(overview)]
 
 
 @pytest.mark.parametrize("now", ["lost", "disconnected", "init"])
@@ -155,7 +155,7 @@ def test_what_is_cleared_is_gone() -> None:
 
 
 def words(*said: Message | Cleared) -> list[str]:
-    return [str(need) for need in attention(seen(*said))]
+    return [need.text for need in attention(seen(*said))]
 
 
 def test_a_part_that_goes_on_after_a_general_pause_is_not_all_is_well() -> None:
@@ -221,7 +221,7 @@ def test_an_action_that_waits_for_long_is_called_to_attention() -> None:
 
     assert attention(overview, 11_000) == []
     (need,) = attention(overview, 19_000)
-    assert str(need) == "cam · hpc-1 · waits 9 s: no CPU left on its node"
+    assert need.text == "cam · hpc-1 · waits 9 s: no CPU left on its node"
     assert (need.node, need.workload) == ("hpc-1", "cam")
 
 
@@ -253,7 +253,7 @@ def test_dead_letters_are_called_to_attention_while_they_are_fresh() -> None:
     overview.hear(letter, 2_000)
 
     (need,) = attention(overview, 3_000)
-    assert str(need) == "policy_manager could not use 2 messages, the last on perf/degraded: undecodable"
+    assert need.text == "policy_manager could not use 2 messages, the last on perf/degraded: undecodable"
     assert attention(overview, 3_600_000) == []
 
 

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import pytest
 
 from components.tools.overview.events import Level
-from components.tools.overview.steps import tell
+from components.tools.overview.steps import step_of
 from components.tools.overview.timeline import STEPS_MAX, Timeline, Timelines
 from schemas.enums import (
     ActionOutcome,
@@ -249,7 +249,7 @@ def test_a_listener_that_comes_late_begins_with_what_it_hears_first() -> None:
 def test_answers_and_states_that_belong_to_nothing_known_are_left_out() -> None:
     stray = ActualReply(in_reply_to="x", verdict=Verdict.FAILED, sync_state=SyncState.FAILED)
 
-    assert len(folded([stray, state(SyncState.FAILED), outcome()])) == 0
+    assert list(folded([stray, state(SyncState.FAILED), outcome()])) == []
 
 
 def test_retained_states_at_the_start_are_no_steps() -> None:
@@ -306,5 +306,5 @@ def test_a_flood_under_one_id_is_cut_but_its_end_is_kept() -> None:
 
 def test_who_asked_is_told_where_it_is_known() -> None:
     accepted = status(Phase.ACCEPTED)
-    assert tell(accepted).text == ""
-    assert tell(accepted.model_copy(update={"asked_by": "cli/alice"})).text == "for cli/alice"
+    assert step_of(accepted).text == ""
+    assert step_of(accepted.model_copy(update={"asked_by": "cli/alice"})).text == "for cli/alice"

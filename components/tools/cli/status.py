@@ -17,10 +17,10 @@ from components.tools.cli.journals import add_journals
 from components.tools.cli.policies import show_policies
 from components.tools.cli.screen import STYLE_OF_LEVEL, ago, console, printable, show_table, styled
 from components.tools.overview.attention import Need, attention, grouped
+from components.tools.overview.conditions import presence_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.rows import node_rows, workload_row
-from components.tools.overview.standing import presence_of
 from components.tools.overview.words import describe, for_people, joined, natural
 from schemas.metrics import ContainerMetrics
 from schemas.operations import DeadLetter
@@ -161,6 +161,6 @@ def _actions(seen: Overview, screen: Console, wanted: Wanted) -> None:
 def _components(seen: Overview, screen: Console) -> None:
     rows = []
     for (component, instance), status in sorted(seen.components.items()):
-        standing = presence_of(status)
-        rows.append((component, instance, Text(standing.word, STYLE_OF_LEVEL[standing.level]), status.version))
+        condition = presence_of(status)
+        rows.append((component, instance, Text(condition.word, STYLE_OF_LEVEL[condition.level]), status.version))
     show_table(screen, "components", ("COMPONENT", "INSTANCE", "STATE", "VERSION"), rows)

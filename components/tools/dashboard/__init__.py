@@ -7,7 +7,7 @@ from components.common.settings import Settings
 from components.tools.dashboard.dashboard import Dashboard
 from components.tools.dashboard.gate import Gate
 from components.tools.dashboard.server import PageServer
-from components.tools.dashboard.web import application
+from components.tools.dashboard.web import Application
 
 
 def build(settings: Settings, post: Callable[[object], None]) -> Dashboard:
@@ -15,8 +15,7 @@ def build(settings: Settings, post: Callable[[object], None]) -> Dashboard:
     page = settings.dashboard
     if not page.served:
         raise ValueError("the web page is switched off: [dashboard] port is 0")
-    gate = Gate((page.host, *page.names))
-    app = application(post, gate)
+    app = Application(post, Gate((page.host, *page.names)))
     return Dashboard(
         PageServer(page.socket or (page.host, page.port), app),
         lambda: f"web-{uuid.uuid4().hex}",

@@ -1,4 +1,4 @@
-"""The component: hears everything, shows the picture to who watches, and says what the form asks for."""
+"""The component: hears everything, shows the picture to browsers, and publishes what the form asks for."""
 
 import json
 import math
@@ -13,18 +13,8 @@ from broker.bus import Delivery, Subscription
 from components.common.by_hand import action_of
 from components.common.component import Component, Instant, Output
 from components.common.http_settings import FormUse
-from components.tools.dashboard.items import (
-    Asked,
-    AskError,
-    Document,
-    Joined,
-    Left,
-    Listener,
-    ScalingAsked,
-    SeriesAsked,
-    TimelineAsked,
-)
-from components.tools.dashboard.picture import Sections, difference, sections_of, timeline_document, timeline_row
+from components.tools.dashboard.items import Document, Query, QueryError, Viewer
+from components.tools.dashboard.picture import Sections, difference, sections_of, timeline_row
 from components.tools.dashboard.requested import Requested
 from components.tools.overview.overview import HEARD, Overview
 from components.tools.overview.steps import CHAIN
@@ -37,7 +27,7 @@ from schemas.topics import TOPICS, Role
 SHOW_EVERY_S: Final = 0.5
 """Changes are shown at most so often."""
 LARGE: Final = 500
-"""Workloads from which on they are shown less often, since a picture is more work."""
+"""With more workloads changes are shown less often, since each picture is more work."""
 
 BEAT_EVERY_S: Final = 5.0
 """A sign of life when nothing changes, so that a page knows that its picture is of now."""
@@ -81,7 +71,7 @@ class Server(Protocol):
 
 
 class Dashboard(Component):
-    """Only looks, but for the form: what that asks for is said as any client would say it."""
+    """Only shows. An action from the form is published as any client would publish it."""
 
     role = Role.DASHBOARD
     onlooker = True
@@ -90,7 +80,7 @@ class Dashboard(Component):
     def __init__(
         self, server: Server, new_id: Callable[[], str], *, form_use: FormUse, signs: bool = False
     ) -> None:
-        """`signs` has actions said below the page's own name, as a broker with rules for it allows."""
+        """With `signs` it publishes actions below its own name, as a locked broker demands."""
         self.asked_total: Counter[str] = Counter()
         """Forms sent as actions, by kind: dry_run, scaling."""
         self._server = server
@@ -101,7 +91,7 @@ class Dashboard(Component):
         self._timelines = Timelines()
         self._requested = Requested()
         self._shown: Sections = {}
-        self._listeners: dict[Listener, None] = {}
+        self._viewers: set[Callable[[bytes], None]] = set()
         self._connections = 0
         self._clock = FineClock()
         self._heard_ms = 0
@@ -123,7 +113,7 @@ class Dashboard(Component):
         return []
 
     def connected(self, now: Instant) -> list[Output]:
-        """What was asked for again; and after the first time, something may have been missed."""
+        """Repeat the open actions. After a lost connection, messages may have been missed."""
         if self._connections:
             self._seen.reconnected(now.epoch_ms)
         self._connections += 1
@@ -141,24 +131,26 @@ class Dashboard(Component):
         match item:
             case Delivery():
                 self._hear(item, now)
-            case Joined(listener):
-                self._join(listener, now)
-            case Left(listener):
-                self._listeners.pop(listener, None)
-            case Asked():
+            case Viewer(send, watches=True):
+                self._show(now)  # so that all others are where the newcomer begins
+                self._viewers.add(send)
+                send(self._frame("picture", {"put": self._shown}, now))
+            case Viewer(send):
+                self._viewers.discard(send)
+            case Query() if not item.answer.done():  # else nobody waits any more
                 return self._answer(item, now)
         return []
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
         """A message that cannot be shown troubles nobody else; a question gets its answer."""
         del now
-        if isinstance(item, Asked) and not item.answer.done():
-            item.answer.set_exception(AskError(f"that failed: {type(error).__name__}: {error}", 500))
+        if isinstance(item, Query) and not item.answer.done():
+            item.answer.set_exception(QueryError(f"that failed: {type(error).__name__}: {error}", 500))
         return []
 
     def tick(self, now: Instant) -> list[Output]:
         """Show what changed; repeat what was asked for and is not answered."""
-        if self._listeners and now.monotonic >= self._show_at:
+        if self._viewers and now.monotonic >= self._show_at:
             self._show(now)
         return list(self._requested.due(now))
 
@@ -169,7 +161,7 @@ class Dashboard(Component):
     def samples(self) -> Iterable[Metric]:
         """How many browsers watch, and what they asked for."""
         yield GaugeMetricFamily(
-            "piriscale_dashboard_watching", "Browsers that watch the web page now", len(self._listeners)
+            "piriscale_dashboard_watching", "Browsers that watch the web page now", len(self._viewers)
         )
         asked = CounterMetricFamily(
             "piriscale_dashboard_actions", "Actions that were asked for on the web page", labels=("kind",)
@@ -191,87 +183,71 @@ class Dashboard(Component):
             self._requested.hear(message)
         self._heard_ms = now.epoch_ms
 
-    def _join(self, listener: Listener, now: Instant) -> None:
-        self._show(now)  # so that all others are where the newcomer begins
-        self._listeners[listener] = None
-        listener.send(_frame("picture", {"now": now.epoch_ms, "heard": self._heard_ms, "put": self._shown}))
-
     def _show(self, now: Instant) -> None:
         self._show_at = now.monotonic + SHOW_EVERY_S * max(1, len(self._seen.workloads) / LARGE)
         sections = sections_of(self._seen, self._timelines, self._form_use, now.epoch_ms)
         sections["requested"] = self._requested.rows()
         change = difference(self._shown, sections)
         self._shown = sections
-        if not self._listeners or not (change or now.monotonic >= self._beat_at):
-            return
-        self._beat_at = now.monotonic + BEAT_EVERY_S
-        frame = _frame(
-            "change", {"now": now.epoch_ms, "heard": self._heard_ms, "put": change.put, "gone": change.gone}
-        )
-        for listener in self._listeners:
-            listener.send(frame)
+        if self._viewers and (any(change.values()) or now.monotonic >= self._beat_at):
+            self._beat_at = now.monotonic + BEAT_EVERY_S
+            frame = self._frame("change", change, now)
+            for send in self._viewers:
+                send(frame)
 
-    def _answer(self, asked: Asked, now: Instant) -> list[Output]:
-        if asked.answer.done():  # nobody waits any more
-            return []
-        outputs: list[Output] = []
+    def _frame(self, event: str, body: Document, now: Instant) -> bytes:
+        body = {"now": now.epoch_ms, "heard": self._heard_ms, **body}
+        text = json.dumps(body, ensure_ascii=False, separators=(",", ":"), default=vars)
+        return f"event: {event}\ndata: {text}\n\n".encode(errors="replace")
+
+    def _answer(self, query: Query, now: Instant) -> list[Output]:
         try:
-            match asked:
-                case SeriesAsked():
-                    document = self._series(asked, now)
-                case TimelineAsked():
-                    document = self._timeline(asked)
-                case ScalingAsked():
-                    document = self._scale(asked, now, outputs)
-        except AskError as error:
-            asked.answer.set_exception(error)
-        else:
-            asked.answer.set_result(document)
-        return outputs
+            if query.kind == "scale":
+                action = self._scale(now, *query.arguments)
+                query.answer.set_result({"action_id": action.action_id})
+                return [action]
+            read = self._series if query.kind == "series" else self._timeline
+            query.answer.set_result({"now": now.epoch_ms, **read(*query.arguments)})
+        except QueryError as error:
+            query.answer.set_exception(error)
+        return []
 
-    def _series(self, asked: SeriesAsked, now: Instant) -> Document:
-        key = (asked.node, asked.workload)
-        if key not in self._seen.workloads:
-            raise AskError(f"{asked.workload} on {asked.node} is not known", 404)
-        marks = [timeline_row(line) for line in self._timelines.of(*key)[:MARKS_MAX]]
-        series = self._seen.history.follow(*key)
+    def _series(self, node: str, workload: str, after_ms: int) -> Document:
+        if (node, workload) not in self._seen.workloads:
+            raise QueryError(f"{workload} on {node} is not known", 404)
+        marks = map(timeline_row, self._timelines.of(node, workload))
+        series = self._seen.history.follow(node, workload)
         return {
-            "measured": series.measured.since(asked.after_ms),
-            "used": series.used.since(asked.after_ms),
+            "measured": series.measured.since(after_ms),
+            "used": series.used.since(after_ms),
             "thresholds": series.thresholds,
-            "now": now.epoch_ms,
-            "marks": [mark for mark in marks if mark["scaled"]],
+            "marks": [mark for mark in marks if mark["scaled"]][:MARKS_MAX],
         }
 
-    def _timeline(self, asked: TimelineAsked) -> Document:
-        line = self._timelines.get(asked.key)
-        if line is None:
-            raise AskError("this scaling is not known, or not any more", 404)
-        return timeline_document(line)
+    def _timeline(self, key: str) -> Document:
+        if (line := self._timelines.get(key)) is None:
+            raise QueryError("this scaling is not known, or not any more", 404)
+        steps = [vars(step) for step in line.steps]
+        return {**timeline_row(line), "timings_ms": line.timings_ms, "left_out": line.left_out, "steps": steps}
 
-    def _scale(self, asked: ScalingAsked, now: Instant, outputs: list[Output]) -> Document:
+    def _scale(self, now: Instant, form: Document) -> ScalingAction:
         if self._form_use is FormUse.NOTHING:
-            raise AskError(
+            raise QueryError(
                 "this page only shows, since the broker wants certificates and this port wants nothing: use "
                 "[dashboard] socket",
                 403,
             )
-        dry_run = asked.form.get("dry_run")
+        dry_run = form.get("dry_run")
         if not isinstance(dry_run, bool):
-            raise AskError("dry_run: say true or false", 422)
+            raise QueryError("dry_run: say true or false", 422)
         if not dry_run and self._form_use is not FormUse.SCALE:
-            raise AskError("scaling from this page is switched off: [dashboard] scale_form", 403)
+            raise QueryError("scaling from this page is switched off: [dashboard] scale_form", 403)
         try:
-            action = action_of(asked.form, self._new_id(), CauseType.EXTERNAL)
+            action = action_of(form, self._new_id(), CauseType.EXTERNAL)
         except ValueError as error:
-            raise AskError(str(error), 422) from error
+            raise QueryError(str(error), 422) from error
         if self._signs:
             action = signed(action, f"{self.role}/{self.instance}")
-        outputs.append(self._requested.send(action, now))
+        self._requested.send(action, now)
         self.asked_total["dry_run" if action.dry_run else "scaling"] += 1
-        return {"action_id": action.action_id}
-
-
-def _frame(event: str, body: Document) -> bytes:
-    text = json.dumps(body, ensure_ascii=False, separators=(",", ":"), default=vars)
-    return f"event: {event}\ndata: {text}\n\n".encode(errors="replace")
+        return action

@@ -1,8 +1,8 @@
-"""Who may ask: requests to a name of ours, from our own page. And what browsers may do with what they get.
+"""Which requests are answered, and what browsers may do with the answers.
 
-The page has no login: on loopback whoever can reach the port may use it. But the pages of strangers, in a browser
-on this machine, must not. They can send requests here, so what changes anything must come from our own origin; and
-they can let their own host name point here (DNS rebinding), so only names that we know are answered.
+The page has no login: whoever reaches the port may use it. But a foreign web page in a browser here must not.
+- It can send requests to us. So a request that changes anything must come from our own origin.
+- It can point its own host name at us (DNS rebinding). So we answer only under names that we know.
 """
 
 import ipaddress

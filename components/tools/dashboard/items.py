@@ -1,67 +1,35 @@
-"""What the web server gives the component: who listens, and what browsers ask."""
+"""What the web server's thread and the component hand to each other."""
 
+from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Any, Literal
 
 Document = dict[str, Any]
 """A JSON map."""
 
 
-class Listener(Protocol):
-    """A browser that watches. `send` may be called from any thread and never blocks."""
+@dataclass(frozen=True)
+class Viewer:
+    """A browser begins or ends to watch."""
 
-    def send(self, frame: bytes) -> None:
-        """Put a frame of the event stream on its way; one that does not keep up is cut off."""
+    send: Callable[[bytes], None]
+    """Gives it a frame of the event stream. Works from any thread, and never blocks."""
+    watches: bool
 
 
 @dataclass(frozen=True)
-class Joined:
-    """Somebody watches from now on."""
+class Query:
+    """A request of a browser. `kind` names the method of the component that answers it."""
 
-    listener: Listener
-
-
-@dataclass(frozen=True)
-class Left:
-    """Somebody watches no more."""
-
-    listener: Listener
+    kind: Literal["series", "timeline", "scale"]
+    arguments: tuple[Any, ...]
+    answer: "Future[Document]" = field(default_factory=Future, compare=False)
 
 
-class AskError(Exception):
-    """A question that cannot be answered now; the text says why, the status is that of HTTP."""
+class QueryError(Exception):
+    """A request is refused. The text says why; the status is that of HTTP."""
 
     def __init__(self, text: str, status: int) -> None:
         super().__init__(text)
         self.status = status
-
-
-@dataclass(frozen=True, kw_only=True)
-class Asked:
-    """A question of a browser."""
-
-    answer: "Future[Document]" = field(default_factory=Future, compare=False)
-
-
-@dataclass(frozen=True)
-class SeriesAsked(Asked):
-    """What was measured of a workload, later than a moment (UTC epoch ms)."""
-
-    node: str
-    workload: str
-    after_ms: int
-
-
-@dataclass(frozen=True)
-class TimelineAsked(Asked):
-    """All steps of one scaling, by the key of its time line or an id of its messages."""
-
-    key: str
-
-
-@dataclass(frozen=True)
-class ScalingAsked(Asked):
-    """A form to be sent as an action, as `action_of` reads it, with whether it is only asked."""
-
-    form: Document

@@ -1,16 +1,16 @@
 """The picture as the page gets it: rows by section and key, and what of them changed since the last time."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import replace
 from typing import Any, Final
 
 from components.common.http_settings import FormUse
-from components.tools.overview.attention import Need, attention, grouped
+from components.tools.overview.attention import attention, grouped
+from components.tools.overview.conditions import presence_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
 from components.tools.overview.relief import changed, result_of
 from components.tools.overview.rows import node_rows, workload_row
-from components.tools.overview.standing import presence_of
 from components.tools.overview.timeline import Timeline, Timelines
 from components.tools.overview.words import dotted, for_people, root_reason
 from schemas.enums import SyncState
@@ -28,19 +28,8 @@ Row = Any
 Sections = dict[str, dict[str, Row]]
 
 
-@dataclass(frozen=True)
-class Change:
-    """Rows that are new or different, and keys of rows that are gone, by section."""
-
-    put: Sections
-    gone: dict[str, list[str]]
-
-    def __bool__(self) -> bool:
-        return bool(self.put or self.gone)
-
-
-def difference(before: Sections, after: Sections) -> Change:
-    """What leads from one picture to the other."""
+def difference(before: Sections, after: Sections) -> dict[str, Any]:
+    """The rows that are new or changed, and the keys of those that are gone, by section."""
     put: Sections = {}
     gone: dict[str, list[str]] = {}
     for section, rows in after.items():
@@ -49,12 +38,13 @@ def difference(before: Sections, after: Sections) -> Change:
             put[section] = changes
         if lost := [key for key in known if key not in rows]:
             gone[section] = lost
-    return Change(put, gone)
+    return {"put": put, "gone": gone}
 
 
 def sections_of(seen: Overview, timelines: Timelines, form_use: FormUse, now_ms: int) -> Sections:
     """The whole picture of this moment."""
     needs = attention(seen, now_ms)
+    groups = grouped(needs)[:ATTENTION_SHOWN]
     return {
         "about": {
             "page": {
@@ -68,7 +58,7 @@ def sections_of(seen: Overview, timelines: Timelines, form_use: FormUse, now_ms:
                 "simulated": any(info.simulated for info in seen.infos.values()),
             }
         },
-        "attention": {"all": {"items": [_need(need) for need in grouped(needs)[:ATTENTION_SHOWN]]}},
+        "attention": {"all": {"items": [replace(one, members=one.members[:MEMBERS_SHOWN]) for one in groups]}},
         "nodes": {row.node: row for row in node_rows(seen)},
         "workloads": {"/".join(key): workload_row(seen, key, now_ms) for key in _shown(seen)},
         "timelines": {line.key: timeline_row(line) for line in timelines},
@@ -76,18 +66,12 @@ def sections_of(seen: Overview, timelines: Timelines, form_use: FormUse, now_ms:
         "components": {
             f"{component}/{instance}": {
                 "name": component if instance == "main" else f"{component} {instance}",
-                "standing": presence_of(status),
+                "condition": presence_of(status),
                 "version": status.version,
             }
             for (component, instance), status in sorted(seen.components.items())
         },
     }
-
-
-def _need(need: Need) -> Row:
-    members = [_need(one) for one in need.members[:MEMBERS_SHOWN]]
-    about = {"node": need.node, "workload": need.workload, "members": members}
-    return {"key": need.key, "text": need.text, "level": need.level, **about}
 
 
 def _shown(seen: Overview) -> Iterable[Key]:
@@ -121,15 +105,4 @@ def timeline_row(line: Timeline) -> dict[str, Any]:
         "change": done,
         "text": dotted(done or (asked and f"asked {asked}"), result_of(line.effect)),
         "steps": len(line.steps),
-    }
-
-
-def timeline_document(line: Timeline) -> dict[str, Any]:
-    """One scaling with every step."""
-    timings = {phase: round(ms, 2) for phase, ms in line.timings_ms.items()}
-    return {
-        **timeline_row(line),
-        "timings_ms": timings,
-        "left_out": line.left_out,
-        "steps": [vars(step) for step in line.steps],
     }

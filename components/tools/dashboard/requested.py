@@ -1,11 +1,11 @@
-"""What the form asked for: said again until its final status comes, or until nobody can be expected to answer."""
+"""The actions of the form. Each is repeated until its final status comes, or its time is up."""
 
 from collections.abc import Iterable
 from typing import Final
 
 from components.common.component import Instant
 from components.common.repeater import Repeater
-from components.tools.dashboard.items import AskError
+from components.tools.dashboard.items import QueryError
 from components.tools.overview.events import LEVEL_OF_OUTCOME, Level
 from components.tools.overview.words import describe_actual, for_people, joined, lasting
 from schemas.message import Message
@@ -41,9 +41,9 @@ class Requested:
         self._rows: dict[str, Row] = {}
 
     def send(self, action: ScalingAction, now: Instant) -> Message:
-        """Begin to ask. Raises AskError when too much is under way."""
+        """Begin to ask. Raises QueryError when too much is under way."""
         if len(self._open) >= OPEN_MAX:
-            raise AskError(f"{OPEN_MAX} actions of this page are under way already; wait for one to end", 429)
+            raise QueryError(f"{OPEN_MAX} actions of this page are under way already; wait for one to end", 429)
         self._open[action.action_id] = now.monotonic + action.wait_s + PATIENCE_S
         self._rows[action.action_id] = _SENT
         return self._repeater.repeat(action.action_id, action, now.monotonic)
@@ -52,7 +52,7 @@ class Requested:
         """Note an answer; the final one ends the repeating."""
         if status.action_id not in self._open:
             return
-        self._rows[status.action_id] = _told(status)
+        self._rows[status.action_id] = _row(status)
         if status.final:
             self._repeater.answered(status.action_id)
             del self._open[status.action_id]
@@ -77,7 +77,7 @@ class Requested:
         return dict(self._rows)
 
 
-def _told(status: ScalingStatus) -> Row:
+def _row(status: ScalingStatus) -> Row:
     kind = "What if: " if status.dry_run else ""
     if status.outcome is None:
         text = for_people(joined(status.reason, status.message))

@@ -11,11 +11,11 @@ from typing import Final
 import uvicorn
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
-from components.tools.dashboard.web import Guarded
+from components.tools.dashboard.web import Application
 
 CONNECTIONS_MAX: Final = 128
 SPARE: Final = 16
-"""Of them, for who comes next."""
+"""So many of them stay free for new clients."""
 REQUEST_WITHIN_S: Final = 5.0
 """From the first byte, or the connection, to the end of a request's headers."""
 HEADER_BYTES_MAX: Final = 16 * 1024
@@ -25,21 +25,21 @@ BACKLOG: Final = 64
 SOCKET_MODE: Final = 0o660
 
 
-class _Patience(H11Protocol):
-    """A connection that has so long for each request, and that makes room for others when there are too many."""
+class _Connection(H11Protocol):
+    """A connection with a deadline for each request. If there are too many, one makes room."""
 
     _deadline: asyncio.TimerHandle | None = None
     since = 0.0
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
-        """Take one more, if need be in the place of the oldest that asks nothing, or else of who reads slowly."""
+        """Accept it. Idle connections make room first, and event streams last."""
         others = [
-            each for each in self.connections if isinstance(each, _Patience) and not each.transport.is_closing()
+            each for each in self.connections if isinstance(each, _Connection) and not each.transport.is_closing()
         ]
         super().connection_made(transport)
         self.since = self.loop.time()
         if len(others) >= CONNECTIONS_MAX - SPARE:
-            min(others, key=lambda each: (not each.asks_nothing, each.watches, each.since)).transport.abort()
+            min(others, key=lambda each: (not each.idle, each.watches, each.since)).transport.abort()
         self._await_request()
 
     def data_received(self, data: bytes) -> None:
@@ -54,16 +54,16 @@ class _Patience(H11Protocol):
 
     @property
     def watches(self) -> bool:
-        """Whether it is an event stream; there are few, and who does not keep up is cut off."""
+        """Whether it is an event stream."""
         return self.scope is not None and self.scope["path"] == "/api/events"
 
     @property
-    def asks_nothing(self) -> bool:
+    def idle(self) -> bool:
         """Whether no request of it is complete and under way."""
         return self.cycle is None or self.cycle.response_complete
 
     def _await_request(self) -> None:
-        if not self.asks_nothing:
+        if not self.idle:
             self._settle()
         elif self._deadline is None:
             self._deadline = self.loop.call_later(REQUEST_WITHIN_S, self.transport.abort)
@@ -81,27 +81,27 @@ class PortTakenError(OSError):
 class _Server(uvicorn.Server):
     """Sleeps until it is ended. Uvicorn itself would wake up ten times a second."""
 
-    def __init__(self, config: uvicorn.Config, app: Guarded) -> None:
+    def __init__(self, config: uvicorn.Config, app: Application) -> None:
         super().__init__(config)
         self.ended: Future[None] = Future()
         self._app = app
 
     async def main_loop(self) -> None:
         await asyncio.wrap_future(self.ended)
-        self._app.streams.end()
+        self._app.end_streams()
 
 
 class PageServer:
     """Serves one application until it is stopped."""
 
-    def __init__(self, place: Path | tuple[str, int], app: Guarded) -> None:
+    def __init__(self, place: Path | tuple[str, int], app: Application) -> None:
         """Open a Unix socket, or a host's port (0: a free one). Raises PortTakenError."""
         self._file = place if isinstance(place, Path) else None
         self._socket = _unix_socket(place) if isinstance(place, Path) else _port(*place)
         config = uvicorn.Config(
             app,
             loop="none",
-            http=_Patience,
+            http=_Connection,
             ws="none",
             lifespan="off",
             interface="asgi3",
@@ -153,7 +153,7 @@ def _port(host: str, port: int) -> socket.socket:
 
 
 def _unix_socket(path: Path) -> socket.socket:
-    """Listen on a file for its owner and its group, which is that of its folder where that has the setgid bit."""
+    """Listen on a file that its owner and its group may open."""
     opened = socket.socket(socket.AF_UNIX)
     try:
         if path.is_socket() and not _listens(path):

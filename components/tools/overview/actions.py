@@ -13,20 +13,20 @@ OPEN_MAX: Final = 10_000
 
 ENDED_MAX: Final = 200
 DOUBT_MS: Final = 60_000
-"""How long an action is shown of which nothing was heard since the connection came back."""
+"""After a lost connection, an action without news is shown for this long."""
 
 _WAITING: Final = (Phase.ACCEPTED, Phase.WAITING)
 
 
 @dataclass(frozen=True)
-class ActionSeen:
+class OpenAction:
     """One action: its latest status, what it is to reach if that is known, and since when (own clock, UTC ms)."""
 
     status: ScalingStatus
     began_ms: int
     target: Limits | None = None
     doubted_ms: int | None = None
-    """When the connection came back last, since which nothing was heard of it."""
+    """When the connection came back, if there was no news of the action since."""
 
     @property
     def waiting(self) -> bool:
@@ -38,7 +38,7 @@ class Actions:
     """All actions heard of that have not ended."""
 
     def __init__(self) -> None:
-        self._open: dict[str, ActionSeen] = {}
+        self._open: dict[str, OpenAction] = {}
         self._on: dict[Key, str] = {}
         self._ended: Recent[str] = Recent(ENDED_MAX)
 
@@ -50,23 +50,23 @@ class Actions:
             self._ended.add(status.action_id)
         elif status.action_id not in self._ended and (known or len(self._open) < OPEN_MAX):
             began_ms = known.began_ms if known else now_ms - round(sum(status.timings_ms.values()))
-            self._put(ActionSeen(status, began_ms, known.target if known else status.desired))
+            self._put(OpenAction(status, began_ms, known.target if known else status.desired))
 
     def accepted(self, action: ScalingAction, at_ms: int, status: ScalingStatus) -> None:
-        """An action known from the journal of who carries it out, with a status that says so much."""
+        """Take an open action from ActionController's journal."""
         if action.action_id not in self._open and len(self._open) < OPEN_MAX:
-            self._put(ActionSeen(status, at_ms, action.target))
+            self._put(OpenAction(status, at_ms, action.target))
 
     def doubt(self, now_ms: int) -> None:
         """Ends may have been missed: what is not heard of again is dropped after a while."""
         for action_id, seen in self._open.items():
             self._open[action_id] = replace(seen, doubted_ms=now_ms)
 
-    def on(self, key: Key) -> ActionSeen | None:
+    def on(self, key: Key) -> OpenAction | None:
         """The action under way on a workload that was heard of last."""
         return self._open.get(self._on.get(key, ""))
 
-    def present(self, now_ms: int = 0) -> list[ActionSeen]:
+    def present(self, now_ms: int = 0) -> list[OpenAction]:
         """Those at work, then those that wait, the oldest first."""
         for seen in list(self._open.values()):
             if seen.doubted_ms is not None and now_ms - seen.doubted_ms > DOUBT_MS:
@@ -76,7 +76,7 @@ class Actions:
     def __len__(self) -> int:
         return len(self._open)
 
-    def _put(self, seen: ActionSeen) -> None:
+    def _put(self, seen: OpenAction) -> None:
         status = seen.status
         self._open[status.action_id] = seen
         self._on[status.node, status.workload_id] = status.action_id

@@ -2,16 +2,15 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final
 
 from components.common.presence import CONTROL_PLANE, at_odds
+from components.tools.overview.conditions import condition_of, presence_of
 from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
-from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
-from components.tools.overview.standing import presence_of, standing_of
-from components.tools.overview.words import dotted, joined, natural
+from components.tools.overview.words import dotted, in_order, joined, natural
 from schemas.enums import ConnectionState
 from schemas.topics import Role
 from schemas.units import cpus, memory
@@ -28,12 +27,10 @@ ALONE_MAX: Final = 6
 _PART: Final = re.compile(r"([1-9][0-9]?)-of-([1-9][0-9]?)")
 """Instances of MonitoringServer that watch a part of the nodes each: "2-of-3"."""
 
-V = TypeVar("V")
-
 
 @dataclass(frozen=True)
 class Need:
-    """One thing that needs attention; what it is about, where it is about something that has a row."""
+    """One thing that needs attention, and the node or workload that it is about."""
 
     text: str
     level: Level
@@ -44,10 +41,7 @@ class Need:
     why: str = ""
     """What it has in common with others, without names and numbers."""
     members: tuple["Need", ...] = ()
-    """Of one that stands for many: all of them."""
-
-    def __str__(self) -> str:
-        return self.text
+    """The needs of a group."""
 
 
 def attention(seen: Overview, now_ms: int = 0) -> list[Need]:
@@ -56,22 +50,20 @@ def attention(seen: Overview, now_ms: int = 0) -> list[Need]:
     `now_ms` is the listener's clock, as given to `Overview.hear`.
     """
     found = [
-        *_connection(seen),
+        *_gaps(seen),
         *_components(seen),
         *_agents(seen),
         *_unwell(seen),
         *_workloads(seen, now_ms),
-        *_labels(seen),
         *_nodes(seen),
         *_paused(seen),
         *_dead_letters(seen, now_ms),
-        *_left_out(seen),
     ]
     return sorted(found, key=lambda need: need.level is not Level.BAD)
 
 
 def grouped(needs: Iterable[Need]) -> list[Need]:
-    """Needs with the same cause as one with their number, where there are more than six: a storm is one line."""
+    """Make one line of a storm: more than six needs with the same cause."""
     by_cause: defaultdict[tuple[Level, str], list[Need]] = defaultdict(list)
     for number, need in enumerate(needs):
         by_cause[need.level, need.why or str(number)].append(need)
@@ -86,17 +78,6 @@ def grouped(needs: Iterable[Need]) -> list[Need]:
         text = dotted(f"{len(members)} {what}", where, why)
         found.append(Need(text, level, f"many {level} {why}", where, why=why, members=tuple(members)))
     return found
-
-
-def _in_order(by_workload: Mapping[Key, V]) -> list[tuple[Key, V]]:
-    """By node and name, as people sort."""
-    return sorted(by_workload.items(), key=lambda entry: (natural(entry[0][0]), natural(entry[0][1])))
-
-
-def _connection(seen: Overview) -> Iterable[Need]:
-    if seen.lost_ms is not None:
-        text = "there is no connection to the broker: what is shown was so before it was lost"
-        yield Need(text, Level.BAD, CONNECTION)
 
 
 def _components(seen: Overview) -> Iterable[Need]:
@@ -149,7 +130,7 @@ def _agents(seen: Overview) -> Iterable[Need]:
 
 
 def _unwell(seen: Overview) -> Iterable[Need]:
-    """Components that live and say what keeps them from their work, or who sends more than can be handled."""
+    """Components that run, and report a problem or a flood."""
     for (component, instance), status in sorted(seen.components.items()):
         if trouble := presence_of(status).trouble:
             who = f"the agent of {instance}" if component == Role.NODE_AGENT else component
@@ -164,16 +145,12 @@ def _unwell(seen: Overview) -> Iterable[Need]:
 
 
 def _workloads(seen: Overview, now_ms: int) -> Iterable[Need]:
-    """One line for each workload that is not well: what is wrong, what was done, and why no more."""
-    found = {key: standing_of(seen, key, now_ms) for key in seen.workloads}
-    for (node, name), one in _in_order({key: one for key, one in found.items() if one.trouble}):
-        text, key = dotted(name, node, one.trouble), f"{one.word.lower()} {node}/{name}"
-        yield Need(text, one.level, key, node, name, one.why)
-
-
-def _labels(seen: Overview) -> Iterable[Need]:
-    """Labels of containers that are ignored, since they cannot be read."""
-    for (node, name), state in _in_order(seen.workloads):
+    """One line for each workload that is not well, and one for each label that cannot be read."""
+    for node, name in in_order(seen.workloads):
+        state, one = seen.workloads[node, name], condition_of(seen, (node, name), now_ms)
+        if one.trouble:
+            key = f"{one.word.lower()} {node}/{name}"
+            yield Need(dotted(name, node, one.trouble), one.level, key, node, name, one.why)
         for label, why in ((state.policy and state.policy.unreadable) or {}).items():
             text = f"the label {label} of {name} on {node} is ignored: {why}"
             yield Need(text, Level.WARN, f"label {label} {node}/{name}", node, name)
@@ -226,7 +203,11 @@ def _dead_letters(seen: Overview, now_ms: int) -> Iterable[Need]:
             yield Need(text, Level.WARN, f"dead_letters {component}")
 
 
-def _left_out(seen: Overview) -> Iterable[Need]:
+def _gaps(seen: Overview) -> Iterable[Need]:
+    """What the picture itself lacks."""
+    if seen.lost_ms is not None:
+        text = "there is no connection to the broker: what is shown was so before it was lost"
+        yield Need(text, Level.BAD, CONNECTION)
     if seen.left_out:
         text = "there is more on the bus than this picture holds: what came last is left out of it"
         yield Need(text, Level.WARN, "left_out")

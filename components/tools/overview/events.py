@@ -1,4 +1,4 @@
-"""What an event and a standing are, and how grave each state and outcome is."""
+"""Events, and how grave each state and outcome is."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -8,7 +8,7 @@ from schemas.enums import ActionOutcome, ConnectionState, EventOutcome, SyncStat
 
 
 class Level(StrEnum):
-    """What an event or a step means for who looks at it."""
+    """How grave something is. Each level has a colour and a sign."""
 
     GOOD = "good"
     BUSY = "busy"
@@ -28,21 +28,6 @@ class Event:
     text: str
     node: str | None = None
     workload: str | None = None
-
-
-@dataclass(frozen=True)
-class Standing:
-    """A word for what is looked at, what it means, and what is wrong, if anything is."""
-
-    word: str
-    level: Level
-    trouble: str = ""
-    """In a line, to be read after its name: "451 > 100 ms · CPU 0.5 → 1 · stuck: at its maximum"; empty: nothing
-    needs attention, or what does is told elsewhere."""
-    why: str = ""
-    """What it has in common with others in the same trouble, without numbers: "stuck: at its maximum"."""
-    in_force: bool = True
-    """Whether what was in force at last can still be."""
 
 
 LEVEL_OF_STATE: Final = {

@@ -1,4 +1,4 @@
-"""What workloads were measured at, and their limits, over the last minutes: what a chart draws."""
+"""Measures and limits of the last minutes, for charts."""
 
 from array import array
 from bisect import bisect_right
@@ -56,10 +56,10 @@ class Series:
 
 
 class History:
-    """Points of those workloads that somebody cares for, 200 at most.
+    """The points of 200 workloads at most.
 
-    These are workloads whose application measures itself, as long as there is room, and those that degraded, are
-    scaled, or are followed by a viewer, in place of the one longest not cared for.
+    A workload whose application sends measures gets a free place. One that degrades, is scaled or is viewed always
+    gets a place: the one that was not needed for the longest time.
     """
 
     def __init__(self, workloads: int = WORKLOADS_MAX) -> None:
@@ -81,11 +81,14 @@ class History:
         """Take one message in; what has no points is ignored."""
         match message:
             case AppMetrics():
-                self._hear_app(message, now_ms)
+                key = (message.node, message.workload_id)
+                if key not in self._series and len(self._series) < self._most:
+                    self._series[key] = Series()
+                if series := self._series.get(key):
+                    series.measured.add(now_ms, message.latency_ms, message.throughput, message.fps)
             case ContainerMetrics():
                 for one in message.containers:
-                    series = self._series.get((message.node, one.workload_id))
-                    if series is not None:
+                    if series := self._series.get((message.node, one.workload_id)):
                         use, limits = one.usage, one.limits
                         series.used.add(now_ms, use.cpu, limits.cpu_limit, use.memory, limits.memory_limit)
             case PerfDegraded():
@@ -95,11 +98,3 @@ class History:
                 self.follow(message.node, message.workload_id)
             case Cleared(message=kind) if kind is ResourceState:
                 self._series.pop((message.values["node"], message.values["workload_id"]), None)
-
-    def _hear_app(self, message: AppMetrics, now_ms: int) -> None:
-        key = (message.node, message.workload_id)
-        series = self._series.get(key)
-        if series is None and len(self._series) < self._most:
-            series = self._series[key] = Series()
-        if series is not None:
-            series.measured.add(now_ms, message.latency_ms, message.throughput, message.fps)

@@ -8,8 +8,6 @@ from schemas.limits import KINDS, Limits
 from schemas.performance import PerfDegraded, PerfEffect
 from schemas.scaling import ScalingAction, ScalingStatus
 
-Told = PerfDegraded | PerfEffect | ScalingAction | ScalingStatus
-
 
 @dataclass(frozen=True)
 class Relief:
@@ -49,42 +47,46 @@ def result_of(effect: PerfEffect | None) -> str:
 
 def changed(before: Limits | None, after: Limits | None, asked: Limits | None) -> str:
     """What became of what was asked for: "CPU 0.5 → 1", "CPU 1 → 1.8 of 2 asked"; empty: nothing was changed."""
-    told = []
+    parts = []
     for limit, wanted in (asked.asked if asked else {}).items():
         then, now = getattr(before, limit, None), getattr(after, limit, None)
         if now is None or then == now:
             continue
         less = limit in ("cpu_limit", "memory_limit") and now < wanted
         short = f" of {KINDS[limit].plain(wanted)} asked" if less else ""
-        told.append(
+        parts.append(
             joined(KINDS[limit].noun, then and KINDS[limit].plain(then), f"→ {KINDS[limit].plain(now)}{short}")
         )
-    return ", ".join(told)
+    return ", ".join(parts)
 
 
-def relieved(known: Relief, told: Told, in_force: Limits | None) -> Relief:
+def relieved(
+    known: Relief, message: PerfDegraded | PerfEffect | ScalingAction | ScalingStatus, in_force: Limits | None
+) -> Relief:
     """What is known after one more message; `in_force` are the workload's limits at this moment."""
-    match told:
-        case PerfDegraded() if told.episode_id != known.episode_id:
-            return Relief(told.episode_id)
-        case ScalingAction(dry_run=False) if told.action_id != known.action_id:
-            if told.cause.type is not CauseType.PERF:
+    match message:
+        case PerfDegraded() if message.episode_id != known.episode_id:
+            return Relief(message.episode_id)
+        case ScalingAction(dry_run=False) if message.action_id != known.action_id:
+            if message.cause.type is not CauseType.PERF:
                 known = Relief(known.episode_id)
-            asked = _most(known.asked, told.target)
-            before = known.before or told.current or in_force
-            return replace(known, action_id=told.action_id, before=before, asked=asked, outcome=None)
-        case ScalingStatus(dry_run=False) if told.final and told.cause.type is not CauseType.RECONCILE:
-            if told.action_id != known.action_id:  # it began before we listened
-                known = Relief(known.episode_id, told.action_id, asked=told.desired)
-            after = told.actual if told.outcome is ActionOutcome.COMPLETED else known.after
-            return replace(known, after=after, outcome=told.outcome, reason=root_reason(told.reason, told.message))
-        case PerfEffect() if told.episode_id == known.episode_id:
-            return replace(known, effect=told)
+            asked = _most(known.asked, message.target)
+            before = known.before or message.current or in_force
+            return replace(known, action_id=message.action_id, before=before, asked=asked, outcome=None)
+        case ScalingStatus(dry_run=False) if message.final and message.cause.type is not CauseType.RECONCILE:
+            if message.action_id != known.action_id:  # it began before we listened
+                known = Relief(known.episode_id, message.action_id, asked=message.desired)
+            after = message.actual if message.outcome is ActionOutcome.COMPLETED else known.after
+            return replace(
+                known, after=after, outcome=message.outcome, reason=root_reason(message.reason, message.message)
+            )
+        case PerfEffect() if message.episode_id == known.episode_id:
+            return replace(known, effect=message)
     return known
 
 
 def _most(earlier: Limits | None, asked: Limits) -> Limits:
-    """All that was asked for: a second, smaller wish is for what there is of the first."""
+    """The highest target of each limit. After a refusal, PolicyManager asks for a part of the first one."""
     known = earlier.asked if earlier else {}
     more = {name: value for name, value in asked.asked.items() if name not in known or value > known[name]}
     return Limits(**{**known, **more})

@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from components.tools.overview.conditions import DEGRADED, condition_of, presence_of
 from components.tools.overview.events import Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
-from components.tools.overview.standing import DEGRADED, presence_of, standing_of
 from components.tools.overview.words import (
     describe,
     describe_actual,
@@ -38,7 +38,7 @@ class NodeRow:
 
     node: str
     agent: str
-    """How it stands with its agent, in a word."""
+    """Its agent's condition, in a word."""
     level: Level
     runtime: str
     simulated: bool
@@ -94,22 +94,22 @@ def _capacity(seen: Overview, node: str, what: str) -> Part | None:
 
 def workload_row(seen: Overview, key: Key, now_ms: int) -> WorkloadRow:
     """One workload that is known."""
-    state, standing, relief = seen.workloads[key], standing_of(seen, key, now_ms), seen.reliefs.get(key)
+    state, condition, relief = seen.workloads[key], condition_of(seen, key, now_ms), seen.reliefs.get(key)
     use, app = seen.measures.uses.get(key), seen.measures.apps.get(key)
-    actual = state.actual if standing.in_force else None
+    actual = state.actual if condition.in_force else None
     limits = actual or Limits()
-    done = dotted(relief.change, relief.result) if relief is not None and not standing.trouble else ""
+    done = dotted(relief.change, relief.result) if relief is not None and not condition.trouble else ""
     loans = describe_loans(seen.loans.get(key[0]), key[1])
     strain = describe_strain(use) if isinstance(use, Strain) else ""
     return WorkloadRow(
         *key,
-        standing.word,
-        standing.level,
-        seen.degraded[key].since if standing.word == DEGRADED else state.since,
+        condition.word,
+        condition.level,
+        seen.degraded[key].since if condition.word == DEGRADED else state.since,
         _used("cpu_limit", use.usage.cpu if use else None, limits.cpu_limit),
         _used("memory_limit", use.usage.memory if use else None, limits.memory_limit),
         f"{number(app.latency_ms)} ms" if app is not None and app.latency_ms is not None else "",
-        standing.trouble,
+        condition.trouble,
         dotted(done, loans, strain, "paused" if seen.pause_of(key) else ""),
         describe(state.desired),
         describe_actual(actual, state.desired),

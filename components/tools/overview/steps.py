@@ -1,4 +1,4 @@
-"""Each message in words: what it is in two or three, and its particulars; and those that tell what happened."""
+"""Each message in words: as a step of a scaling, and as an event for the log."""
 
 from dataclasses import dataclass
 from typing import Final, get_args
@@ -57,21 +57,12 @@ CHAIN: Final[tuple[type[Message], ...]] = get_args(ChainMessage)
 
 TEXT_MAX: Final = 400
 
-LEVEL_OF_VERDICT: Final = {
-    Verdict.SYNCHRONIZED: Level.GOOD,
-    Verdict.RETRY: Level.WARN,
-    Verdict.FAILED: Level.BAD,
-}
-LEVEL_OF_RESULT: Final = {
-    UpdateResult.SUCCESS: Level.BUSY,
-    UpdateResult.PARTIAL: Level.WARN,
-    UpdateResult.FAILED: Level.WARN,
-}
+LEVEL_OF_VERDICT: Final = {Verdict.SYNCHRONIZED: Level.GOOD, Verdict.RETRY: Level.WARN, Verdict.FAILED: Level.BAD}
 
 
 @dataclass(frozen=True)
-class Told:
-    """What one message tells."""
+class Step:
+    """One message of a scaling, in words."""
 
     topic: str
     """Its topic as in the registry: "node/{node}/update/reply"."""
@@ -84,18 +75,19 @@ class Told:
     level: Level
     mark: str
     """The same for its repeats."""
+    at_ms: float = 0.0
+    """When it was heard first, UTC epoch ms. The time line sets all three times."""
+    since_start_ms: float = 0.0
+    since_last_ms: float = 0.0
 
 
 def event_of(message: Decoded, now_ms: int) -> Event | None:
     """What a message tells that happened; None when it is no news in itself."""
     match message:
-        case ScalingStatus(outcome=None):
+        case ScalingStatus(outcome=None) | PerfOutcome(outcome=EventOutcome.NOT_REQUIRED, reason=None):
             return None
-        case PerfOutcome() if message.action_id or (message.outcome, message.reason) == (
-            EventOutcome.NOT_REQUIRED,
-            None,
-        ):
-            return None  # how an action ended its own status tells
+        case PerfOutcome() if message.action_id:
+            return None  # the action's own status tells how it ended
         case ComponentStatus():
             text = listed(f"{message.component} {message.instance} is {message.state}", message.problem)
             level = Level.BAD if message.problem else LEVEL_OF_PRESENCE[message.state]
@@ -121,7 +113,7 @@ def event_of(message: Decoded, now_ms: int) -> Event | None:
 
 
 def ids_of(message: ChainMessage) -> list[tuple[str, str]]:
-    """The ids that the message belongs to a time line by, each with its kind, the surest first."""
+    """The ids that lead from the message to its time line, the surest first."""
     found: list[tuple[str, str | None]]
     match message:
         case PerfDegraded() | PerfRecovered():
@@ -146,16 +138,14 @@ def ids_of(message: ChainMessage) -> list[tuple[str, str]]:
     return [(kind, one) for kind, one in found if one]
 
 
-def tell(message: ChainMessage) -> Told:
+def step_of(message: ChainMessage) -> Step:
     """The message as a step."""
     title, text, level = _words(message)
     topic = topic_of(ScalingAction if isinstance(message, ScalingAction) else type(message))
-    who = min(topic.writers, key=lambda role: (role in (Role.CLI, Role.ANYONE), role))
+    who: str = min(topic.writers, key=lambda role: (role in (Role.CLI, Role.ANYONE), role))
     if isinstance(message, ScalingAction) and message.source:
-        said_by = message.source.partition("/")[0]
-    else:
-        said_by = who.value
-    return Told(topic.template, said_by, title, for_people(text)[:TEXT_MAX], level, _mark(message))
+        who = message.source.partition("/")[0]
+    return Step(topic.template, who, title, for_people(text)[:TEXT_MAX], level, _mark(message))
 
 
 def _mark(message: ChainMessage) -> str:
@@ -172,110 +162,76 @@ def _mark(message: ChainMessage) -> str:
             return message.id
 
 
-def _words(message: ChainMessage) -> tuple[str, str, Level]:
-    match message:
-        case PerfDegraded() | PerfRecovered() | PerfOutcome() | PerfEffect():
-            return _of_performance(message)
-        case ScalingAction() | ScalingStatus() | Reconcile():
-            return _of_action(message)
-        case ValidateRequest() | ValidateReply():
-            return _of_validation(message)
-        case DesiredRequest() | DesiredReply():
-            return _of_record(message)
-        case UpdateRequest() | UpdateReply():
-            return _of_update(message)
-        case _:
-            return _of_judgement(message)
-
-
-def _of_performance(message: PerfDegraded | PerfRecovered | PerfOutcome | PerfEffect) -> tuple[str, str, Level]:
-    if isinstance(message, PerfEffect):
-        return describe_effect(message), message.message, Level.GOOD if message.helped else Level.WARN
-    if isinstance(message, PerfOutcome):
-        text = joined(message.reason or message.outcome, message.message)
-        return ("outcome told" if message.action_id else "no scaling"), text, LEVEL_OF_OUTCOME[message.outcome]
-    use = f"uses {describe_amount(message.usage)}" if message.usage else None
-    limits = f"of {describe_actual(message.limits)}" if message.limits else None
-    text = listed(describe_indicators(message.indicators), joined(use, limits))
-    degraded = isinstance(message, PerfDegraded)
-    return ("degraded" if degraded else "recovered"), text, (Level.WARN if degraded else Level.GOOD)
-
-
-def _of_action(message: ScalingAction | ScalingStatus | Reconcile) -> tuple[str, str, Level]:
-    match message:
-        case ScalingAction():
-            before = message.current.only(set(message.target.asked)) if message.current else None
-            current = f"{describe(before)} → " if before else ""
-            waits = (
-                f", waits up to {message.wait_s:g} s for room" if message.on_shortage is OnShortage.WAIT else ""
-            )
-            title = "dry run asked" if message.dry_run else "action asked"
-            return title, f"{current}{describe(message.target)} ({message.cause.type}{waits})", Level.BUSY
-        case Reconcile():
-            text = f"{describe(message.desired)} again, generation {message.generation} ({message.cause})"
-            return "reconcile asked", text, Level.WARN
-        case _:
-            return _of_status(message)
-
-
-def _of_status(status: ScalingStatus) -> tuple[str, str, Level]:
-    if status.outcome is None:
-        level = Level.WARN if status.phase is Phase.WAITING else Level.BUSY
-        by = f"for {status.asked_by}" if status.asked_by and status.phase is Phase.ACCEPTED else None
-        return str(status.phase), joined(status.reason, status.message, by), level
-    in_force = f"now {describe_actual(status.actual, status.desired)}" if status.actual else None
-    text = listed(joined(status.reason, status.message), None if status.dry_run else in_force)
-    return f"{status.outcome}{' (dry run)' * status.dry_run}", text, LEVEL_OF_OUTCOME[status.outcome]
-
-
-def _of_validation(message: ValidateRequest | ValidateReply) -> tuple[str, str, Level]:
-    if isinstance(message, ValidateRequest):
-        asked = Limits(cpu_limit=message.requested_cpu, memory_limit=message.requested_memory)
-        return "room asked for", joined(describe(asked), _again(message.attempt)), Level.BUSY
-    room = f"available {describe_amount(message.available)}" if message.available else None
-    if message.allowed:
-        return "room granted", listed(message.message, room), Level.BUSY
-    return "room refused", joined(message.reason, message.message or room), Level.WARN
-
-
-def _of_record(message: DesiredRequest | DesiredReply) -> tuple[str, str, Level]:
-    if isinstance(message, DesiredRequest):
-        abandons = message.operation is DesiredOperation.ABANDON
-        text = joined(None if abandons else describe(message.target), _again(message.attempt))
-        return ("abandon asked" if abandons else "record asked"), text, Level.BUSY
-    if message.success:
-        text = joined(f"generation {message.generation}:", describe(message.desired), message.verdict)
-        return "recorded", text, Level.BUSY
-    return "not recorded", joined(message.reason, message.message, message.verdict), Level.WARN
-
-
-def _of_update(message: UpdateRequest | UpdateReply) -> tuple[str, str, Level]:
-    if isinstance(message, UpdateRequest):
-        return "update sent", joined(describe(message.limits), _again(message.attempt)), Level.BUSY
-    in_force = f"in force: {describe_actual(message.actual)}"
-    if message.success:
-        return "applied and read back", listed(message.message, in_force), Level.GOOD
-    title = "partly applied" if message.partial else "not applied"
-    return title, listed(joined(message.reason, message.message), in_force if message.actual else None), Level.WARN
-
-
-def _of_judgement(message: ActualReport | ActualReply | ResourceState) -> tuple[str, str, Level]:
-    match message:
-        case ActualReport():
-            in_force = f"in force: {describe_actual(message.actual)}" if message.actual else None
-            text = listed(joined(message.result, message.reason, message.message), in_force)
-            return "reported", text, LEVEL_OF_RESULT[message.result]
-        case ActualReply():
-            title = "verified" if message.verdict is Verdict.SYNCHRONIZED else "judged"
-            text = joined(message.verdict, message.reason, message.message)
-            return title, text, LEVEL_OF_VERDICT[message.verdict]
-        case _:
+def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 - a table: a row for each message
+    """Title, text and level, in the order of a scaling."""
+    why = joined(getattr(one, "reason", None), getattr(one, "message", None))
+    match one:
+        case PerfDegraded() | PerfRecovered():
+            use = one.usage and f"uses {describe_amount(one.usage)}"
+            limits = one.limits and f"of {describe_actual(one.limits)}"
+            text = listed(describe_indicators(one.indicators), joined(use, limits))
             return (
-                str(message.sync_state),
-                joined(message.reason, message.message),
-                LEVEL_OF_STATE[message.sync_state],
+                ("degraded", text, Level.WARN)
+                if isinstance(one, PerfDegraded)
+                else ("recovered", text, Level.GOOD)
             )
+        case ScalingAction():
+            before = one.current and f"{describe(one.current.only(set(one.target.asked)))} →"
+            waits = f", waits up to {one.wait_s:g} s for room" if one.on_shortage is OnShortage.WAIT else ""
+            text = joined(before, describe(one.target), f"({one.cause.type}{waits})")
+            return "dry run asked" if one.dry_run else "action asked", text, Level.BUSY
+        case Reconcile():
+            text = f"{describe(one.desired)} again, generation {one.generation} ({one.cause})"
+            return "reconcile asked", text, Level.WARN
+        case ValidateRequest():
+            asked = Limits(cpu_limit=one.requested_cpu, memory_limit=one.requested_memory)
+            return "room asked for", joined(describe(asked), _again(one.attempt)), Level.BUSY
+        case ValidateReply():
+            room = one.available and f"available {describe_amount(one.available)}"
+            if one.allowed:
+                return "room granted", listed(one.message, room), Level.BUSY
+            return "room refused", joined(one.reason, one.message or room), Level.WARN
+        case DesiredRequest() if one.operation is DesiredOperation.ABANDON:
+            return "abandon asked", _again(one.attempt), Level.BUSY
+        case DesiredRequest():
+            return "record asked", joined(describe(one.target), _again(one.attempt)), Level.BUSY
+        case DesiredReply() if one.success:
+            return (
+                "recorded",
+                joined(f"generation {one.generation}:", describe(one.desired), one.verdict),
+                Level.BUSY,
+            )
+        case DesiredReply():
+            return "not recorded", joined(why, one.verdict), Level.WARN
+        case UpdateRequest():
+            return "update sent", joined(describe(one.limits), _again(one.attempt)), Level.BUSY
+        case UpdateReply():
+            title = "applied and read back" if one.success else "partly applied" if one.partial else "not applied"
+            return title, listed(why, _in_force(one.actual)), Level.GOOD if one.success else Level.WARN
+        case ActualReport():
+            level = Level.BUSY if one.result is UpdateResult.SUCCESS else Level.WARN
+            return "reported", listed(joined(one.result, why), _in_force(one.actual)), level
+        case ActualReply():
+            title = "verified" if one.verdict is Verdict.SYNCHRONIZED else "judged"
+            return title, joined(one.verdict, why), LEVEL_OF_VERDICT[one.verdict]
+        case ResourceState():
+            return str(one.sync_state), why, LEVEL_OF_STATE[one.sync_state]
+        case ScalingStatus() if one.outcome is not None:
+            now = f"now {describe_actual(one.actual, one.desired)}" if one.actual and not one.dry_run else ""
+            return f"{one.outcome}{' (dry run)' * one.dry_run}", listed(why, now), LEVEL_OF_OUTCOME[one.outcome]
+        case ScalingStatus():
+            by = f"for {one.asked_by}" if one.asked_by and one.phase is Phase.ACCEPTED else ""
+            return str(one.phase), joined(why, by), Level.WARN if one.phase is Phase.WAITING else Level.BUSY
+        case PerfOutcome():
+            text = joined(one.reason or one.outcome, one.message)
+            return "outcome told" if one.action_id else "no scaling", text, LEVEL_OF_OUTCOME[one.outcome]
+        case PerfEffect():
+            return describe_effect(one), why, Level.GOOD if one.helped else Level.WARN
 
 
-def _again(attempt: int) -> str | None:
-    return f"(attempt {attempt})" if attempt > 1 else None
+def _in_force(actual: Limits | None) -> str:
+    return f"in force: {describe_actual(actual)}" if actual else ""
+
+
+def _again(attempt: int) -> str:
+    return f"(attempt {attempt})" if attempt > 1 else ""

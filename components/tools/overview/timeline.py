@@ -6,11 +6,11 @@ says of the workload meanwhile belongs to the action under way on it.
 
 from collections import OrderedDict
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from components.tools.overview.events import LEVEL_OF_OUTCOME, Level
-from components.tools.overview.steps import ChainMessage, Told, ids_of, tell
+from components.tools.overview.steps import ChainMessage, Step, ids_of, step_of
 from schemas.codec import Decoded
 from schemas.enums import ActionOutcome, EventOutcome, Phase, Reason
 from schemas.limits import Limits
@@ -26,16 +26,6 @@ AFTER_END: Final = 10
 
 IDS_MAX: Final = 300
 """Ids of messages that a time line is found by."""
-
-
-@dataclass(frozen=True)
-class Step(Told):
-    """One message of the chain, and when it was heard first."""
-
-    at_ms: float
-    """UTC epoch ms of the listener's clock, with fractions."""
-    since_start_ms: float
-    since_last_ms: float
 
 
 @dataclass
@@ -69,6 +59,8 @@ class Timeline:
     steps: list[Step] = field(default_factory=list)
     left_out: int = 0
     """Steps that there was no room for."""
+    ids: list[tuple[str, str]] = field(default_factory=list)
+    """The ids that lead to it."""
 
     @property
     def level(self) -> Level:
@@ -82,15 +74,14 @@ class Timeline:
         """From its first message to its end; None: not ended."""
         return None if self.ended_ms is None else self.ended_ms - self.began_ms
 
-    def add(self, told: Told, at_ms: float) -> None:
+    def add(self, new: Step, at_ms: float) -> None:
         """Append a step."""
         if len(self.steps) >= STEPS_MAX + (0 if self.outcome is None else AFTER_END):
             self.left_out += 1
             return
         last_ms = self.steps[-1].at_ms if self.steps else at_ms
-        since_start_ms, since_last_ms = at_ms - self.began_ms, max(0.0, at_ms - last_ms)
-        times = {"at_ms": at_ms, "since_start_ms": since_start_ms, "since_last_ms": since_last_ms}
-        self.steps.append(Step(**{**vars(told), **times}))
+        since_start, since_last = at_ms - self.began_ms, max(0.0, at_ms - last_ms)
+        self.steps.append(replace(new, at_ms=at_ms, since_start_ms=since_start, since_last_ms=since_last))
 
 
 class Timelines:
@@ -99,13 +90,9 @@ class Timelines:
     def __init__(self, most: int = TIMELINES_MAX) -> None:
         self._most = most
         self._lines: OrderedDict[str, Timeline] = OrderedDict()
-        self._by_id: dict[tuple[str, str], str] = {}
-        self._ids_of: dict[str, list[tuple[str, str]]] = {}
-        self._running: dict[tuple[str, str], str] = {}
+        self._by_id: dict[tuple[str, str], Timeline] = {}
+        self._running: dict[tuple[str, str], Timeline] = {}
         """The action under way on each workload."""
-
-    def __len__(self) -> int:
-        return len(self._lines)
 
     def __iter__(self) -> Iterator[Timeline]:
         """The latest first."""
@@ -113,45 +100,33 @@ class Timelines:
 
     def get(self, key: str) -> Timeline | None:
         """The time line under its `key`, an event_id or an action_id; None when it is not known (any more)."""
-        found = self._lines.get(key)
-        for kind in ("event", "action"):
-            if found is None and (kind, key) in self._by_id:
-                found = self._lines[self._by_id[kind, key]]
-        return found
+        return self._lines.get(key) or self._by_id.get(("event", key)) or self._by_id.get(("action", key))
 
     def of(self, node: str, workload: str) -> list[Timeline]:
         """Those of one workload, the latest first."""
         return [line for line in self if (line.node, line.workload) == (node, workload)]
 
     def hear(self, message: Decoded, now_ms: float, *, retained: bool = False) -> Timeline | None:
-        """Take one message in. Returns the time line that it changed; None: none.
+        """Take one message in. Returns its time line, if it has one.
 
         `now_ms`: when it came, UTC epoch ms, best with fractions. Retained messages tell no step.
         """
         if retained or not isinstance(message, ChainMessage):
             return None
-        if isinstance(message, ResourceState):
-            return self._hear_state(message, now_ms)
         ids = ids_of(message)
-        line = next((self._lines[self._by_id[one]] for one in ids if one in self._by_id), None)
-        if line is None:
-            line = self._begin(message, now_ms)
+        if isinstance(message, ResourceState):
+            line = self._running.get((message.node, message.workload_id))
+        else:
+            line = next(filter(None, map(self._by_id.get, ids)), None) or self._begin(message, now_ms)
         if line is None:
             return None
         for one in ids:
-            self._know(line, one)
-        told = tell(message)
-        if not _said_before(line, told, message):
+            if one not in self._by_id and len(line.ids) < IDS_MAX:
+                self._by_id[one] = line
+                line.ids.append(one)
+        if not _is_repeat(line, step := step_of(message), message):
             self._apply(line, message, now_ms)
-            line.add(told, now_ms)
-        return line
-
-    def _hear_state(self, state: ResourceState, now_ms: float) -> Timeline | None:
-        key = self._running.get((state.node, state.workload_id))
-        line = self._lines.get(key) if key is not None else None
-        if line is None or _said_before(line, told := tell(state), state):
-            return None
-        line.add(told, now_ms)
+            line.add(step, now_ms)
         return line
 
     def _begin(self, message: ChainMessage, now_ms: float) -> Timeline | None:
@@ -168,10 +143,9 @@ class Timelines:
                 line = Timeline(message.action_id, message.node, message.workload_id, now_ms, "RECONCILE")
             case _:
                 return None
-        if line.key in self._lines:  # an event and an action, not of each other, that strangers named the same
+        if line.key in self._lines:  # a stranger gave an action the id of an event
             self._forget(line.key)
         self._lines[line.key] = line
-        self._ids_of[line.key] = []
         while len(self._lines) > self._most:
             self._drop()
         return line
@@ -184,16 +158,10 @@ class Timelines:
 
     def _forget(self, key: str) -> None:
         line = self._lines.pop(key)
-        for one in self._ids_of.pop(key):
+        for one in line.ids:
             self._by_id.pop(one, None)
-        if self._running.get((line.node, line.workload)) == key:
+        if self._running.get((line.node, line.workload)) is line:
             del self._running[line.node, line.workload]
-
-    def _know(self, line: Timeline, one: tuple[str, str]) -> None:
-        known = self._ids_of[line.key]
-        if one not in self._by_id and len(known) < IDS_MAX:
-            self._by_id[one] = line.key
-            known.append(one)
 
     def _apply(self, line: Timeline, message: ChainMessage, now_ms: float) -> None:
         match message:
@@ -210,9 +178,8 @@ class Timelines:
                 self._apply_status(line, message, now_ms)
             case PerfEffect():
                 line.effect = message
-            case PerfOutcome():
-                if line.outcome is None:
-                    self._end(line, str(message.outcome), message, now_ms)
+            case PerfOutcome() if line.outcome is None:
+                self._end(line, str(message.outcome), message, now_ms)
 
     def _apply_status(self, line: Timeline, status: ScalingStatus, now_ms: float) -> None:
         line.action_id, line.dry_run = status.action_id, status.dry_run
@@ -220,7 +187,7 @@ class Timelines:
         line.timings_ms = dict(status.timings_ms) or line.timings_ms
         line.target = line.target or status.desired
         if status.phase not in (Phase.ACCEPTED, Phase.WAITING, Phase.DONE):
-            self._running[line.node, line.workload] = line.key
+            self._running[line.node, line.workload] = line
         got_more = status.outcome is ActionOutcome.COMPLETED and status.actual != line.actual
         if status.outcome is not None and (line.outcome is None or got_more):
             line.actual = status.actual
@@ -228,13 +195,13 @@ class Timelines:
 
     def _end(self, line: Timeline, outcome: str, said: ScalingStatus | PerfOutcome, now_ms: float) -> None:
         line.outcome, line.reason, line.message, line.ended_ms = outcome, said.reason, said.message, now_ms
-        if self._running.get((line.node, line.workload)) == line.key:
+        if self._running.get((line.node, line.workload)) is line:
             del self._running[line.node, line.workload]
 
 
-def _said_before(line: Timeline, told: Told, message: ChainMessage) -> bool:
+def _is_repeat(line: Timeline, new: Step, message: ChainMessage) -> bool:
     """Whether the line has this step already: requests and answers are repeated under the same ids."""
-    same = [step for step in line.steps if step.topic == told.topic]
+    same = [step for step in line.steps if step.topic == new.topic]
     if isinstance(message, ScalingStatus | ResourceState):  # each differs from the one before, or is no news
-        return bool(same) and (same[-1].title, same[-1].text) == (told.title, told.text)
-    return any(step.mark == told.mark for step in same)
+        return bool(same) and (same[-1].title, same[-1].text) == (new.title, new.text)
+    return any(step.mark == new.mark for step in same)

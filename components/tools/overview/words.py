@@ -1,9 +1,8 @@
 """Limits, amounts, measures and reasons in a few words, as every page and terminal shows them."""
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from functools import lru_cache
-from types import MappingProxyType
 from typing import Final
 
 from schemas.enums import Reason
@@ -20,15 +19,13 @@ _QUANTITY: Final = re.compile(r"\b([0-9]{1,15})(m|Mi)\b")
 _LACK: Final = re.compile(r"needs \S+ more (CPU|memory), node")
 """How ResourceManager words a shortage. Whoever waits for room quotes it."""
 
-_MEASURE: Final[Mapping[str, tuple[str, str]]] = MappingProxyType(
-    {
-        "latency_ms": ("", " ms"),
-        "throughput": ("", "/s"),
-        "cpu_percent": ("CPU ", " %"),
-        "memory_percent": ("memory ", " %"),
-        "throttled_percent": ("throttled ", " %"),
-    }
-)
+_MEASURE: Final = {
+    "latency_ms": ("", " ms"),
+    "throughput": ("", "/s"),
+    "cpu_percent": ("CPU ", " %"),
+    "memory_percent": ("memory ", " %"),
+    "throttled_percent": ("throttled ", " %"),
+}
 """What stands before and after the value of a metric."""
 
 
@@ -72,10 +69,10 @@ def describe_amount(amount: Amount) -> str:
     return f"{cpus(amount.cpu)} CPU, {memory(amount.memory)}"
 
 
-def describe_loans(told: NodeLoans | None, workload: str) -> str | None:
+def describe_loans(loans: NodeLoans | None, workload: str) -> str | None:
     """Who lends room to a workload, and to whom it lends: "lends 900m CPU to navigation"; None: nobody."""
     said = []
-    for loan in told.loans if told else ():
+    for loan in loans.loans if loans else ():
         lent = describe(Limits(cpu_limit=loan.lent.cpu or None, memory_limit=loan.lent.memory or None))
         if loan.lender == workload:
             said.append(f"lends {lent} to {loan.borrower}")
@@ -97,9 +94,9 @@ def describe_strain(strain: Strain) -> str | None:
         ("memory pressure", strain.memory_pressure_percent),
     )
     counts = (("memory limit hit", strain.memory_limit_hits), ("OOM kills", strain.oom_kills))
-    told = [f"{word} {share:.0f} %" for word, share in shares if share is not None and share >= 1]
-    told += [f"{word} {count}" for word, count in counts if count]
-    return ", ".join(told) or None
+    parts = [f"{word} {share:.0f} %" for word, share in shares if share is not None and share >= 1]
+    parts += [f"{word} {count}" for word, count in counts if count]
+    return ", ".join(parts) or None
 
 
 def compared(metric: str, value: float, sign: str, other: float) -> str:
@@ -145,6 +142,11 @@ def dotted(*parts: str | None) -> str:
 def natural(name: str) -> tuple[tuple[int, int, str], ...]:
     """For sorting as people do: "cam-2" before "cam-10"."""
     return tuple((0, int(part), "") if part.isdigit() else (1, 0, part) for part in _DIGITS.split(name) if part)
+
+
+def in_order(keys: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+    """Pairs of names, sorted as people do."""
+    return sorted(keys, key=lambda key: (natural(key[0]), natural(key[1])))
 
 
 def lasting(milliseconds: float) -> str:

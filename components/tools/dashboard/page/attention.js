@@ -48,9 +48,9 @@ export function drawComponents() {
       return { element: h('li', {}, h('span', {}, row.name), state), state };
     },
     (made, row) => {
-      set(made.element, 'data-level', row.standing.level);
+      set(made.element, 'data-level', row.condition.level);
       set(made.element, 'title', row.version && `version ${row.version}`);
-      say(made.state, row.standing.word);
+      say(made.state, row.condition.word);
     },
   );
 }

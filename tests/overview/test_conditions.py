@@ -3,9 +3,9 @@
 import pytest
 
 from components.tools.overview.attention import attention
-from components.tools.overview.events import Level, Standing
+from components.tools.overview.conditions import UNEQUAL_LONG_MS, Condition, condition_of, presence_of
+from components.tools.overview.events import Level
 from components.tools.overview.overview import Overview
-from components.tools.overview.standing import UNEQUAL_LONG_MS, presence_of, standing_of
 from schemas.enums import ConnectionState, Reason, SnapshotTrigger, SyncState
 from schemas.limits import Limits
 from schemas.node import ContainerReport, NodeSnapshot
@@ -31,12 +31,12 @@ def snapshot(*containers: ContainerReport, truncated: bool = False) -> NodeSnaps
     )
 
 
-def stands(overview: Overview, now_ms: int = NOW_MS) -> Standing:
-    return standing_of(overview, CAM, now_ms)
+def stands(overview: Overview, now_ms: int = NOW_MS) -> Condition:
+    return condition_of(overview, CAM, now_ms)
 
 
 def needs(overview: Overview, now_ms: int = NOW_MS) -> list[str]:
-    return [str(need) for need in attention(overview, now_ms)]
+    return [need.text for need in attention(overview, now_ms)]
 
 
 @pytest.mark.parametrize("sync_state", [SyncState.UNKNOWN, SyncState.SYNCHRONIZED])
@@ -57,7 +57,7 @@ def test_a_state_with_a_reason_is_called_by_it_and_needs_attention() -> None:
     """Whoever undoes what another undid is not well at any of its moments, though each is SYNCHRONIZED."""
     overview = seen(cam(SyncState.SYNCHRONIZED, reason=Reason.OVERLOADED, message="set to 50m 12 times"))
 
-    assert stands(overview) == Standing("overloaded", Level.WARN, "OVERLOADED set to 0.05 12 times", "OVERLOADED")
+    assert stands(overview) == Condition("overloaded", Level.WARN, "OVERLOADED set to 0.05 12 times", "OVERLOADED")
     assert needs(overview) == ["cam · hpc-1 · OVERLOADED set to 0.05 12 times"]
 
 
@@ -71,10 +71,10 @@ def test_a_state_with_a_reason_is_called_by_it_and_needs_attention() -> None:
     ],
 )
 def test_what_does_not_run_is_said_to_as_soon_as_its_agent_tells(told: NodeSnapshot, word: str) -> None:
-    standing = stands(seen(cam(SyncState.SYNCHRONIZED), told))
+    condition = stands(seen(cam(SyncState.SYNCHRONIZED), told))
 
-    assert standing.word == word
-    assert standing.in_force is (word == "SYNCHRONIZED")
+    assert condition.word == word
+    assert condition.in_force is (word == "SYNCHRONIZED")
 
 
 def test_of_a_node_that_is_lost_nothing_is_known_and_that_is_told_once() -> None:
@@ -83,7 +83,7 @@ def test_of_a_node_that_is_lost_nothing_is_known_and_that_is_told_once() -> None
 
     overview = seen(failed, lost)
 
-    assert stands(overview) == Standing("node lost", Level.WARN, in_force=False)
+    assert stands(overview) == Condition("node lost", Level.WARN, in_force=False)
     (need,) = needs(overview)
     assert "the agent of hpc-1 is lost" in need
 
@@ -99,7 +99,7 @@ def test_a_degraded_one_is_not_shown_as_good() -> None:
 def test_nobody_manages_what_was_never_asked_for() -> None:
     unmanaged = ResourceState(node="hpc-1", workload_id="cam", sync_state=SyncState.UNKNOWN, actual=OTHER)
 
-    assert stands(seen(unmanaged)) == Standing("not managed", Level.QUIET)
+    assert stands(seen(unmanaged)) == Condition("not managed", Level.QUIET)
 
 
 @pytest.mark.parametrize("role", [Role.NODE_AGENT, Role.RESOURCE_MANAGER, Role.DEBUG_TAP])
@@ -110,7 +110,7 @@ def test_a_component_that_says_it_is_not_well_is_not_shown_as_ready(role: Role) 
 
     (need,) = needs(overview)
     assert need.endswith("is not well: the disk is full")
-    assert presence_of(ill) == Standing("not well", Level.BAD, "the disk is full")
+    assert presence_of(ill) == Condition("not well", Level.BAD, "the disk is full")
     overview.hear(component(role, instance))
     assert needs(overview) == []
 
@@ -118,5 +118,5 @@ def test_a_component_that_says_it_is_not_well_is_not_shown_as_ready(role: Role) 
 def test_a_component_that_is_away_is_away_whatever_it_said_last() -> None:
     gone = component(Role.RESOURCE_MANAGER, state="lost").model_copy(update={"problem": "the disk is full"})
 
-    assert presence_of(gone) == Standing(ConnectionState.LOST, Level.BAD)
-    assert presence_of(None) == Standing("lost", Level.BAD)
+    assert presence_of(gone) == Condition(ConnectionState.LOST, Level.BAD)
+    assert presence_of(None) == Condition("lost", Level.BAD)
