@@ -74,63 +74,46 @@ class _Authority:
         try:
             if self.made:
                 self._make(key_file)
-            self._certificate = x509.load_pem_x509_certificate(file.read_bytes())
+            certificate = x509.load_pem_x509_certificate(file.read_bytes())
             self._key = _load_key(key_file)
         except (OSError, ValueError) as error:
             raise CertificateError(f"no usable authority {file}: {error}") from error
+        self._name, self.until = certificate.subject, certificate.not_valid_after_utc
         if self.until <= now:
             raise CertificateError(
                 f"the authority {file} has expired on {self.until:%Y-%m-%d}; make a new one in another directory, "
                 "and with it all certificates"
             )
 
-    @property
-    def until(self) -> datetime:
-        """When it, and with it every certificate of it, ends to be valid."""
-        return self._certificate.not_valid_after_utc
-
     def _make(self, key_file: Path) -> None:
         key_file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        key = generate_private_key(SECP256R1())
-        name = _name(f"piriscale bench {key_file.stem} {os.urandom(4).hex()}")
-        builder = (
-            self._builder(key, name, name, self._now + timedelta(days=CA_DAYS))
-            .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-            .add_extension(_usage(signs_certificates=True), critical=True)
-        )
-        put(key_file, _private(key), 0o600)
-        put(self.file, builder.sign(key, hashes.SHA256()).public_bytes(Encoding.PEM), 0o644)
+        self._key = generate_private_key(SECP256R1())
+        self._name = _name(f"piriscale bench {key_file.stem} {os.urandom(4).hex()}")
+        put(key_file, _private(self._key), 0o600)
+        put(self.file, self._certify(self._key, self._name, self._now + timedelta(days=CA_DAYS)), 0o644)
 
     def sign(self, key: EllipticCurvePrivateKey, name: str, until: datetime, hosts: Sequence[str]) -> bytes:
         """A certificate for `name`: of a server if it has hosts, else of a client."""
         use = ExtendedKeyUsageOID.SERVER_AUTH if hosts else ExtendedKeyUsageOID.CLIENT_AUTH
-        builder = (
-            self._builder(key, _name(name), self._certificate.subject, until)
-            .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-            .add_extension(_usage(signs_certificates=False), critical=True)
-            .add_extension(x509.ExtendedKeyUsage([use]), critical=False)
-            .add_extension(
-                x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()), critical=False
-            )
-        )
-        if hosts:
-            names = x509.SubjectAlternativeName([_general_name(host) for host in hosts])
-            builder = builder.add_extension(names, critical=False)
-        return builder.sign(self._key, hashes.SHA256()).public_bytes(Encoding.PEM)
+        issuer = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
+        names = [x509.SubjectAlternativeName(map(_general_name, hosts))] if hosts else []
+        return self._certify(key, _name(name), until, x509.ExtendedKeyUsage([use]), issuer, *names)
 
-    def _builder(
-        self, key: EllipticCurvePrivateKey, subject: x509.Name, issuer: x509.Name, until: datetime
-    ) -> x509.CertificateBuilder:
-        return (
-            x509.CertificateBuilder()
-            .subject_name(subject)
-            .issuer_name(issuer)
-            .public_key(key.public_key())
-            .serial_number(x509.random_serial_number())
+    def _certify(
+        self, key: EllipticCurvePrivateKey, subject: x509.Name, until: datetime, *more: x509.ExtensionType
+    ) -> bytes:
+        """Only the authority's own key may sign further certificates."""
+        own = key is self._key
+        builder = (
+            x509.CertificateBuilder(self._name, subject, key.public_key(), x509.random_serial_number())
             .not_valid_before(self._now - CLOCK_SKEW)
             .not_valid_after(until)
-            .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+            .add_extension(x509.BasicConstraints(ca=own, path_length=0 if own else None), critical=True)
+            .add_extension(_usage(signs_certificates=own), critical=True)
         )
+        for extension in (x509.SubjectKeyIdentifier.from_public_key(key.public_key()), *more):
+            builder = builder.add_extension(extension, critical=False)
+        return builder.sign(self._key, hashes.SHA256()).public_bytes(Encoding.PEM)
 
 
 class BenchAuthority:
@@ -143,11 +126,8 @@ class BenchAuthority:
         self._ours = _Authority(self.directory / "ca" / CA_FILE, self._now)
         self._guests = _Authority(self.directory / "ca" / GUESTS_FILE, self._now)
         self.made = self._ours.made
-
-    @property
-    def until(self) -> datetime:
-        """When the authorities, and with them every certificate, end to be valid."""
-        return min(self._ours.until, self._guests.until)
+        self.until = min(self._ours.until, self._guests.until)
+        """When the authorities expire, and with them every certificate."""
 
     def has(self, name: str) -> bool:
         """Whether this identity has a certificate."""
@@ -220,17 +200,9 @@ def _general_name(host: str) -> x509.GeneralName:
     try:
         return x509.IPAddress(ipaddress.ip_address(host))
     except ValueError:
-        return _dns_name(host)
-
-
-def _dns_name(host: str) -> x509.DNSName:
-    try:
-        name = x509.DNSName(host) if _HOST.fullmatch(host) else None
-    except ValueError:
-        name = None
-    if name is None:
-        raise CertificateError(f"{host!r} is neither a host's name nor an address")
-    return name
+        if not _HOST.fullmatch(host):
+            raise CertificateError(f"{host!r} is neither a host's name nor an address") from None
+        return x509.DNSName(host)
 
 
 def _private(key: EllipticCurvePrivateKey) -> bytes:
@@ -250,14 +222,8 @@ def read_certificate(file: Path) -> Issued:
         certificate = x509.load_pem_x509_certificate(file.read_bytes())
         (name,) = certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
         begin, until = certificate.not_valid_before_utc, certificate.not_valid_after_utc
-        return Issued(str(name.value), file.parent, begin, until, _hosts(certificate))
+        lists = [one.value for one in certificate.extensions if isinstance(one.value, x509.SubjectAlternativeName)]
+        hosts = tuple(str(host.value) for names in lists for host in names)
+        return Issued(str(name.value), file.parent, begin, until, hosts)
     except (OSError, ValueError) as error:
         raise CertificateError(f"{file} cannot be read as a certificate: {error}") from error
-
-
-def _hosts(certificate: x509.Certificate) -> tuple[str, ...]:
-    try:
-        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except x509.ExtensionNotFound:
-        return ()
-    return tuple(str(name.value) for name in names)

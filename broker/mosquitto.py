@@ -12,8 +12,9 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
-from types import TracebackType
 from typing import Final, Self
 
 import psutil
@@ -84,9 +85,7 @@ class ManagedBroker:
         self.start()
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         """Stop it."""
         self.stop()
 
@@ -133,14 +132,12 @@ class ManagedBroker:
         user, group = (account.pw_uid, account.pw_gid) if account is not None else (os.geteuid(), os.getegid())
         for path in (data, *data.iterdir()):
             os.chown(path, user, group)
-        written.write_text(
-            self._configuration.text(data, "root"), encoding="utf-8"
-        )  # root: the leash chose already
+        written.write_text(self._configuration.text(data, "root"), encoding="utf-8")  # the leash sets the user
         ids = (os.getpid(), user, group)
         self._command = [sys.executable, "-I", "-S", leash.__file__, *map(str, ids), program, "-c", str(written)]
 
     def _watch(self) -> None:
-        """Start it, again and again; here, since a child on its leash ends with the thread that started it."""
+        """Start it whenever it ends. This thread must do so: the child ends with the thread that started it."""
         backoff = Backoff()
         try:
             while not self._stopping.is_set():
@@ -269,11 +266,9 @@ def _end(process: "subprocess.Popen[bytes]") -> None:
     until = time.monotonic() + END_S
     while time.monotonic() < until:
         process.terminate()
-        try:
+        with suppress(subprocess.TimeoutExpired):
             process.wait(ASK_AGAIN_S)
-        except subprocess.TimeoutExpired:
-            continue
-        return
+            return
     _log.warning("mosquitto (pid %d) did not end within %s s and is killed", process.pid, END_S)
     process.kill()
     process.wait()
@@ -286,19 +281,18 @@ def _check_port(host: str, port: int) -> None:
         if error.errno != errno.EADDRINUSE:
             text = f"port {port} on {host} cannot be used ({error.strerror}); choose another [broker] port"
             raise BrokerError(text) from error
+        who = ""
+        with suppress(psutil.Error, OSError):  # it is hidden from this user
+            who = next((f" ({one.name()}, process id {one.pid})" for one in listeners(port)), "")
         raise BrokerError(
-            f"port {port} on {host} is taken by another process{_listener(port)}. Does `piriscale up` run "
+            f"port {port} on {host} is taken by another process{who}. Does `piriscale up` run "
             f'already, or the mosquitto service? Use its broker: [broker] url = "mqtt://{host}:{port}"; or end it '
             "(Ctrl-C there; systemctl disable --now mosquitto); or choose another [broker] port"
         ) from error
 
 
-def _listener(port: int) -> str:
-    """Who listens there, to be told; empty when that cannot be seen."""
-    try:
-        for one in psutil.net_connections("tcp"):
-            if one.status == psutil.CONN_LISTEN and one.laddr and one.laddr.port == port and one.pid:
-                return f" ({psutil.Process(one.pid).name()}, process id {one.pid})"
-    except (psutil.Error, OSError) as error:
-        _log.debug("who listens on port %d cannot be seen: %s", port, error)
-    return ""
+def listeners(port: int) -> Iterator[psutil.Process]:
+    """The processes that listen on a port, as far as this user sees them. Raises psutil.Error and OSError."""
+    for one in psutil.net_connections("tcp"):
+        if one.status == psutil.CONN_LISTEN and one.laddr and one.laddr.port == port and one.pid:
+            yield psutil.Process(one.pid)

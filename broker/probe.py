@@ -1,16 +1,14 @@
-"""A look at the broker that leaves no trace: what it promises at CONNACK, and what it would let us say.
+"""Asks the broker what it promises and what it permits, and leaves no trace. For `piriscale doctor`.
 
-For `piriscale doctor`. A publication is begun with QoS 2 and never released: the broker judges it and answers, and
-forgets it when the connection ends, so nobody hears it. paho would release it by itself; hence packets by hand, as
-far as they are needed here. (The standard lets a broker hand such a message on at once; Mosquitto does not.)
+It begins a publication with QoS 2 and never releases it. The broker answers, and forgets it when the connection
+ends. So nobody gets the message. (The standard allows a broker to pass it on at once; Mosquitto does not.)
 """
 
 import contextlib
 import socket
 import time
-from collections.abc import Iterator, Sequence
-from types import TracebackType
-from typing import Final, Self
+from collections.abc import Sequence
+from typing import Final
 
 from paho.mqtt.packettypes import PacketTypes
 
@@ -25,48 +23,33 @@ _LEAVE: Final = b"\0\5\x11" + bytes(4)
 _WINDOW: Final = 10
 
 
-class ProbeError(OSError):
-    """The broker did not speak as expected, or not in time."""
-
-
-class Probe:
+class Probe(contextlib.AbstractContextManager["Probe"]):
     """One MQTT 5 connection under a client id of its own; used as a context manager.
 
-    Entering and all methods raise OSError when the broker cannot be reached, refuses, or is silent in the end.
+    Making it and all methods raise OSError when the broker cannot be reached, refuses, or stays silent.
     """
 
     def __init__(
         self, options: BrokerOptions, client_id: str, within_s: float, *, session_expiry_s: int = 0
     ) -> None:
-        """`session_expiry_s` is asked for, to hear whether it is granted; the session ends with `__exit__`."""
-        self.promises = Promises()
-        self._session_expiry_s = session_expiry_s
+        """Connect. It asks for `session_expiry_s` only to learn whether that is granted."""
         self._options = options
-        self._client_id = client_id
         self._until = time.monotonic() + within_s
         self._prefix = TopicPrefix(options.topic_prefix)
-        self._socket: socket.socket | None = None
-
-    def __enter__(self) -> Self:
-        """Connect."""
-        options = self._options
         self._socket = socket.create_connection((options.host, options.port), timeout=self._left_s())
         try:
             if options.tls is not None:
                 self._socket = options.tls.context().wrap_socket(self._socket, server_hostname=options.host)
-            self._hello()
+            self._send(packets.connect(client_id, options, session_expiry_s=session_expiry_s))
+            self.promises = self._await_connack()
         except BaseException:
             self._socket.close()
             raise
-        return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        """Disconnect; the session ends with the connection, and what was not released with it."""
-        with contextlib.suppress(OSError):  # gone already
+    def __exit__(self, *_: object) -> None:
+        """Disconnect. The session ends, and with it all that was not released."""
+        with self._socket, contextlib.suppress(OSError):  # gone already
             self._send(packets.packet(packets.DISCONNECT, _LEAVE))
-        self._open.close()
 
     def may_publish(self, topics: Sequence[str], payload: bytes) -> dict[str, int]:
         """The reason code to a message of QoS 2 on each topic, which is never released; 0: it would be taken.
@@ -75,7 +58,8 @@ class Probe:
         """
         for number, topic in enumerate(topics, start=1):
             self._send(packets.publish(Frame(self._prefix.add(topic), payload, qos=2), number))
-        answers = dict(self._answers(packets.PUBREC, len(topics)))
+        bodies = (self._await(packets.PUBREC) for _ in topics)
+        answers = {int.from_bytes(body[:2]): int.from_bytes(body[2:3]) for body in bodies}
         return {topic: answers[number] for number, topic in enumerate(topics, start=1)}
 
     @property
@@ -90,23 +74,18 @@ class Probe:
         self._send(packets.subscribe(1, [(self._prefix.add(each), 1) for each in filters]))
         return dict(zip(filters, packets.granted(self._await(packets.SUBACK)), strict=True))
 
-    def _hello(self) -> None:
-        self._send(packets.connect(self._client_id, self._options, session_expiry_s=self._session_expiry_s))
+    def _await_connack(self) -> Promises:
         body = self._await(packets.CONNACK)
         if len(body) < 3:
-            raise ProbeError(f"the broker {self._options} does not speak MQTT 5")
+            raise ConnectionError(f"the broker {self._options} does not speak MQTT 5")
         if body[1] >= REFUSED_FROM:
-            raise ProbeError(f"the broker {self._options} refuses: {reason_text(PacketTypes.CONNACK, body[1])}")
+            raise ConnectionError(
+                f"the broker {self._options} refuses: {reason_text(PacketTypes.CONNACK, body[1])}"
+            )
         try:
-            self.promises = Promises.read(body[2:])
+            return Promises.read(body[2:])
         except ValueError as error:
-            raise ProbeError(f"the broker {self._options} says {error}") from error
-
-    def _answers(self, kind: int, count: int) -> Iterator[tuple[int, int]]:
-        """Packet id and reason code of so many acknowledgements."""
-        for _ in range(count):
-            body = self._await(kind)
-            yield int.from_bytes(body[:2], "big"), body[2] if len(body) > 2 else 0
+            raise ConnectionError(f"the broker {self._options} says {error}") from error
 
     def _await(self, kind: int) -> bytes:
         """The body of the next packet of a kind; others are passed over."""
@@ -122,32 +101,26 @@ class Probe:
             if first == packets.DISCONNECT:
                 code = body[0] if body else 0
                 why = reason_text(PacketTypes.DISCONNECT, code)
-                raise ProbeError(f"the broker {self._options} ends the connection: {why}")
+                raise ConnectionError(f"the broker {self._options} ends the connection: {why}")
 
     def _read(self, size: int) -> bytes:
         parts = b""
         while len(parts) < size:
-            self._open.settimeout(self._left_s())
-            part = self._open.recv(size - len(parts))
+            self._socket.settimeout(self._left_s())
+            part = self._socket.recv(size - len(parts))
             if not part:
-                raise ProbeError(f"the broker {self._options} closed the connection")
+                raise ConnectionError(f"the broker {self._options} closed the connection")
             parts += part
         return parts
 
     def _send(self, packet: bytes) -> None:
-        self._open.settimeout(self._left_s())
-        self._open.sendall(packet)
-
-    @property
-    def _open(self) -> socket.socket:
-        if self._socket is None:
-            raise ProbeError("not connected")
-        return self._socket
+        self._socket.settimeout(self._left_s())
+        self._socket.sendall(packet)
 
     def _left_s(self) -> float:
         left_s = self._until - time.monotonic()
         if left_s <= 0:
-            raise ProbeError(f"the broker {self._options} does not answer in time")
+            raise ConnectionError(f"the broker {self._options} does not answer in time")
         return left_s
 
 

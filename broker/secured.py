@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from broker.access import GUESTS, Person, Principal, acl_text, guests_text
 from broker.certificates import BROKER, CA_FILE, GUESTS_FILE, CertificateError, issued_in
@@ -31,7 +31,7 @@ _FILES: Final = (CA_FILE, "cert.pem", "key.pem", GUESTS_FILE)
 
 @dataclass(frozen=True)
 class SecuredBroker:
-    """A broker to be, in its folder. Raises ValueError for what would make another configuration than is meant."""
+    """The files of a secured broker. Raises ValueError for a value that would corrupt its configuration."""
 
     folder: Path
     principals: tuple[Principal, ...]
@@ -130,17 +130,9 @@ class SecuredBroker:
 
 
 def secured_broker(
-    certificates: Path,
-    more: Iterable[Principal] = (),
-    *,
-    into: Path | None = None,
-    port: int = PORT,
-    guests_port: int = GUESTS_PORT,
-    bind: str = "127.0.0.1",
-    topic_prefixes: tuple[str, ...] = ("",),
-    owner: str | None = None,
+    certificates: Path, more: Iterable[Principal] = (), *, into: Path | None = None, **fields: Any
 ) -> SecuredBroker:
-    """The broker for all identities that an authority's directory knows, and `more`.
+    """The broker for all identities in an authority's directory, and `more`. `fields` are its own, such as `port`.
 
     Raises CertificateError for a certificate that cannot be read or is of no identity.
     """
@@ -152,7 +144,7 @@ def secured_broker(
             except ValueError as error:
                 raise CertificateError(f"{each.folder / 'cert.pem'}: {error}") from error
     folder = (into or certificates / BROKER).absolute()
-    return SecuredBroker(folder, tuple(principals), port, guests_port, bind, topic_prefixes, owner)
+    return SecuredBroker(folder, tuple(principals), **fields)
 
 
 def owner_of(folder: Path) -> str | None:

@@ -10,30 +10,24 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
-
-from network import BROKER_ADDRESS, Cable, NetworkError, lacking
 
 from broker.mosquitto import find_mosquitto
 from broker.secured import GUESTS_PORT, PORT
 from components.node_agent.podman.private import PrivatePodman, PrivatePodmanError, missing
-from components.tools.cli.demo.applications import free_port
+from components.tools.cli.assembly import ROLES, WITH_DATABASE
+from components.tools.cli.demo.applications import child, free_port, last_lines
 
-NODES: Final = ("hpc-1", "hpc-2")
+# 198.18.0.0/15 is set aside for benchmarks (RFC 2544), so no real network uses it.
+_NETWORK: Final = f"198.18.{os.getpid() % 250 + 1}"
+BROKER_ADDRESS: Final = f"{_NETWORK}.1"
+ADDRESSES: Final = {"hpc-1": f"{_NETWORK}.11", "hpc-2": f"{_NETWORK}.12"}
+NODES: Final = tuple(ADDRESSES)
 WORKLOAD: Final = "navigation"
-CONTROL_PLANE: Final = (
-    "resource_manager",
-    "action_controller",
-    "policy_manager",
-    "monitoring_server",
-    "debug_tap",
-    "dashboard",
-)
+CONTROL_PLANE: Final = tuple(role for role in ROLES if role != "node_agent")
 ENGINEER: Final = "cli/engineer"
 READY_WITHIN_S: Final = 90.0
-END_WITHIN_S: Final = 15.0
 PROGRAM: Final = str(Path(sys.executable).with_name("piriscale"))
 RULES: Final = Path(__file__).parents[1] / "prometheus" / "rules.yml"
 
@@ -49,28 +43,22 @@ class Bench:
         self.folder = folder
         self.simulated = simulated
         self._cleanup = cleanup
-        self._children: dict[str, subprocess.Popen[bytes]] = {}
+        self._children: dict[Path, subprocess.Popen[bytes]] = {}
         self._scraped: dict[str, str] = {}
-        self.cables: dict[str, Cable] = {}
-        self.page = 0
-        (folder / "log").mkdir()
-
-    @property
-    def certificates(self) -> Path:
+        self._inside: dict[str, list[str]] = {}
+        """The words before a command that is to run on a node."""
+        self.page = free_port()
+        self.certificates = folder / "certs"
         """Where the authority is; in real life not on a node."""
-        return self.folder / "certs"
-
-    @property
-    def control(self) -> Path:
+        self.control = folder / "control.toml"
         """Configuration of the control plane and of people."""
-        return self.folder / "control.toml"
+        folder.chmod(0o755)  # the broker's user must enter it
+        (folder / "log").mkdir()
 
     def build(self) -> None:
         """Network, certificates, broker, control plane, agents. Raises BenchError and what they raise."""
-        for number, node in enumerate(NODES, 1):
-            self.cables[node] = self._cleanup.enter_context(Cable(node, number))
-            cable = self.cables[node]
-            say(f"node {node}: network namespace {cable.namespace}, address {cable.address}")
+        for node in NODES:
+            self._connect(node)
         self._certify()
         self._start_broker()
         self._configure()
@@ -81,12 +69,28 @@ class Bench:
         self._await_ready()
         self._start_prometheus()
 
-    def command(self, *words: str, identity: str = ENGINEER) -> "subprocess.CompletedProcess[str]":
+    def command(self, *words: str) -> "subprocess.CompletedProcess[str]":
         """Run piriscale as a person."""
-        environment = {**os.environ, "PIRISCALE_CONFIG": str(self.control), "PIRISCALE_IDENTITY": identity}
+        environment = {**os.environ, "PIRISCALE_CONFIG": str(self.control), "PIRISCALE_IDENTITY": ENGINEER}
         return subprocess.run(
             [PROGRAM, *words], env=environment, check=False, capture_output=True, text=True, timeout=120
         )
+
+    def _connect(self, node: str) -> None:
+        """Give a node a network namespace, and a cable from there to the broker's address."""
+        namespace, address = f"piriscale-{os.getpid()}-{node}", ADDRESSES[node]
+        link = f"ps{os.getpid()}-{NODES.index(node) + 1}"
+        _ip(f"netns add {namespace}")
+        self._cleanup.callback(_ip, f"netns delete {namespace}")
+        _ip(f"link add {link} type veth peer name node0 netns {namespace}")
+        _ip(f"address add {BROKER_ADDRESS} peer {address} dev {link}")
+        _ip(f"link set {link} up")
+        _ip(f"-n {namespace} address add {address} peer {BROKER_ADDRESS} dev node0")
+        _ip(f"-n {namespace} link set lo up")
+        _ip(f"-n {namespace} link set node0 up")
+        # Not `ip netns exec`: it mounts /sys anew, without the cgroups that an agent reads.
+        self._inside[node] = ["nsenter", f"--net=/run/netns/{namespace}"]
+        say(f"node {node}: network namespace {namespace}, address {address}")
 
     def _certify(self) -> None:
         identities = [f"node_agent/{node}" for node in NODES]
@@ -110,7 +114,6 @@ class Bench:
         self._start("mosquitto", [find_mosquitto(), "-c", str(configuration)])
 
     def _configure(self) -> None:
-        self.page = free_port()
         workload = {"workload": WORKLOAD, "latency_ms": 300, "cpu_percent": "off"}  # it is always busy
         control: dict[str, Any] = {
             "broker": self._broker(self.certificates),
@@ -119,7 +122,7 @@ class Bench:
             "metrics": {"port": 0},
             "dashboard": {"port": self.page},
         }
-        for component in ("policy_manager", "resource_manager", "action_controller"):
+        for component in WITH_DATABASE:
             control[component] = {"database": str(self.folder / f"{component}.sqlite3")}
         self.control.write_text(toml(control), encoding="utf-8")
         for node in NODES:
@@ -127,7 +130,7 @@ class Bench:
             agent = {
                 "broker": self._broker(home / "certs"),
                 "node_agent": {"node": node, "state_dir": str(home / "state"), **self._runtime(node)},
-                "metrics": {"host": self.cables[node].address},  # for Prometheus, which is not on the node
+                "metrics": {"host": ADDRESSES[node]},  # for Prometheus, which is not on the node
             }
             (home / "agent.toml").write_text(toml(agent), encoding="utf-8")
 
@@ -147,26 +150,22 @@ class Bench:
 
     def _start_component(self, component: str, configuration: Path, node: str | None = None) -> None:
         port = 9464 if node else free_port()
-        host = self.cables[node].address if node else "127.0.0.1"
+        host = ADDRESSES[node] if node else "127.0.0.1"
         name = f"{component}/{node}" if node else component
         command = [PROGRAM, "run", component, "-c", str(configuration), "--metrics-port", str(port)]
-        self._start(name, [*(self.cables[node].inside if node else ()), *command])
+        self._start(name, [*(self._inside[node] if node else ()), *command])
         self._scraped[name] = f"{host}:{port}"
 
     def _start(self, name: str, command: list[str]) -> None:
-        with (self.folder / "log" / f"{name.replace('/', '-')}.log").open("wb") as log:
-            child = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
-            )
-        self._children[name] = child
-        self._cleanup.callback(_end, child)
+        log = self.folder / "log" / f"{name.replace('/', '-')}.log"
+        self._children[log] = self._cleanup.enter_context(child(command, log))
 
     def _await_ready(self) -> None:
         until = time.monotonic() + READY_WITHIN_S
         while (lack := self._lack()) is not None:
-            for name, child in self._children.items():
-                if child.poll() is not None:
-                    raise BenchError(f"{name} ended:\n{self._log_of(name)}")
+            for log, process in self._children.items():
+                if process.poll() is not None:
+                    raise BenchError(f"{log.stem} ended:\n{last_lines(log)}")
             if time.monotonic() > until:
                 raise BenchError(f"not ready after {READY_WITHIN_S:g} s: {lack}")
             time.sleep(0.5)
@@ -180,10 +179,6 @@ class Bench:
         nodes = {one["node"] for one in seen["workloads"]}
         wanted = len(CONTROL_PLANE) + len(NODES)
         return None if ready >= wanted and nodes >= set(NODES) else f"{ready} of {wanted} are ready, {nodes} seen"
-
-    def _log_of(self, name: str) -> str:
-        text = (self.folder / "log" / f"{name.replace('/', '-')}.log").read_text(errors="replace")
-        return "\n".join(text.splitlines()[-10:])
 
     def _start_prometheus(self) -> None:
         program = shutil.which("prometheus")
@@ -203,7 +198,7 @@ class Bench:
     def describe(self) -> str:
         """What a person can do with it."""
         ecu = self.certificates / "application" / NODES[0] / WORKLOAD
-        node = " ".join(self.cables[NODES[0]].inside)
+        node = " ".join(self._inside[NODES[0]])
         tls = f"--cafile {ecu}/ca.pem --cert {ecu}/cert.pem --key {ecu}/key.pem"
         scaled = "sim-1" if self.simulated else WORKLOAD
         outcome = "NOT_REQUIRED, since there is no such container" if self.simulated else "a scaling to 500m"
@@ -241,24 +236,18 @@ def say(text: str) -> None:
     print(f"* {text}", flush=True)
 
 
-def _end(child: "subprocess.Popen[bytes]") -> None:
-    child.terminate()
-    try:
-        child.wait(END_WITHIN_S)
-    except subprocess.TimeoutExpired:
-        child.kill()
-        child.wait()
+def _ip(words: str) -> None:
+    done = subprocess.run(["ip", *words.split()], check=False, capture_output=True, text=True, timeout=20)
+    if done.returncode != 0:
+        raise BenchError(f"ip {words}: {done.stderr.strip()}")
 
 
-@contextlib.contextmanager
-def _folder() -> Iterator[Path]:
-    """A short path, for a socket's sake, which the broker's user can enter."""
-    folder = Path(tempfile.mkdtemp(prefix="ps-secured-"))
-    folder.chmod(0o755)
-    try:
-        yield folder
-    finally:
-        shutil.rmtree(folder, ignore_errors=True)
+def _lacking() -> str | None:
+    if os.geteuid() != 0:
+        return "root, for network namespaces"
+    if shutil.which("ip") is None or shutil.which("nsenter") is None:
+        return "ip and nsenter (apt-get install iproute2 util-linux)"
+    return None
 
 
 def main() -> int:
@@ -266,7 +255,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="compose/secured-bench", description=__doc__)
     parser.add_argument("--simulated", action="store_true", help="no Podman: simulated containers on both nodes")
     options = parser.parse_args()
-    lack = lacking() or (None if options.simulated else missing())
+    lack = _lacking() or (None if options.simulated else missing())
     if lack is not None:
         print(f"secured-bench: needs {lack}", file=sys.stderr)
         return 1
@@ -275,12 +264,13 @@ def main() -> int:
         signal.signal(number, lambda *_: sys.exit(0))
     try:
         with contextlib.ExitStack() as cleanup:
-            bench = Bench(cleanup.enter_context(_folder()), cleanup, simulated=options.simulated)
+            temporary = tempfile.TemporaryDirectory(prefix="ps-secured-", ignore_cleanup_errors=True)
+            bench = Bench(Path(cleanup.enter_context(temporary)), cleanup, simulated=options.simulated)
             bench.build()
             print(bench.describe(), flush=True)
             while True:
                 signal.pause()
-    except (BenchError, NetworkError, PrivatePodmanError) as error:
+    except (BenchError, PrivatePodmanError) as error:
         print(f"secured-bench: {error}", file=sys.stderr)
         return 1
 

@@ -233,3 +233,11 @@ def test_a_full_disk_below_the_output_is_told_in_one_line(tmp_path: Path, option
     journal.close()
     assert result.returncode == 1
     assert result.stderr == "piriscale: the output cannot be written: No space left on device\n"
+
+
+def test_a_decision_that_repeats_is_one_row_with_its_count(tmp_path: Path) -> None:
+    settings, journal = decided(tmp_path)
+    journal.close()
+
+    (row,) = (line for line in settings.cli("history").stdout.splitlines() if "AT_MAXIMUM" in line)
+    assert "NOT_REQUIRED (2 ×)" in row

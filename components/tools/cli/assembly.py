@@ -2,6 +2,7 @@
 
 import importlib
 from functools import partial
+from pathlib import Path
 from typing import Final
 
 from components.common.settings import Settings, state_directory
@@ -18,10 +19,11 @@ ROLES: Final = (
     Role.DEBUG_TAP,
     Role.DASHBOARD,
 )
-"""In the order in which `up` starts them: who answers comes before who asks."""
+"""In the order in which `up` starts them: a component starts before those that ask it."""
 
+WITH_DATABASE: Final = (Role.RESOURCE_MANAGER, Role.ACTION_CONTROLLER, Role.POLICY_MANAGER)
 OPTIONAL: Final = frozenset({Role.DASHBOARD, Role.DEBUG_TAP})
-"""What `up` goes on without when it cannot start or ends: scaling does not depend on who only looks."""
+"""Scaling does not depend on these. If one fails, `up` goes on without it."""
 
 
 def role_of(name: str) -> Role:
@@ -48,18 +50,12 @@ def place_of(role: Role, settings: Settings) -> str:
     """Where this component keeps or reaches what it works with, for the table of `up`."""
     agent = settings.node_agent
     match role:
+        case Role.NODE_AGENT if agent.runtime == "simulated":
+            return f"node {agent.node}, simulated containers"
         case Role.NODE_AGENT:
-            simulated = agent.runtime == "simulated"
-            runtime = (
-                "simulated containers" if simulated else f"Podman at {agent.podman_url or 'its usual socket'}"
-            )
-            return f"node {agent.node}, {runtime}"
-        case Role.RESOURCE_MANAGER:
-            return str(settings.resource_manager.database or default_database(role))
-        case Role.ACTION_CONTROLLER:
-            return str(settings.action_controller.database or default_database(role))
-        case Role.POLICY_MANAGER:
-            return str(settings.policy_manager.database or default_database(role))
+            return f"node {agent.node}, Podman at {agent.podman_url or 'its usual socket'}"
+        case _ if role in WITH_DATABASE:
+            return str(database_of(role, settings))
         case Role.DASHBOARD:
             page = settings.dashboard
             if page.socket is not None:
@@ -71,11 +67,11 @@ def place_of(role: Role, settings: Settings) -> str:
             return "in memory"
 
 
-def default_database(role: Role) -> str:
-    """Where a component keeps its database unless it is configured."""
-    return str(state_directory() / f"{role}.sqlite3")
+def database_of(role: Role, settings: Settings) -> Path:
+    """Where a component keeps its database."""
+    return getattr(settings, role).database or state_directory() / f"{role}.sqlite3"
 
 
 def temporary_name(settings: Settings) -> str:
-    """How the folder begins in which an `up --temporary` keeps everything; the id of its process follows."""
+    """The start of the folder's name of an `up --temporary`. Its process id follows."""
     return f"piriscale-{settings.broker.port}-"

@@ -4,7 +4,7 @@ import socket
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from rich.console import Console
 
@@ -90,31 +90,13 @@ time an identity is added: piriscale broker-config {directory}"""
 
 
 def configure_broker(
-    directory: Path,
-    names: Sequence[str],
-    *,
-    into: Path | None,
-    port: int,
-    guests_port: int,
-    bind: str,
-    topic_prefixes: Sequence[str],
-    show: bool,
-    ejabberd: bool,
+    directory: Path, names: Sequence[str], into: Path | None, *, show: bool, ejabberd: bool, **fields: Any
 ) -> int:
     """Write, or print, mosquitto.conf and the ACL; or print ejabberd's rules. Returns the exit code."""
     more = [_principal(each) for each in names]
     try:
         folder = (into or directory / BROKER).absolute()
-        broker = secured_broker(
-            directory,
-            more,
-            into=folder,
-            port=port,
-            guests_port=guests_port,
-            bind=bind,
-            topic_prefixes=tuple(topic_prefixes) or ("",),
-            owner=owner_of(folder),
-        )
+        broker = secured_broker(directory, more, into=folder, owner=owner_of(folder), **fields)
         if ejabberd:
             sys.stdout.write(ejabberd_text(broker.principals, broker.topic_prefixes[0]))
         elif show:

@@ -1,4 +1,4 @@
-"""A session of a command's own on the broker."""
+"""A command's own connection to the broker."""
 
 import os
 import time
@@ -6,15 +6,16 @@ import uuid
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from types import TracebackType
+from functools import partial
 from typing import Final, Self
 
 from broker.bus import BusEvent, Connected, Delivery, Disconnected, Identity, Subscription
+from broker.client import MqttBus
 from broker.inbox import Inbox
 from components.common.broker_settings import BrokerSettings
 from components.common.shell.shell import Connect
 from components.tools.cli.errors import CliError
-from components.tools.cli.identity import IDENTITY_VARIABLE, connector, options_of, person
+from components.tools.cli.identity import IDENTITY_VARIABLE, options_of, person
 from components.tools.overview.overview import Overview
 from schemas.codec import Cleared, Decoded, clear, decode, encode
 from schemas.message import Message
@@ -25,19 +26,19 @@ CONNECT_WITHIN_S: Final = 10.0
 QUIET_S: Final = 0.3
 """Retained messages have all come when none came for so long, or for `QUIET_CONNECTS` if that is longer."""
 QUIET_CONNECTS: Final = 3
-"""Brokers send them in windows, so between two of them may be a round trip; a connect takes three."""
+"""Brokers send them in batches, with a round trip in between. A connect takes three round trips."""
 QUIET_MAX_S: Final = 10.0
 """No line is so slow that quiet must last longer."""
 COLLECT_WITHIN_S: Final = 60.0
-"""How long retained messages may go on coming for who wants all of them,"""
+"""The longest wait for all retained messages."""
 BEGIN_WITHIN_S: Final = 10.0
-"""and for who goes on listening anyway."""
+"""The same, for a command that keeps listening anyway."""
 REFUSAL_S: Final = 0.2
 """How soon a command that published notices that the broker refused it."""
 
 
 @dataclass(frozen=True)
-class Heard:
+class Received:
     """One message that came."""
 
     topic: str
@@ -70,10 +71,10 @@ class Session:
         self._signs = settings.names_identities
         self._inbox = Inbox()
         self._early: deque[Delivery] = deque()
-        self._said = False
+        self._published = False
         self._quiet_s = QUIET_S
         client_id = f"piriscale-cli-{os.getpid()}-{uuid.uuid4().hex[:8]}"
-        self._bus = (connect or connector(self._options))(
+        self._bus = (connect or partial(MqttBus, self._options))(
             Identity(client_id, tuple(subscriptions)), self._inbox.deliver
         )
         self.connected = False
@@ -92,9 +93,7 @@ class Session:
             raise
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         """Disconnect, after all that was published has been acknowledged."""
         self._bus.stop()
 
@@ -104,11 +103,6 @@ class Session:
         return "" if self.connected else f"no connection to the broker: {self.problem}"
 
     @property
-    def broker(self) -> str:
-        """Where it connects to, in words."""
-        return str(self._options)
-
-    @property
     def dropped(self) -> int:
         """Messages that came faster than they were read, and were lost."""
         return self._inbox.dropped
@@ -116,40 +110,39 @@ class Session:
     def publish(self, message: Message) -> None:
         """Send a message, stamped with what its author left out."""
         stamp = {"id": message.id or uuid.uuid4().hex, "ts": now_ms(), "source": "cli"}
-        self._said = True
+        self._published = True
         if self._signs and isinstance(message, ScalingAction):
             message = signed(message, person())
         self._bus.publish(encode(message, self._wire, stamp))
 
     def clear(self, cleared: Cleared) -> None:
         """Delete a retained topic."""
-        self._said = True
+        self._published = True
         self._bus.publish(clear(cleared))
 
-    def receive(self, timeout_s: float) -> Heard | None:
+    def receive(self, timeout_s: float) -> Received | None:
         """The next message, or None after at most `timeout_s`, or when the connection changed.
 
         Raises CliError when the connection is lost for good, or the broker refused what was published.
         """
         if self._bus.counts.refused:
             raise CliError(self._refusal())
-        if self._said:  # it may be refused at any moment now
+        if self._published:  # it may be refused at any moment now
             timeout_s = min(timeout_s, REFUSAL_S)
         event = self._early.popleft() if self._early else self._inbox.take(timeout_s)
         if not isinstance(event, Delivery):
             self._note(event)
             return None
         self._bus.ack(event)
-        return Heard(event.topic, event.payload, event.retained)
+        return Received(event.topic, event.payload, event.retained)
 
-    def until(self, deadline: float) -> Iterator[Heard]:
+    def until(self, deadline: float) -> Iterator[Received]:
         """Messages as they come, until a moment of its clock."""
         while (left_s := deadline - self._clock()) > 0:
-            heard = self.receive(left_s)
-            if heard is not None:
+            if heard := self.receive(left_s):
                 yield heard
 
-    def retained(self, *, whole: bool = True) -> Iterator[Heard]:
+    def retained(self, *, whole: bool = True) -> Iterator[Received]:
         """All retained messages of the subscriptions, and what else comes meanwhile; ends when it is quiet.
 
         Raises CliError when the connection is lost before that, or they still come after `COLLECT_WITHIN_S`,
@@ -168,11 +161,11 @@ class Session:
             return
         problem = self.no_connection
         if not problem and quiet_from > deadline:
-            problem = f"more still comes after {COLLECT_WITHIN_S:g} s; is the line to {self.broker} very slow?"
+            problem = f"more still comes after {COLLECT_WITHIN_S:g} s; is the line to {self._options} very slow?"
         if problem:
             raise CliError(f"what the broker keeps was not heard to its end: {problem}")
 
-    def look(self) -> Overview:
+    def overview(self) -> Overview:
         """The picture that all retained messages of the subscriptions give. Raises CliError as `retained`."""
         seen = Overview()
         for heard in self.retained():
@@ -216,7 +209,7 @@ def now_ms() -> int:
 
 
 def quiet_after(connect_s: float) -> float:
-    """How long no retained message may come before all have come, seconds, where connecting took so long."""
+    """The seconds of quiet after which all retained messages have come. A slow line needs more."""
     return min(max(QUIET_S, QUIET_CONNECTS * connect_s), QUIET_MAX_S)
 
 

@@ -20,7 +20,7 @@ from schemas.topics import Role, topic_of
 ANSWER_WITHIN_S: Final = 10.0
 AGAIN_S: Final = 0.5
 ANEW_WITHIN_S: Final = 1.0
-"""Who still runs says so soon what was deleted of it anew."""
+"""Within this time a running component publishes again what was deleted."""
 
 
 def release(settings: Settings, workload: str, node: str | None) -> int:
@@ -31,7 +31,7 @@ def release(settings: Settings, workload: str, node: str | None) -> int:
     _must_be_name(workload, node)
     wanted = subscriptions_to(ResourceState, NodeInfo, NodeCapacity, NodeSnapshot)
     with Session(settings.broker, wanted) as session:
-        seen = session.look()
+        seen = session.overview()
         state = state_of(seen, node_of(seen, node), workload)
         node, workload = state.node, state.workload_id
         if state.desired is None:
@@ -50,9 +50,7 @@ def release(settings: Settings, workload: str, node: str | None) -> int:
 
 
 def _answer(session: Session, cleared: Cleared) -> ResourceState | None:
-    """Delete a state, again while something is under way, and hear what is said of it then.
-
-    The last word without desired limits, if there is one.
+    """Delete a state, and return the one that follows. Tries again while an action is under way.
 
     Raises CliError when the broker did not take the deletion.
     """

@@ -2,10 +2,9 @@
 
 import json
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
-from types import MappingProxyType
 from typing import Any, Final, TypeVar
 
 from pydantic import BaseModel
@@ -15,7 +14,7 @@ from components.action_controller.journal import read_endings
 from components.common.settings import Settings
 from components.common.storage import StorageError, read_rows
 from components.policy_manager.messages import action_id_of
-from components.tools.cli.assembly import default_database
+from components.tools.cli.assembly import database_of
 from components.tools.cli.errors import EXIT_OK, CliError
 from components.tools.cli.journals import as_kept
 from components.tools.cli.screen import console, show_table, styled
@@ -64,19 +63,39 @@ class Wanted:
 class Entry:
     """One scaling, or what was decided about one performance event."""
 
-    row: tuple[str | Text, ...]
-    """For people."""
-    document: dict[str, Any]
-    """For scripts."""
-    needs: bool
-    """Whether it was not done, or did not help."""
+    at_ms: int
+    end: ScalingStatus | PerfOutcome
+    effect: PerfEffect | None
+    limits: str = ""
+    asked_by: str = ""
+    more: dict[str, Any] = field(default_factory=dict)
+    """Further fields for scripts."""
+
+    @property
+    def needs(self) -> bool:
+        """Whether it was not done, or did not help."""
+        done = self.end.outcome == EventOutcome.COMPLETED
+        idle = self.end.outcome == EventOutcome.NOT_REQUIRED and self.end.reason is None
+        return not (done or idle) or (self.effect is not None and not self.effect.helped)
+
+    def row(self, times: int = 1) -> tuple[str | Text, ...]:
+        """For people."""
+        end, at = self.end, f"{datetime.fromtimestamp(self.at_ms / 1000, UTC):%Y-%m-%d %H:%M:%S}"
+        remark = " (dry run)" if getattr(end, "dry_run", False) else f" ({times} ×)" if times > 1 else ""
+        outcome = Text(f"{end.outcome}{remark}", styled(str(end.outcome)))
+        why = listed(for_people(joined(end.reason, end.message)), result_of(self.effect))
+        return at, end.node, end.workload_id, outcome, self.limits, why, self.asked_by
+
+    def document(self) -> dict[str, Any]:
+        """For scripts."""
+        effect = {"effect": _plain(self.effect)} if self.effect else {}
+        return {"at_ms": self.at_ms, **_plain(self.end), **self.more, **effect}
 
 
 def show_history(settings: Settings, wanted: Wanted, *, as_json: bool) -> int:
     """Show the latest endings and decisions. Returns the exit code."""
     settings = as_kept(settings)
-    controller = settings.action_controller.database or Path(default_database(Role.ACTION_CONTROLLER))
-    manager = settings.policy_manager.database or Path(default_database(Role.POLICY_MANAGER))
+    controller, manager = database_of(Role.ACTION_CONTROLLER, settings), database_of(Role.POLICY_MANAGER, settings)
     effects = _read(manager, lambda: _effects(manager))
     scalings = _read(controller, lambda: _scalings(controller, wanted, manager, effects))
     decisions = _read(manager, lambda: _decisions(manager, wanted))
@@ -87,22 +106,21 @@ def show_history(settings: Settings, wanted: Wanted, *, as_json: bool) -> int:
         )
     if as_json:
         parts = {"actions": scalings, "decisions": decisions}  # null where the journal is not here
-        print(json.dumps(parts, default=lambda one: one.document))
+        print(json.dumps(parts, default=Entry.document))
         return EXIT_OK
-    about = ("NODE", "WORKLOAD", "OUTCOME")
-    heads: tuple[str, ...] = ("ENDED (UTC)", *about, "LIMITS", "HELPED, OR WHY NOT", "ASKED BY")
-    _show("scalings", heads, scalings, Role.ACTION_CONTROLLER, "nothing was scaled in the last day")
-    heads, none = ("DECIDED (UTC)", *about, "WHY"), "no performance event came in the last day"
-    _show("performance events", heads, decisions, Role.POLICY_MANAGER, none)
+    _show("scalings", "ENDED", scalings, Role.ACTION_CONTROLLER, "nothing was scaled")
+    _show("performance events", "DECIDED", decisions, Role.POLICY_MANAGER, "no performance event came")
     return EXIT_OK
 
 
-def _show(title: str, heads: Sequence[str], found: Sequence[Entry] | None, whose: Role, none: str) -> None:
-    screen = console()
-    if found is None:
-        screen.print(f"{whose} keeps no journal on this machine")
-    else:
-        show_table(screen, title, heads, [one.row for one in found], none=none)
+def _show(title: str, when: str, found: Sequence[Entry] | None, whose: Role, none: str) -> None:
+    """A decision that repeats for a workload is one row: the latest, with a count."""
+    same: dict[object, list[Entry]] = {}
+    for one in found or ():
+        same.setdefault((one.end.node, one.end.workload_id, one.end.action_id, one.end.reason), []).append(one)
+    heads = (f"{when} (UTC)", "NODE", "WORKLOAD", "OUTCOME", "LIMITS", "HELPED, OR WHY NOT", "ASKED BY")
+    none = f"{whose} keeps no journal on this machine" if found is None else f"{none} in the last day"
+    show_table(console(), title, heads, [group[0].row(len(group)) for group in same.values()], none=none)
 
 
 def _read(path: Path, read: Callable[[], T]) -> T | None:
@@ -128,12 +146,12 @@ def _decisions(manager: Path, wanted: Wanted) -> list[Entry]:
     found = []
     for decided_ms, outcome, effect in read_rows(manager, _DECISIONS, *names, wanted.rows):
         helped = PerfEffect.model_validate_json(str(effect)) if effect else None
-        found.append(_entry(int(str(decided_ms)), PerfOutcome.model_validate_json(str(outcome)), helped))
+        found.append(Entry(int(str(decided_ms)), PerfOutcome.model_validate_json(str(outcome)), helped))
     return wanted.some_of(found)
 
 
 def _scalings(path: Path, wanted: Wanted, manager: Path, effects: Mapping[str, PerfEffect] | None) -> list[Entry]:
-    """The latest endings. What was in force before, the one before may tell; whether it helped, `effects`."""
+    """The latest endings. If an action does not name the limits before it, the previous ending does."""
     latest: dict[tuple[str, str], Limits] = {}
     found = []
     for ending in reversed(read_endings(path, wanted.rows, wanted.node, wanted.workload)):
@@ -153,35 +171,8 @@ def _scalings(path: Path, wanted: Wanted, manager: Path, effects: Mapping[str, P
             doubt = None if more["event_known"] else f"not PolicyManager's, though it names event {event_id}"
         asked = listed(joined(final.cause.type, final.asked_by), doubt)
         effect = effects.get(final.action_id) if effects else None
-        found.append(_entry(ending.at_ms, final, effect, (limits,), (asked,), more))
+        found.append(Entry(ending.at_ms, final, effect, limits, asked, more))
     return wanted.some_of(found[::-1])
-
-
-def _entry(
-    at_ms: int,
-    told: ScalingStatus | PerfOutcome,
-    effect: PerfEffect | None,
-    limits: tuple[str, ...] = (),
-    asked: tuple[str, ...] = (),
-    more: Mapping[str, Any] = MappingProxyType({}),
-) -> Entry:
-    outcome, dry_run = str(told.outcome), " (dry run)" if getattr(told, "dry_run", False) else ""
-    why = listed(for_people(joined(told.reason, told.message)), result_of(effect))
-    at = f"{datetime.fromtimestamp(at_ms / 1000, UTC):%Y-%m-%d %H:%M:%S}"
-    row: tuple[str | Text, ...] = (
-        at,
-        told.node,
-        told.workload_id,
-        Text(outcome + dry_run, styled(outcome)),
-        *limits,
-        why,
-        *asked,
-    )
-    helped = {"effect": _plain(effect)} if effect else {}
-    done = told.outcome == EventOutcome.COMPLETED
-    idle = told.outcome == EventOutcome.NOT_REQUIRED and told.reason is None
-    needs = not (done or idle) or (effect is not None and not effect.helped)
-    return Entry(row, {"at_ms": at_ms, **_plain(told), **more, **helped}, needs)
 
 
 def _plain(message: BaseModel) -> dict[str, Any]:

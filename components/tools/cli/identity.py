@@ -1,4 +1,4 @@
-"""Who a command or a component is to the broker, and how it reaches it as that."""
+"""The identity of a command or a component, and how it connects to the broker."""
 
 import getpass
 import logging
@@ -108,12 +108,3 @@ def _warn_of_end(cert_file: Path) -> None:
         return
     if (left := until - datetime.now(UTC)) < EXPIRES_SOON:
         _log.warning("the certificate %s is valid for %d more days", cert_file, left.days)
-
-
-def connector(options: BrokerOptions) -> Connect:
-    """What gives everybody a connection with the same options."""
-
-    def connect(identity: Identity, deliver: Deliver) -> MqttBus:
-        return MqttBus(options, identity, deliver)
-
-    return connect

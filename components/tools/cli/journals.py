@@ -1,10 +1,12 @@
-"""What journals on this machine know and the broker does not keep: actions that have not ended, and all pauses."""
+"""Open actions, past scalings and pauses. The broker does not keep them, but journals on this machine do."""
 
 import os
+from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from stat import S_ISDIR
 from tempfile import gettempdir
-from typing import Final
+from typing import Any, Final
 
 from psutil import pid_exists
 
@@ -12,7 +14,7 @@ from components.action_controller.journal import read_endings
 from components.common.pauses import Pause
 from components.common.settings import Settings
 from components.common.storage import StorageError, read_rows
-from components.tools.cli.assembly import default_database, temporary_name
+from components.tools.cli.assembly import database_of, temporary_name
 from components.tools.overview.overview import Overview
 from schemas.enums import Phase, TaskState
 from schemas.scaling import ScalingStatus, read_action
@@ -49,32 +51,20 @@ def add_journals(seen: Overview, settings: Settings) -> None:
     nothing: the picture then says itself what it does not know.
     """
     settings = as_kept(settings)
-    controller = _journal(settings, settings.action_controller.database, Role.ACTION_CONTROLLER)
-    manager = _journal(settings, settings.policy_manager.database, Role.POLICY_MANAGER)
-    if controller is not None:
-        _add_open_actions(seen, controller)
-        _add_endings(seen, controller)
-    if manager is not None:
-        _add_pauses(seen, manager)
-
-
-def _journal(settings: Settings, configured: Path | None, role: Role) -> Path | None:
-    if configured is None and settings.broker.address[0] not in _HERE:
-        return None
-    path = configured or Path(default_database(role))
-    try:
-        return path if path.exists() else None
-    except PermissionError:  # another user's: not for us
-        return None
+    for role, add in (
+        (Role.ACTION_CONTROLLER, _add_open_actions),
+        (Role.ACTION_CONTROLLER, _add_endings),
+        (Role.POLICY_MANAGER, _add_pauses),
+    ):
+        ours = getattr(settings, role).database is not None or settings.broker.address[0] in _HERE
+        with suppress(StorageError, ValueError, PermissionError):  # `history` says why
+            if ours and (path := database_of(role, settings)).exists():
+                add(seen, path)
 
 
 def _add_open_actions(seen: Overview, path: Path) -> None:
-    try:
-        rows = read_rows(path, _OPEN, _OPEN_MAX)
-        found = [(int(str(at_ms)), read_action(str(body))) for at_ms, body in rows]
-    except (StorageError, ValueError):  # `history` says why; here it is an addition
-        return
-    for accepted_ms, action in found:
+    for accepted_ms, body in read_rows(path, _OPEN, _OPEN_MAX):
+        action = read_action(str(body))
         status = ScalingStatus(
             action_id=action.action_id,
             node=action.node,
@@ -86,28 +76,17 @@ def _add_open_actions(seen: Overview, path: Path) -> None:
             cause=action.cause,
             asked_by=action.asked_by,
         )
-        seen.actions.accepted(action, accepted_ms, status)
+        seen.actions.accepted(action, int(str(accepted_ms)), status)
 
 
 def _add_endings(seen: Overview, path: Path) -> None:
     """What was done for workloads that are degraded, since they are."""
-    try:
-        endings = read_endings(path, _OPEN_MAX, None, None) if seen.degraded else []
-    except (StorageError, ValueError):
-        return
-    for ending in reversed(endings):
+    for ending in reversed(read_endings(path, _OPEN_MAX, None, None) if seen.degraded else []):
         episode = seen.degraded.get((ending.final.node, ending.final.workload_id))
         if episode is not None and ending.at_ms >= episode.since:
             seen.recall(episode, ending.action, ending.final)
 
 
 def _add_pauses(seen: Overview, path: Path) -> None:
-    try:
-        rows = read_rows(path, _PAUSES)
-    except StorageError:  # `pauses_known` stays as it is
-        return
-    seen.pauses_are(tuple(Pause(bool(paused), _name(node), _name(workload)) for paused, node, workload in rows))
-
-
-def _name(value: object) -> str | None:
-    return None if value is None else str(value)
+    rows: Sequence[Any] = read_rows(path, _PAUSES)
+    seen.pauses_are(tuple(Pause(bool(paused), node, workload) for paused, node, workload in rows))

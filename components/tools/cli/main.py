@@ -316,7 +316,7 @@ def demo(
     as_json: Json = False,
 ) -> int:
     """Watch a slow application get more CPU and become fast."""
-    from components.tools.cli.demo import run_demo
+    from components.tools.cli.demo.story import run_demo
 
     return run_demo(as_json=as_json, simulated=simulated)
 

@@ -1,4 +1,4 @@
-"""What holds for each workload, and who says so: the configuration, or a label of its container."""
+"""The thresholds and policy of each workload, and their source: the configuration, or a label of its container."""
 
 from fnmatch import fnmatchcase
 from typing import Any
@@ -10,7 +10,6 @@ from components.common.labelled import policy_for, thresholds_for
 from components.common.settings import PolicySettings, Settings
 from components.tools.cli.screen import show_table
 from components.tools.overview.newest import Key
-from components.tools.overview.words import natural
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS
 from schemas.resources import ResourceState
@@ -19,14 +18,14 @@ from schemas.resources import ResourceState
 def show_policies(states: dict[Key, ResourceState], settings: Settings, screen: Console) -> None:
     """A row for each workload of which the configuration or a label says something; nothing if there is none."""
     rows = []
-    for (node, name), state in sorted(states.items(), key=lambda entry: tuple(map(natural, entry[0]))):
+    for (node, name), state in states.items():
         own = state.policy
         if own is not None and own.untouchable:
             rows.append((node, name, "–", "nobody: piriscale.enabled=false (label)"))
             continue
         watched = next((one for one in settings.monitoring.thresholds if fnmatchcase(name, one.workload)), None)
-        thresholds = _told(thresholds_for(settings, name, own), watched, own)
-        policy = _told(policy_for(settings, name, own), settings.policy_of(name), own)
+        thresholds = _with_sources(thresholds_for(settings, name, own), watched, own)
+        policy = _with_sources(policy_for(settings, name, own), settings.policy_of(name), own)
         if watched or thresholds or policy:
             rows.append((node, name, thresholds or ("default" if watched else "–"), policy or "default"))
     if rows:
@@ -36,8 +35,8 @@ def show_policies(states: dict[Key, ResourceState], settings: Settings, screen: 
         screen.print(f"  by default: {default}", soft_wrap=not screen.is_terminal)
 
 
-def _told(holds: BaseModel | None, configured: BaseModel | None, own: OwnPolicy | None) -> str:
-    """What of that which holds is no default, each with its source."""
+def _with_sources(holds: BaseModel | None, configured: BaseModel | None, own: OwnPolicy | None) -> str:
+    """The values in force that are no defaults, each with its source."""
     by_configuration = _values(configured, exclude_unset=True)
     sources = dict.fromkeys(own.model_dump(exclude_none=True) if own else (), "label")
     sources |= dict.fromkeys(by_configuration, "configuration")
@@ -47,14 +46,14 @@ def _told(holds: BaseModel | None, configured: BaseModel | None, own: OwnPolicy 
 
 def _values(section: BaseModel | None, **options: Any) -> dict[str, str]:
     """The keys of a section in words: `min = {cpu = "1"}` is cpu_min 1000m."""
-    told: dict[str, str] = {}
+    words: dict[str, str] = {}
     body = section.model_dump(exclude={"workload"}, exclude_none=True, **options) if section else {}
     for key, value in body.items():
         for name, part in value.items() if isinstance(value, dict) else [("", value)]:
             if kind := KINDS.get(name):
-                told[f"{kind.option}_{key}"] = kind.show(part)
+                words[f"{kind.option}_{key}"] = kind.show(part)
             elif name == "cpu":  # of a start
-                told[f"{key}_cpu"] = KINDS["cpu_limit"].show(part)
+                words[f"{key}_cpu"] = KINDS["cpu_limit"].show(part)
             else:
-                told[f"{key}_{name}".strip("_")] = f"{part:g}" if isinstance(part, float) else str(part).lower()
-    return told
+                words[f"{key}_{name}".strip("_")] = f"{part:g}" if isinstance(part, float) else str(part).lower()
+    return words

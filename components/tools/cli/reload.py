@@ -13,16 +13,16 @@ from components.tools.cli.errors import EXIT_OK, CliError
 
 def reload(file: Path | None) -> int:
     """Tell each `up` and `run` with this file, or without any, to begin anew. Returns the exit code."""
-    told = []
+    signalled = []
     for process in psutil.process_iter():
         with contextlib.suppress(psutil.Error):  # it ended, or is another user's
             words = _words(process.cmdline())
             if not {"up", "run"}.isdisjoint(words) and _file_of(process) == (file and file.resolve()):
                 process.send_signal(signal.SIGHUP)
-                told.append(f"piriscale {' '.join(words)} (process {process.pid})")
-    if not told:
+                signalled.append(f"piriscale {' '.join(words)} (process {process.pid})")
+    if not signalled:
         raise CliError(f"no component of this user runs with {file or 'the defaults'}; try it with sudo")
-    print("begin anew:", *told, sep="\n  ")
+    print("begin anew:", *signalled, sep="\n  ")
     return EXIT_OK
 
 

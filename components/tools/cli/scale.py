@@ -4,10 +4,8 @@ import re
 import sys
 import time
 import uuid
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, Final
-
-from rich.console import Console
 
 from components.common.by_hand import action_of
 from components.common.repeater import Repeater
@@ -24,7 +22,7 @@ from components.tools.cli.errors import (
 from components.tools.cli.nodes import node_of, state_of
 from components.tools.cli.screen import console, styled
 from components.tools.cli.streams import reader_may_go
-from components.tools.overview.words import describe, describe_actual
+from components.tools.overview.words import describe, describe_actual, joined
 from schemas.enums import ActionOutcome, CauseType, Phase
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus
@@ -40,12 +38,7 @@ _DURATION: Final = re.compile(r"(?P<number>\d+(?:\.\d+)?)\s*(?P<unit>ms|s|m|h|)"
 _SECONDS: Final = {"ms": 0.001, "s": 1.0, "": 1.0, "m": 60.0, "h": 3600.0}
 LONGEST_S: Final = 86_400.0
 
-EXIT_OF: Final = {
-    ActionOutcome.COMPLETED: EXIT_OK,
-    ActionOutcome.REJECTED: EXIT_REJECTED,
-    ActionOutcome.FAILED: EXIT_NOT_DONE,
-    ActionOutcome.INCONSISTENT: EXIT_NOT_DONE,
-}
+EXIT_OF: Final[dict[object, int]] = {ActionOutcome.COMPLETED: EXIT_OK, ActionOutcome.REJECTED: EXIT_REJECTED}
 
 
 def parse_duration(text: str, option: str) -> float:
@@ -72,15 +65,15 @@ def scale(settings: Settings, written: Mapping[str, Any], node: str | None, wait
     action(node or "unknown")  # mistakes first, before anything is connected
     topics = subscriptions_to(ScalingStatus, ComponentStatus, NodeInfo, NodeCapacity)
     with Session(settings.broker, topics) as session:
-        chosen = action(node or node_of(session.look(), None))
-        return _Following(session, chosen, wait_s, as_json=as_json).follow()
+        chosen = action(node or node_of(session.overview(), None))
+        return _follow(session, chosen, wait_s, as_json=as_json)
 
 
 def own(settings: Settings, workload: str, node: str | None) -> int:
     """Ask for what is desired already: an action by hand, which ends a contest. Returns the exit code."""
     topics = subscriptions_to(ScalingStatus, ComponentStatus, NodeInfo, NodeCapacity, NodeSnapshot, ResourceState)
     with Session(settings.broker, topics) as session:
-        seen = session.look()
+        seen = session.overview()
         state = state_of(seen, node_of(seen, node), workload)
         if state.desired is None:
             text = f"nothing is desired of {state.workload_id} on {state.node}; say what with `piriscale scale`"
@@ -93,98 +86,66 @@ def own(settings: Settings, workload: str, node: str | None) -> int:
             base_generation=state.generation,
             cause=Cause(type=CauseType.CLI),
         )
-        return _Following(session, action, OWN_WITHIN_S, as_json=False).follow()
+        return _follow(session, action, OWN_WITHIN_S, as_json=False)
 
 
-class _Following:
-    """One action from its first word to its final status."""
+def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: bool) -> int:
+    """Publish an action and show its phases, until it ends or the time is up. Returns the exit code."""
+    screen, began = console(), time.monotonic()
+    last, controller = None, "was never seen"
 
-    def __init__(self, session: Session, action: ScalingAction, wait_s: float, *, as_json: bool) -> None:
-        self._session = session
-        self._action = action
-        self._wait_s = wait_s
-        self._json = as_json
-        self._out: Console = console()
-        self._repeater = Repeater()
-        self._controller: ComponentStatus | None = None
-        self._shown: tuple[Phase, str] | None = None
-        self._began = time.monotonic()
+    def show(text: str, style: str = "") -> None:
+        with reader_may_go(sys.stdout):
+            screen.print(text, style=style)
 
-    def follow(self) -> int:
-        """Say it, again and again, until it has ended, time is up, or the user has seen enough."""
-        self._show(f"{self._action.workload_id} on {self._action.node}: {describe(self._action.target)}")
-        try:
-            final = self._wait_for_end()
-        except KeyboardInterrupt:
-            self._tell(f"the action {self._action.action_id} goes on; see `piriscale status`")
-            raise
-        if final is None:
-            self._tell(self._why_no_end())
-            return EXIT_TIMED_OUT
-        self._show_final(final)
-        return EXIT_OF[final.outcome] if final.outcome else EXIT_NOT_DONE
+    screen.quiet = as_json
+    show(f"{action.workload_id} on {action.node}: {describe(action.target)}")
+    try:
+        for status in _answers(session, action, began + wait_s):
+            elapsed_ms = round((time.monotonic() - began) * 1000)
+            if isinstance(status, ComponentStatus):
+                controller = f"says {status.state}"
+            elif status.final:
+                show(joined(status.outcome, status.reason, status.message), styled(str(status.outcome)))
+                if as_json:
+                    with reader_may_go(sys.stdout):
+                        print(status.model_dump_json(exclude_none=True), flush=True)
+                elif status.actual is not None and not status.dry_run:
+                    show(f"  in force: {describe_actual(status.actual, action.target)}, after {elapsed_ms} ms")
+                return EXIT_OF.get(status.outcome, EXIT_NOT_DONE)
+            elif last != (status.phase, status.message):
+                last = (status.phase, status.message)
+                show(f"  {status.phase:<11}{elapsed_ms:>7} ms  {status.message}".rstrip())
+    except KeyboardInterrupt:
+        print(f"piriscale: the action {action.action_id} goes on; see `piriscale status`", file=sys.stderr)
+        raise
+    raise CliError(_why_no_end(session, action, wait_s, last[0] if last else None, controller), EXIT_TIMED_OUT)
 
-    def _wait_for_end(self) -> ScalingStatus | None:
-        deadline = self._began + self._wait_s
-        self._session.publish(self._repeater.repeat("action", self._action, self._began))
-        while (now := time.monotonic()) < deadline:
-            for request in self._repeater.due(now):
-                self._session.publish(request)
-            heard = self._session.receive(min(0.2, deadline - now))
-            if heard is None:
-                continue
-            message = heard.decoded
-            if isinstance(message, ScalingStatus) and message.action_id == self._action.action_id:
-                if message.final:
-                    return message
-                self._show_progress(message)
-            elif isinstance(message, ComponentStatus) and message.component == Role.ACTION_CONTROLLER:
-                self._controller = message
-        return None
 
-    def _why_no_end(self) -> str:
-        if problem := self._session.no_connection:
-            return (
-                f"no end was heard of after {self._wait_s:g} s: {problem}. "
-                f"The action {self._action.action_id} may be carried out nevertheless"
-            )
-        if self._shown is not None:
-            return (
-                f"not finished after {self._wait_s:g} s, in phase {self._shown[0]}; "
-                f"the action {self._action.action_id} goes on"
-            )
-        state = f"says {self._controller.state}" if self._controller else "was never seen"
-        return (
-            f"no answer after {self._wait_s:g} s: action_controller {state} on this broker. If it comes back, "
-            f"the action {self._action.action_id} may still be carried out"
-        )
+def _answers(
+    session: Session, action: ScalingAction, deadline: float
+) -> Iterator[ScalingStatus | ComponentStatus]:
+    """Repeat the action until the deadline. Yields its statuses, and those of ActionController."""
+    repeater = Repeater()
+    session.publish(repeater.repeat("action", action, time.monotonic()))
+    while (now := time.monotonic()) < deadline:
+        for request in repeater.due(now):
+            session.publish(request)
+        heard = session.receive(min(0.2, deadline - now))
+        match message := heard and heard.decoded:
+            case ScalingStatus(action_id=action.action_id) | ComponentStatus(component=Role.ACTION_CONTROLLER):
+                yield message
 
-    def _show_progress(self, status: ScalingStatus) -> None:
-        if (status.phase, status.message) == self._shown:
-            return
-        self._shown = (status.phase, status.message)
-        self._show(f"  {status.phase:<11}{self._elapsed_ms():>7} ms  {status.message}".rstrip())
 
-    def _show_final(self, final: ScalingStatus) -> None:
-        if self._json:
-            with reader_may_go(sys.stdout):
-                print(final.model_dump_json(exclude_none=True), flush=True)
-            return
-        words = [str(final.outcome), *([str(final.reason)] if final.reason else []), final.message]
-        self._show(" ".join(word for word in words if word), styled(str(final.outcome)))
-        if final.actual is not None and not final.dry_run:
-            self._show(
-                f"  in force: {describe_actual(final.actual, self._action.target)}, after {self._elapsed_ms()} ms"
-            )
-
-    def _elapsed_ms(self) -> int:
-        return round((time.monotonic() - self._began) * 1000)
-
-    def _show(self, text: str, style: str = "") -> None:
-        if not self._json:
-            with reader_may_go(sys.stdout):
-                self._out.print(text, style=style)
-
-    @staticmethod
-    def _tell(text: str) -> None:
-        print(f"piriscale: {text}", file=sys.stderr)
+def _why_no_end(
+    session: Session, action: ScalingAction, wait_s: float, phase: Phase | None, controller: str
+) -> str:
+    after, it = f"after {wait_s:g} s", f"action {action.action_id}"
+    if problem := session.no_connection:
+        return f"no end was heard of {after}: {problem}. The {it} may be carried out nevertheless"
+    if phase is not None:
+        return f"not finished {after}, in phase {phase}; the {it} goes on"
+    return (
+        f"no answer {after}: action_controller {controller} on this broker. If it comes back, "
+        f"the {it} may still be carried out"
+    )

@@ -3,7 +3,6 @@
 import errno
 import os
 import sys
-import time
 from collections.abc import Iterable, Sequence
 from typing import Any, Final, TextIO
 
@@ -13,6 +12,7 @@ from rich.padding import Padding
 from rich.text import Text
 
 from components.tools.overview.events import LEVEL_OF_OUTCOME, LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
+from components.tools.overview.words import lasting
 
 PIPE_WIDTH: Final = 200
 """Columns when the output is no terminal: tables are not squeezed for a script."""
@@ -63,7 +63,7 @@ def console(stream: TextIO | None = None, *, soft_wrap: bool = False) -> Console
 def show_table(
     screen: Console, title: str, heads: Sequence[str], rows: Iterable[Sequence[str | Text]], *, none: str = ""
 ) -> None:
-    """Rows below their heads, without columns that are empty; the title may be. `none` is said without rows.
+    """Print a table, without its empty columns. If there are no rows, print `none`.
 
     On a terminal that is too narrow the last columns stand below each row, and names that are too long above it.
     In a pipe a row is always one line.
@@ -90,7 +90,8 @@ def show_table(
         above = [row[n] for n in beside if row[n].cell_len > widths[n]]
         if above:
             screen.print(Text(" · ").join(above))
-        line = Text("  ").join([_padded(Text() if row[n] in above else row[n], widths[n]) for n in beside])
+        shown = {n: Text() if row[n] in above else row[n] for n in beside}
+        line = Text("  ").join(cell + " " * (widths[n] - cell.cell_len) for n, cell in shown.items())
         line.rstrip()
         screen.print(line, soft_wrap=not screen.is_terminal)
         below = [row[n] for n in kept[len(beside) :] if row[n].plain]
@@ -98,23 +99,11 @@ def show_table(
             screen.print(Padding(Text(" · ").join(below), (0, 0, 0, 2)))
 
 
-def _padded(text: Text, width: int) -> Text:
-    padded = text.copy()
-    padded.pad_right(width - text.cell_len)
-    return padded
-
-
 def styled(text: str) -> str:
     """The style of a state or outcome; none for other words."""
     return STYLE_OF.get(text, "")
 
 
-def ago(epoch_ms: int, now_ms: int | None = None) -> str:
-    """How long ago, roughly: "12s", "5m", "3h", "2d"; empty when it is not known."""
-    if epoch_ms <= 0:
-        return ""
-    seconds = max(0, ((now_ms if now_ms is not None else time.time_ns() // 1_000_000) - epoch_ms) // 1000)
-    for limit, divisor, unit in ((120, 1, "s"), (7200, 60, "m"), (172_800, 3600, "h")):
-        if seconds < limit:
-            return f"{seconds // divisor}{unit}"
-    return f"{seconds // 86_400}d"
+def ago(epoch_ms: int, now_ms: int) -> str:
+    """How long ago: "12 s", "5 min"; empty when it is not known."""
+    return lasting(now_ms - epoch_ms) if epoch_ms > 0 else ""

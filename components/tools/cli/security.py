@@ -61,14 +61,6 @@ def broker_config(
     """Write mosquitto.conf and the access rules."""
     from components.tools.cli.certs import configure_broker
 
-    return configure_broker(
-        directory,
-        identity or (),
-        into=into,
-        port=port,
-        guests_port=guests_port,
-        bind=bind,
-        topic_prefixes=topic_prefix or (),
-        show=show,
-        ejabberd=ejabberd,
-    )
+    prefixes = tuple(topic_prefix or [""])
+    fields = {"port": port, "guests_port": guests_port, "bind": bind, "topic_prefixes": prefixes}
+    return configure_broker(directory, identity or (), into, show=show, ejabberd=ejabberd, **fields)

@@ -21,7 +21,7 @@ from components.tools.overview.conditions import presence_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.rows import node_rows, workload_row
-from components.tools.overview.words import describe, for_people, joined, natural
+from components.tools.overview.words import describe, for_people, in_order, joined
 from schemas.metrics import ContainerMetrics
 from schemas.operations import DeadLetter
 from schemas.scaling import ScalingStatus
@@ -54,7 +54,7 @@ def show_status(settings: Settings, wanted: Wanted, *, as_json: bool) -> int:
     """
     topics = (*subscriptions_to(*RETAINED, ScalingStatus, DeadLetter), *subscriptions_to(ContainerMetrics, qos=0))
     with Session(settings.broker, topics) as session:
-        seen = session.look()
+        seen = session.overview()
         measures = session.until(time.monotonic() + MEASURED_WITHIN_S)
         while seen.measures.unmeasured and (measured := next(measures, None)) is not None:
             seen.hear(measured.decoded, now_ms())
@@ -73,8 +73,7 @@ def show(seen: Overview, screen: Console, settings: Settings, wanted: Wanted) ->
     _needs(wrong if wanted.needs else grouped(wrong)[:ATTENTION_MAX], len(wrong), screen)
     brief = screen.is_terminal and wanted == Wanted() and len(seen.workloads) > WORKLOADS_MAX
     listed = {(need.node, need.workload) for need in wrong} if wanted.needs or brief else seen.workloads
-    keys = [key for key in seen.workloads if wanted.has(*key) and key in listed]
-    keys.sort(key=lambda key: (natural(key[0]), natural(key[1])))
+    keys = in_order(key for key in seen.workloads if wanted.has(*key) and key in listed)
     if not wanted.needs and wanted.workload is None:
         _nodes(seen, screen, wanted)
     if keys or not brief:
@@ -104,17 +103,11 @@ def _needs(needs: Sequence[Need], count: int, screen: Console) -> None:
 
 
 def _nodes(seen: Overview, screen: Console, wanted: Wanted) -> None:
-    rows = [
-        (
-            row.node,
-            Text(row.agent, STYLE_OF_LEVEL[row.level]),
-            row.cpu.text if row.cpu else "–",
-            row.memory.text if row.memory else "–",
-            row.runtime,
-        )
-        for row in node_rows(seen)
-        if wanted.has(row.node)
-    ]
+    rows = []
+    for row in node_rows(seen):
+        if wanted.has(row.node):
+            free = (part.text if part else "–" for part in (row.cpu, row.memory))
+            rows.append((row.node, Text(row.agent, STYLE_OF_LEVEL[row.level]), *free, row.runtime))
     show_table(screen, "nodes", ("NODE", "AGENT", "CPU FREE", "MEMORY FREE", "RUNTIME"), rows)
     for node, capacity in seen.nodes.items():
         for held in capacity.reservations if wanted.has(node) else ():
@@ -122,25 +115,12 @@ def _nodes(seen: Overview, screen: Console, wanted: Wanted) -> None:
 
 
 def _workloads(seen: Overview, screen: Console, keys: Sequence[Key]) -> None:
-    now = now_ms()
-    rows = (workload_row(seen, key, now) for key in keys)
-    show_table(
-        screen,
-        "workloads",
-        ("NODE", "WORKLOAD", "STATE", "SINCE", "CPU", "MEMORY", "NOTE"),
-        [
-            (
-                row.node,
-                row.workload,
-                Text(row.state, STYLE_OF_LEVEL[row.level]),
-                ago(row.since),
-                row.cpu.text,
-                row.memory.text,
-                row.note,
-            )
-            for row in rows
-        ],
-    )
+    now, rows = now_ms(), []
+    for key in keys:
+        row = workload_row(seen, key, now)
+        state = Text(row.state, STYLE_OF_LEVEL[row.level])
+        rows.append((*key, state, ago(row.since, now), row.cpu.text, row.memory.text, row.note))
+    show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", "SINCE", "CPU", "MEMORY", "NOTE"), rows)
 
 
 def _actions(seen: Overview, screen: Console, wanted: Wanted) -> None:
@@ -160,7 +140,8 @@ def _actions(seen: Overview, screen: Console, wanted: Wanted) -> None:
 
 def _components(seen: Overview, screen: Console) -> None:
     rows = []
-    for (component, instance), status in sorted(seen.components.items()):
+    for component, instance in in_order(seen.components):
+        status = seen.components[component, instance]
         condition = presence_of(status)
         rows.append((component, instance, Text(condition.word, STYLE_OF_LEVEL[condition.level]), status.version))
     show_table(screen, "components", ("COMPONENT", "INSTANCE", "STATE", "VERSION"), rows)

@@ -12,10 +12,9 @@ if TYPE_CHECKING:
 
 
 def prepare_streams() -> None:
-    """Make both streams of this process fit for any reader, and for none.
+    """Make stdout and stderr safe for any reader, and for none.
 
-    What is said on stderr is said for whoever reads it: where nobody does, or its disk is full, the work goes on
-    and its exit code counts. That stdout cannot be written is told to whoever writes it.
+    If stderr cannot be written, the command goes on. If stdout cannot be written, the writer gets the error.
     """
     for name in ("stdout", "stderr"):
         if getattr(sys, name) is None:  # closed by whoever started us: nobody wants to read it

@@ -4,17 +4,17 @@ import json
 import sys
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Final
 
 from rich.console import Console
 from rich.text import Text
 
 from broker.bus import Subscription
 from components.common.settings import Settings
-from components.tools.cli.connection import Heard, Session
+from components.tools.cli.connection import Received, Session
 from components.tools.cli.errors import EXIT_OK, UsageError
 from components.tools.cli.screen import STYLE_OF, console, printable
-from schemas.codec import HEAD_BYTES, unpack
+from components.tools.debug_tap.rendering import body_of
 from schemas.topics import DEBUG_PREFIX
 
 _FAMILY_STYLES: Mapping[str, str] = {
@@ -26,7 +26,7 @@ _FAMILY_STYLES: Mapping[str, str] = {
     "component": "yellow",
     "deadletter": "red",
 }
-LOOK_S: Final = 3600.0
+WAIT_S: Final = 3600.0
 """How long to wait for one message, or for news of the connection."""
 _COMMON = ("v", "id", "ts", "source")
 
@@ -48,14 +48,15 @@ def _follow(session: Session, pattern: str, screen: Console, *, as_json: bool) -
     wants_debug = pattern.startswith(DEBUG_PREFIX)
     connected = True
     while True:
-        heard = session.receive(LOOK_S)
+        heard = session.receive(WAIT_S)
         if session.connected != connected:
             connected = session.connected
             print(f"piriscale: {'connected again' if connected else session.problem}", file=sys.stderr)
         if heard is None or (heard.topic.startswith(DEBUG_PREFIX) and not wants_debug):
             continue
         if as_json:
-            print(json.dumps(_document(heard)), flush=True)
+            message = body_of(heard.payload) if heard.payload else None
+            print(json.dumps({"topic": heard.topic, "retained": heard.retained, "message": message}), flush=True)
         else:
             screen.print(_line(heard), soft_wrap=True)
 
@@ -69,20 +70,7 @@ def _check(pattern: str) -> None:
         )
 
 
-def body_of(payload: bytes) -> dict[str, Any]:
-    """What a payload says, schema or not; what cannot be read says so and how it begins."""
-    try:
-        return unpack(payload)[0]
-    except ValueError as error:
-        return {"unreadable": True, "why": str(error), "bytes": len(payload), "head": payload[:HEAD_BYTES].hex()}
-
-
-def _document(heard: Heard) -> dict[str, Any]:
-    message = body_of(heard.payload) if heard.payload else None
-    return {"topic": heard.topic, "retained": heard.retained, "message": message}
-
-
-def _line(heard: Heard) -> Text:
+def _line(heard: Received) -> Text:
     now = datetime.now(UTC)
     line = Text()
     line.append(f"{now:%H:%M:%S}.{now.microsecond // 1000:03} ", "dim")

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 _log = logging.getLogger(__name__)
 
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
-_TOLD_TO: Final = "asked to begin anew with the configuration as it is now"
+_RELOAD: Final = "asked to begin anew with the configuration as it is now"
 
 Check = Callable[[], object]
 """Reads the configuration again. Raises UsageError when it is wrong."""
@@ -125,7 +125,7 @@ def _serve(
         why = process.wait()
         _log.info("ending: %s", why or "asked to")
         clean = process.stop()
-    if why == _TOLD_TO:
+    if why == _RELOAD:
         return BEGIN_ANEW
     if why is not None:
         raise CliError(why)
@@ -133,7 +133,7 @@ def _serve(
 
 
 def _statistics(settings: Settings) -> BrokerStatistics:
-    """What the broker tells of itself, and its housekeeper, under MonitoringServer's identity."""
+    """The broker's own statistics, read under MonitoringServer's identity."""
     from components.monitoring_server.share import Share  # an agent alone does not load that component
 
     identity = component_identity(Role.MONITORING_SERVER, settings.node_agent.node)
@@ -176,7 +176,7 @@ def _signals_heeded(process: Process, check: Check) -> Iterator[None]:
         except UsageError as error:
             _log.error("goes on with the configuration that it has: %s", error)
         else:
-            process.end(_TOLD_TO)
+            process.end(_RELOAD)
 
     before = {number: signal.signal(number, end) for number in _SIGNALS}
     before[signal.SIGHUP] = signal.signal(signal.SIGHUP, begin_anew)

@@ -14,10 +14,14 @@ JSON_BYTES_MAX: Final = 18_000
 def render(payload: bytes) -> bytes:
     """The payload's map as JSON of at most 18 kB; what cannot be read says so and how it begins."""
     if len(payload) > MESSAGE_BYTES_MAX:
-        return _unreadable(payload, f"a message has at most {MESSAGE_BYTES_MAX} bytes")
+        return to_json(_unreadable(payload, f"a message has at most {MESSAGE_BYTES_MAX} bytes"))
+    return fit(body_of(payload), JSON_BYTES_MAX)
+
+
+def body_of(payload: bytes) -> dict[str, Any]:
+    """What a payload says, whether it fits a schema or not."""
     try:
-        body, _ = unpack(payload)
-        return fit(body, JSON_BYTES_MAX)
+        return unpack(payload)[0]
     except ValueError as error:
         return _unreadable(payload, str(error))
 
@@ -51,7 +55,5 @@ def _first(value: Any, kept: int, kinds: tuple[type, ...]) -> Any:
     return [_first(one, kept, kinds) for one in value[:most]] if isinstance(value, list) else value
 
 
-def _unreadable(payload: bytes, why: str) -> bytes:
-    return to_json(
-        {"unreadable": True, "why": why[:1024], "bytes": len(payload), "head": payload[:HEAD_BYTES].hex()}
-    )
+def _unreadable(payload: bytes, why: str) -> dict[str, Any]:
+    return {"unreadable": True, "why": why[:1024], "bytes": len(payload), "head": payload[:HEAD_BYTES].hex()}

@@ -2,7 +2,3 @@
 
 It does what a user could do: start a container and `piriscale up`, publish the latency, and listen.
 """
-
-from components.tools.cli.demo.story import run_demo
-
-__all__ = ["run_demo"]

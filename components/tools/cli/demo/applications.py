@@ -3,8 +3,9 @@
 import contextlib
 import http.client
 import socket
+import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -16,6 +17,7 @@ from components.tools.cli.errors import CliError
 from schemas.limits import Limits
 
 ANSWERS_WITHIN_S: Final = 30.0
+END_WITHIN_S: Final = 15.0
 PYTHON: Final = "/usr/bin/python3"
 SHARED: Final = ("/usr", "/lib", "/lib64")
 """The host's Python and libraries, read-only in the container, so that no image must be fetched."""
@@ -92,6 +94,28 @@ def _await_answer(port: int, log: Callable[[], str]) -> None:
             if time.monotonic() > give_up:
                 raise CliError(f"the application does not answer: {error}\n{log()}") from error
             time.sleep(0.1)
+
+
+@contextlib.contextmanager
+def child(command: Sequence[str], log: Path) -> Iterator["subprocess.Popen[bytes]"]:
+    """A process that runs until the block is left. It has a session of its own, so that only we get Ctrl-C."""
+    with log.open("wb") as output:
+        process = subprocess.Popen(
+            command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True
+        )
+    with process:
+        try:
+            yield process
+        finally:
+            process.terminate()
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(END_WITHIN_S)
+            process.kill()
+
+
+def last_lines(log: Path) -> str:
+    """The end of a log."""
+    return "\n".join(log.read_text(errors="replace").splitlines()[-15:])
 
 
 def free_port() -> int:

@@ -18,7 +18,7 @@ from rich.text import Text
 
 from components.common.settings import load_settings
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
-from components.tools.cli.demo.applications import SIMULATED, Application, contained, free_port
+from components.tools.cli.demo.applications import SIMULATED, Application, child, contained, free_port, last_lines
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError
 from components.tools.cli.screen import STYLE_OF_LEVEL, console, printable, show_table
 from components.tools.overview.attention import attention
@@ -39,7 +39,7 @@ FAST_WITHIN_S: Final = 90.0
 PERIOD_S: Final = 0.2
 """A request begins so long after the last one began, or soon after that has ended."""
 PAUSE_S: Final = 0.03
-"""So long at least what comes is taken in between."""
+"""The shortest time for taking in messages between two requests."""
 STEADY_MS: Final = 2000
 """So long it must have been fast."""
 BARS: Final = "▁▂▃▄▅▆▇█"
@@ -101,36 +101,19 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
     file = folder / "piriscale.toml"
     text = CONFIGURATION.format(port=free_port(), node=NODE, threshold_ms=THRESHOLD_MS, application=application)
     file.write_text(text, encoding="utf-8")
-    system = cleanup.enter_context(_piriscale(file, folder / "piriscale.log"))
-    story = Story(screen, application, _connected(file, system, cleanup))
-    story.await_system()
-    screen.print(f"• an ECU measures the application's latency and publishes it; threshold {THRESHOLD_MS:.0f} ms")
-    return story.tell()
-
-
-@contextlib.contextmanager
-def _piriscale(file: Path, log: Path) -> Iterator["subprocess.Popen[bytes]"]:
-    """`piriscale up` as a process of its own. An error while it runs ends with its log."""
-    program = "from components.tools.cli.main import main; main()"
-    with log.open("wb") as output:
-        child = subprocess.Popen(
-            [sys.executable, "-c", program, "up", "--temporary", "-c", str(file)],
-            stdin=subprocess.DEVNULL,
-            stdout=output,
-            stderr=output,
-            start_new_session=True,  # Ctrl-C is for us
-        )
+    program, log = "from components.tools.cli.main import main; main()", folder / "piriscale.log"
+    system = cleanup.enter_context(
+        child([sys.executable, "-c", program, "up", "--temporary", "-c", str(file)], log)
+    )
     try:
-        yield child
+        story = Story(screen, application, _connected(file, system, cleanup))
+        story.await_system()
+        screen.print(
+            f"• an ECU measures the application's latency and publishes it; threshold {THRESHOLD_MS:.0f} ms"
+        )
+        return story.tell()
     except CliError as error:
-        raise CliError("\n".join([str(error), *log.read_text(errors="replace").splitlines()[-15:]])) from error
-    finally:
-        child.terminate()
-        try:
-            child.wait(15)
-        except subprocess.TimeoutExpired:
-            child.kill()
-            child.wait()
+        raise CliError(f"{error}\n{last_lines(log)}") from error
 
 
 def _connected(file: Path, system: "subprocess.Popen[bytes]", cleanup: contextlib.ExitStack) -> Session:
@@ -162,7 +145,7 @@ class Story:
         self._latencies: list[tuple[int, float]] = []
         """When each answer came, and how long it took, ms."""
         self._throttled: list[tuple[int, float]] = []
-        """When it was measured how many of its CPU periods the limit cut short, and how many, %."""
+        """When each sample came, and the share of throttled CPU periods, %."""
 
     def await_system(self) -> None:
         """Wait until all components are ready and know the application. Raises CliError."""

@@ -57,11 +57,7 @@ def checks_here(settings: Settings) -> list[Check]:
     """What is on this machine."""
     return [
         Check("certs", lambda: check_certificates(settings), "see whether the broker hangs"),
-        Check(
-            "podman",
-            lambda: check_podman(settings.node_agent, read_cgroups()),
-            "restart Podman's service",
-        ),
+        Check("podman", lambda: check_podman(settings.node_agent, read_cgroups()), "restart Podman's service"),
         Check("storage", lambda: check_storage(settings), "see whether a disk or a mount hangs"),
     ]
 

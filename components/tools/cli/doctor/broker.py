@@ -27,20 +27,20 @@ SESSION_S_MIN: Final = 3600
 _OF_TLS: Final = ("CERTIFICATE", "SSL", "refuses us", "does not let")
 
 _NEEDED: Final[tuple[tuple[Callable[[Promises], bool], str, str], ...]] = (
-    (lambda told: told.qos_max > 0, "has no QoS 1: messages are lost unnoticed", "set max_qos 2"),
+    (lambda broker: broker.qos_max > 0, "has no QoS 1: messages are lost unnoticed", "set max_qos 2"),
     (
-        lambda told: told.retains,
+        lambda broker: broker.retains,
         "keeps no retained messages: whoever starts later never hears any state",
         "set retain_available true",
     ),
-    (lambda told: told.wildcards, "refuses wildcards in subscriptions", "allow them"),
+    (lambda broker: broker.wildcards, "refuses wildcards in subscriptions", "allow them"),
     (
-        lambda told: (told.packet_max or PACKET_NEEDED) >= PACKET_NEEDED,
+        lambda broker: (broker.packet_max or PACKET_NEEDED) >= PACKET_NEEDED,
         f"refuses packets of {PACKET_NEEDED} bytes, which large snapshots need",
         f"set max_packet_size {PACKET_MAX}",
     ),
     (
-        lambda told: (told.session_expiry_s or SESSION_S_MIN) >= SESSION_S_MIN,
+        lambda broker: (broker.session_expiry_s or SESSION_S_MIN) >= SESSION_S_MIN,
         "keeps sessions for less than an hour: requests for a component that is away longer are lost",
         "let it keep sessions for a day",
     ),

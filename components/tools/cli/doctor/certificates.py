@@ -1,7 +1,7 @@
 """How long the certificates of this machine's identities are valid, and the broker's."""
 
-import logging
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
@@ -16,8 +16,6 @@ from components.tools.cli.doctor.rights import ourselves
 from components.tools.cli.errors import UsageError
 from components.tools.cli.identity import EXPIRES_SOON, options_of, person
 
-_log = logging.getLogger(__name__)
-
 ANSWER_WITHIN_S: Final = 5.0
 
 
@@ -27,7 +25,7 @@ def check_certificates(settings: Settings, now: datetime | None = None) -> list[
     `now` is UTC.
     """
     now = now or datetime.now(UTC)
-    return [*judge(_certificates(settings), now), *_judge_broker(_broker_until(settings), now)]
+    return [*judge(_certificates(settings), now), *_judge_broker(settings, now)]
 
 
 def judge(certificates: Iterable[Issued], now: datetime) -> Iterator[Finding]:
@@ -41,7 +39,7 @@ def judge(certificates: Iterable[Issued], now: datetime) -> Iterator[Finding]:
             text = f"{each.name}: not valid before {each.begin:%Y-%m-%d %H:%M} UTC, and it is {now:%Y-%m-%d %H:%M}"
             yield wrong(text, f"set the clock of this machine; or {renew}")
         elif each.until - now < EXPIRES_SOON:
-            yield note(f"{each.name}: expires on {each.until:%Y-%m-%d}, {_left(each.until, now)}", renew)
+            yield note(f"{each.name}: {_expires(each.until, now)}", renew)
         else:
             good.append(each)
     if good:
@@ -49,18 +47,19 @@ def judge(certificates: Iterable[Issued], now: datetime) -> Iterator[Finding]:
         yield ok(f"{', '.join(each.name for each in good)}: valid until {until:%Y-%m-%d} at least")
 
 
-def _judge_broker(until: datetime | None, now: datetime) -> Iterator[Finding]:
-    """Of one that has expired the connection tells."""
-    if until is not None and until - now < EXPIRES_SOON:
-        text = f"the broker's own expires on {until:%Y-%m-%d}, {_left(until, now)}"
-        yield note(
-            text,
-            "piriscale certs DIRECTORY broker --force --host …, piriscale broker-config, and kill -HUP the broker",
-        )
+def _judge_broker(settings: Settings, now: datetime) -> Iterator[Finding]:
+    """A certificate that expires soon. If it has expired, the check of the connection says so."""
+    with suppress(UsageError):  # that check says this, too
+        options = options_of(ourselves(settings))
+        if options.tls is not None:
+            until = server_valid_until(options.host, options.port, options.tls.context(), ANSWER_WITHIN_S)
+            if until is not None and until - now < EXPIRES_SOON:
+                renew = "piriscale certs DIRECTORY broker --force --host …, piriscale broker-config"
+                yield note(f"the broker's own {_expires(until, now)}", f"{renew}, and kill -HUP the broker")
 
 
-def _left(until: datetime, now: datetime) -> str:
-    return f"in {(until - now).days} days"
+def _expires(until: datetime, now: datetime) -> str:
+    return f"expires on {until:%Y-%m-%d}, in {(until - now).days} days"
 
 
 def _certificates(settings: Settings) -> list[Issued]:
@@ -68,22 +67,7 @@ def _certificates(settings: Settings) -> list[Issued]:
     found: dict[Path, Issued] = {}
     for identity in (*(component_identity(role, settings.node_agent.node) for role in ROLES), person()):
         tls = settings.broker.of(identity).tls
-        if tls is None or tls.cert_file is None or tls.cert_file in found:
-            continue
-        try:
-            found[tls.cert_file] = read_certificate(tls.cert_file)
-        except CertificateError as error:  # of another machine, or user; who needs it here is told of it
-            _log.debug("%s", error)
+        if tls is not None and tls.cert_file is not None:
+            with suppress(CertificateError):  # it belongs to another machine, or another user
+                found[tls.cert_file] = read_certificate(tls.cert_file)
     return list(found.values())
-
-
-def _broker_until(settings: Settings) -> datetime | None:
-    """None where it has none, or is not reached."""
-    try:
-        options = options_of(ourselves(settings))
-    except UsageError as error:
-        _log.debug("the broker cannot be asked for its certificate: %s", error)
-        return None
-    if options.tls is None:
-        return None
-    return server_valid_until(options.host, options.port, options.tls.context(), ANSWER_WITHIN_S)

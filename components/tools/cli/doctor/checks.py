@@ -1,4 +1,4 @@
-"""Looking at several things at once, each for a bounded time; whatever hangs or breaks is a finding, too."""
+"""Runs checks at the same time, each with a deadline. A check that hangs or breaks is a finding, too."""
 
 import logging
 import threading
@@ -11,7 +11,7 @@ from typing import Final
 _log = logging.getLogger(__name__)
 
 WITHIN_S: Final = 20.0
-"""How long a look may take."""
+"""How long a check may take."""
 
 
 class Level(StrEnum):
@@ -54,15 +54,15 @@ class Check:
     """One thing to look at, in a thread of its own, which is left alone when it hangs."""
 
     area: str
-    look: Callable[[], Iterable[Finding]]
+    find: Callable[[], Iterable[Finding]]
     remedy: str
     """What to do when it does not come back."""
     findings: list[Finding] | None = field(default=None, init=False)
 
     def run(self) -> None:
-        """Look, and keep what was found."""
+        """Check, and keep what was found."""
         try:
-            self.findings = list(self.look())
+            self.findings = list(self.find())
         except Exception as error:  # noqa: BLE001 - whatever breaks one check, the others are still to be told
             _log.exception("the check of %s failed", self.area)
             text = f"could not be looked at: {type(error).__name__}: {error}"

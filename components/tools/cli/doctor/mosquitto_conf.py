@@ -1,8 +1,8 @@
-"""What the Mosquitto of this machine was told in its configuration, for what a broker says to nobody."""
+"""The configuration file of this machine's Mosquitto. A client cannot ask for these options."""
 
-import logging
 import socket
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
 from typing import Final
@@ -10,20 +10,15 @@ from typing import Final
 import psutil
 
 from broker.configuration import is_loopback
+from broker.mosquitto import listeners
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
 from schemas.codec import MESSAGE_BYTES_MAX
-
-_log = logging.getLogger(__name__)
 
 AUTOSAVE_S_MAX: Final = 60
 _LEAST: Final = {
     "max_queued_messages": (1000, 10_000, "what is above that for one who is away is dropped"),
     "max_queued_bytes": (0, 16 * 2**20, "what is above that for one who is away is dropped"),
-    "message_size_limit": (
-        0,
-        MESSAGE_BYTES_MAX,
-        "snapshots of many containers are larger, and dropped",
-    ),
+    "message_size_limit": (0, MESSAGE_BYTES_MAX, "snapshots of many containers are larger, and dropped"),
 }
 """By option: its default, the least that is enough (0 is unlimited), and what happens below that."""
 
@@ -31,7 +26,7 @@ Options = dict[str, str]
 
 
 def check_configuration(host: str, port: int) -> list[Finding]:
-    """Whether the broker keeps what it took over its own end, and for those who are away."""
+    """Whether the broker keeps messages over a restart, and for clients that are away."""
     found = running_at(host, port)
     if found is None:
         text = "whether the broker keeps messages over a restart cannot be seen from here"
@@ -40,7 +35,7 @@ def check_configuration(host: str, port: int) -> list[Finding]:
 
 
 def judge(file: Path | None, options: Options) -> list[Finding]:
-    """What it was told, or not told."""
+    """The options that would lose messages."""
     how = f"in {file or 'a configuration file (it has none)'} and restart the broker"
     found = []
     if options.get("persistence") != "true":
@@ -64,16 +59,10 @@ def _number(options: Options, option: str, default: int) -> int:
 
 def running_at(host: str, port: int) -> tuple[Path | None, Options] | None:
     """File and options of the Mosquitto that listens there; None: none does, or it is hidden from this user."""
-    if not _is_here(host):
-        return None
-    try:
-        for each in psutil.net_connections("tcp"):
-            if each.status == psutil.CONN_LISTEN and each.laddr and each.laddr.port == port and each.pid:
-                process = psutil.Process(each.pid)
-                if process.name() == "mosquitto":
-                    return _read(process.cmdline(), Path(process.cwd()))
-    except (psutil.Error, OSError) as error:
-        _log.debug("who listens on port %d cannot be told: %s", port, error)
+    with suppress(psutil.Error, OSError):
+        for process in listeners(port) if _is_here(host) else ():
+            if process.name() == "mosquitto":
+                return _read(process.cmdline(), Path(process.cwd()))
     return None
 
 
@@ -81,10 +70,7 @@ def _is_here(host: str) -> bool:
     if is_loopback(host):
         return True
     own = {address.address for addresses in psutil.net_if_addrs().values() for address in addresses}
-    try:
-        return bool(own & {str(info[4][0]) for info in socket.getaddrinfo(host, None)})
-    except OSError:
-        return False
+    return bool(own & {str(info[4][0]) for info in socket.getaddrinfo(host, None)})
 
 
 def _read(command: list[str], folder: Path) -> tuple[Path | None, Options]:

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from components.common.settings import NodeAgentSettings
 from components.node_agent.podman.adapter import FIRST_WITH_UPDATE
-from components.node_agent.podman.rest import PodmanRest, default_url, start_command
+from components.node_agent.podman.rest import PodmanRest, default_url, start_command, version_in
 from components.node_agent.runtime import ContainerRuntimeError
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
 
@@ -77,7 +77,7 @@ def _judge_socket(path: Path, url: str) -> Finding | None:
 
 
 def _judge_version(version: str) -> Iterator[Finding]:
-    if tuple(int(part) for part in version.split(".")[:2] if part.isdigit()) < FIRST_WITH_UPDATE:
+    if version_in(version) < FIRST_WITH_UPDATE:
         oldest = ".".join(map(str, FIRST_WITH_UPDATE))
         yield wrong(f"Podman {version} cannot change limits", f"upgrade to Podman {oldest} or later")
 

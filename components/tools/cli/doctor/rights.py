@@ -11,9 +11,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from cryptography import x509
-
 from broker.access import Person, Principal, component_identity, rights_of
+from broker.certificates import CertificateError, read_certificate
 from broker.options import BrokerOptions
 from broker.packets import REFUSED_FROM
 from broker.probe import Probe, ask_to_publish
@@ -78,9 +77,8 @@ def ourselves(settings: Settings) -> BrokerSettings:
 def identity_of(settings: BrokerSettings) -> str:
     """The name by which the broker's ACL knows us: of the certificate, else of the user; empty: none."""
     if settings.tls is not None and settings.tls.cert_file is not None:
-        certificate = x509.load_pem_x509_certificate(settings.tls.cert_file.read_bytes())
-        for attribute in certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME):
-            return str(attribute.value)
+        with contextlib.suppress(CertificateError):  # one without a common name
+            return read_certificate(settings.tls.cert_file).name
     return settings.username or ""
 
 
@@ -140,13 +138,15 @@ def judge(account: Account, topic_prefix: str) -> list[Finding]:
 def _judge(
     account: Account, principal: Principal, topic_prefix: str, said: Mapping[str, int], heard: Mapping[str, int]
 ) -> Iterator[Finding]:
-    unsaid = [one for one in account.says(principal) if said.get(one, 0) >= REFUSED_FROM]
-    unheard = [one for one in rights_of(principal).subscribe if heard[one] >= REFUSED_FROM]
-    lacking = [f"publish {_list(unsaid)}"] if unsaid else []
-    lacking += [f"subscribe to {_list(unheard)}"] if unheard else []
+    no_write = [one for one in account.says(principal) if said.get(one, 0) >= REFUSED_FROM]
+    no_read = [one for one in rights_of(principal).subscribe if heard[one] >= REFUSED_FROM]
+    lacking = [f"publish {_list(no_write)}"] if no_write else []
+    lacking += [f"subscribe to {_list(no_read)}"] if no_read else []
     if lacking:
         prefix = f"{topic_prefix}/" if topic_prefix else ""
-        lines = [f"topic write {prefix}{one}" for one in unsaid] + [f"topic read {prefix}{one}" for one in unheard]
+        lines = [f"topic write {prefix}{one}" for one in no_write] + [
+            f"topic read {prefix}{one}" for one in no_read
+        ]
         yield wrong(
             f"{account} may not do what {principal.kind} must: {' and '.join(lacking)}",
             f"write its ACL anew (piriscale broker-config), or allow it there for {account}: {_list(lines)}",

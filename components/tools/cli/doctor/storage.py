@@ -1,11 +1,12 @@
 """Whether the databases can be written."""
 
 import os
-from collections.abc import Iterator
+import pwd
 from pathlib import Path
 from typing import Final
 
 from components.common.settings import Settings, state_directory
+from components.tools.cli.assembly import WITH_DATABASE, database_of
 from components.tools.cli.doctor.checks import Finding, ok, wrong
 
 FREE_MIB_MIN: Final = 64
@@ -14,16 +15,11 @@ FREE_MIB_MIN: Final = 64
 
 def directories(settings: Settings) -> list[Path]:
     """Where components keep files, each once."""
-    return list(dict.fromkeys(_directories(settings)))
-
-
-def _directories(settings: Settings) -> Iterator[Path]:
-    sections = (settings.resource_manager, settings.action_controller, settings.policy_manager)
-    for database in (section.database for section in sections):
-        yield database.absolute().parent if database else state_directory()
-    yield (settings.node_agent.state_dir or state_directory()).absolute()
+    found = [database_of(role, settings).parent for role in WITH_DATABASE]
+    found.append(settings.node_agent.state_dir or state_directory())
     if settings.broker.url is None:
-        yield (settings.broker.data_dir or state_directory()).absolute()
+        found.append(settings.broker.data_dir or state_directory())
+    return list(dict.fromkeys(one.absolute() for one in found))
 
 
 def check_storage(settings: Settings, free_mib_min: int = FREE_MIB_MIN) -> list[Finding]:
@@ -32,12 +28,13 @@ def check_storage(settings: Settings, free_mib_min: int = FREE_MIB_MIN) -> list[
 
 
 def _check(directory: Path, free_mib_min: int) -> Finding:
-    existing = next(one for one in (directory, *directory.parents) if _seen(one))
+    existing = next(one for one in (directory, *directory.parents) if os.access(one, os.F_OK))
     if not existing.is_dir():
         return wrong(f"{existing} is no directory", f"remove it, or name another place than {directory}")
     usage = os.statvfs(existing)
     if usage.f_flag & os.ST_RDONLY:
-        remedy = f"mount -o remount,rw {_mount_point(existing)}, or name another place than {directory}"
+        mount = next(one for one in (existing, *existing.parents) if one.is_mount())
+        remedy = f"mount -o remount,rw {mount}, or name another place than {directory}"
         return wrong(f"{existing} is mounted read-only", remedy)
     if not os.access(existing, os.W_OK | os.X_OK):
         remedy = f"run as another user, or: install -d -o {_user()} {directory}"
@@ -49,20 +46,7 @@ def _check(directory: Path, free_mib_min: int) -> Finding:
     return ok(f"{directory} can be written, {free_mib} MiB free")
 
 
-def _mount_point(path: Path) -> Path:
-    return next(one for one in (path, *path.parents) if one.is_mount())
-
-
-def _seen(path: Path) -> bool:
-    try:
-        return path.exists()
-    except PermissionError:
-        return False
-
-
 def _user() -> str:
-    import pwd
-
     try:
         return pwd.getpwuid(os.geteuid()).pw_name
     except KeyError:

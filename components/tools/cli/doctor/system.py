@@ -12,7 +12,7 @@ from broker.configuration import MEMORY_MAX
 from components.common.broker_settings import BrokerSettings
 from components.common.labelled import thresholds_for
 from components.common.settings import Settings
-from components.tools.cli.connection import Heard, Session, now_ms
+from components.tools.cli.connection import Received, Session, now_ms
 from components.tools.cli.doctor.checks import Finding, Level, note, ok, wrong
 from components.tools.cli.doctor.rights import identity_of, needed_by
 from components.tools.cli.errors import CliError
@@ -51,7 +51,7 @@ class System:
         self.said: defaultdict[str, set[type[Message]]] = defaultdict(set)
         """What kinds of message came from the agent of each node."""
         self.offsets_ms: defaultdict[str, list[int]] = defaultdict(list)
-        """By whose clock it is: how far it was ahead of ours, at each message."""
+        """By sender: how far its clock was ahead of ours, at each message."""
         self.forged: dict[str, str] = {}
         """By topic: who else than ResourceManager said a workload's state."""
         self.retained: Counter[str] = Counter()
@@ -65,7 +65,7 @@ class System:
         """Whether we are to hear all messages of a kind."""
         return topic_of(kind).filter() in self._filters
 
-    def hear(self, heard: Heard, now_ms: int) -> None:
+    def hear(self, heard: Received, now_ms: int) -> None:
         """Take in one message."""
         if heard.topic == BROKER_MEMORY:
             self.memory = int(heard.payload)
@@ -101,7 +101,7 @@ def check_system(settings: Settings, ours: BrokerSettings, listen_s: float = LIS
 def judge(system: System) -> list[Finding]:
     """What is wrong with it; in one line, when nothing is."""
     judges = (_judge_picture, _judge_silence, _judge_clocks, _judge_broker)
-    found = [one for look in judges for one in look(system)]
+    found = [one for check in judges for one in check(system)]
     return found or [ok(f"agents of {', '.join(sorted(system.said))}: all that is to be heard is heard")]
 
 
@@ -143,7 +143,7 @@ def _judge_silence(system: System) -> Iterator[Finding]:
 
 
 def _judge_clocks(system: System) -> Iterator[Finding]:
-    """Nothing waits for them, but what people and certificates read from them is wrong."""
+    """Scaling does not depend on clocks. But ages, histories and certificates do."""
     for who, offsets in sorted(system.offsets_ms.items()):
         off_s = statistics.median(offsets) / 1000
         if abs(off_s) > OFF_S_MAX:

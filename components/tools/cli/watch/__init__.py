@@ -1,5 +1,26 @@
-"""`watch`: the whole system live, in a terminal; one line per change when there is none."""
+"""`watch`: the whole system live in a terminal. Without a terminal it prints one line for each change."""
 
-from components.tools.cli.watch.watching import watch
+import contextlib
+import sys
 
-__all__ = ["watch"]
+from components.common.settings import Settings
+from components.tools.cli.connection import Session, subscriptions_to
+from components.tools.cli.errors import EXIT_OK
+from components.tools.cli.watch.lines import follow_lines
+from components.tools.cli.watch.watching import Watching
+from components.tools.overview.overview import HEARD
+
+
+def watch(settings: Settings, *, as_json: bool) -> int:
+    """Show the system until `q` or Ctrl-C. Returns the exit code."""
+    with Session(settings.broker, subscriptions_to(*HEARD)) as session, contextlib.suppress(KeyboardInterrupt):
+        watching = Watching(session, settings)
+        if as_json or not (sys.stdin.isatty() and sys.stdout.isatty()):
+            follow_lines(watching, as_json=as_json)
+        from components.tools.cli.watch.app import WatchApp  # takes half a second
+
+        app = WatchApp(watching)
+        if failure := app.run():
+            raise failure
+        return app.return_code or EXIT_OK
+    return EXIT_OK

@@ -1,4 +1,4 @@
-"""The screens of `watch`: all workloads by need; one of them; what it is to have."""
+"""The screens of `watch`: all workloads by need, one workload, and the form that scales it."""
 
 import os
 import signal
@@ -16,17 +16,10 @@ from textual.screen import ModalScreen, Screen
 from textual.widgets import DataTable, Footer, Input, Label, Sparkline, Static
 
 from components.common.by_hand import action_of
+from components.tools.cli.connection import now_ms
 from components.tools.cli.errors import CliError
 from components.tools.cli.screen import STYLE_OF_LEVEL, ago, printable
-from components.tools.cli.watch.texts import (
-    SIGN_OF_LEVEL,
-    cells,
-    clock,
-    columns,
-    event_line,
-    node_list,
-    problems,
-)
+from components.tools.cli.watch.texts import SIGN_OF_LEVEL, cells, clock, columns, event_line, node_list, problems
 from components.tools.cli.watch.watching import Watching
 from components.tools.overview.attention import attention
 from components.tools.overview.newest import Key
@@ -66,38 +59,38 @@ class View(Screen[None]):
         """The workload that keys are about."""
         raise NotImplementedError
 
-    def draw(self, now_ms: int) -> None:
+    def draw(self) -> None:
         """Show what is known now."""
         raise NotImplementedError
 
     def on_resize(self, _: Resize) -> None:
         """Fill the screen anew."""
-        self.draw(self.watching.now_ms())
+        self.draw()
 
     def head(self, text: str) -> Text:
         """The first line: whether the picture is live, what it is of, and the time with its zone."""
-        watching, now_ms = self.watching, self.watching.now_ms()
-        if watching.lost_ms is not None:
-            gone = lasting(now_ms - watching.lost_ms)
-            line = Text(f"✗ no connection for {gone}, trying again: {printable(watching.problem)}", "bold red")
+        session, lost_ms = self.watching.session, self.watching.seen.lost_ms
+        if lost_ms is not None:
+            gone = lasting(now_ms() - lost_ms)
+            line = Text(f"✗ no connection for {gone}, trying again: {printable(session.problem)}", "bold red")
         else:
             line = Text("● live ", "bold green").append(text, "bold")
-            if watching.dropped:
-                line.append(f"  {watching.dropped} messages came too fast to be counted in", "yellow")
+            if session.dropped:
+                line.append(f"  {session.dropped} messages came too fast to be counted in", "yellow")
         line.truncate(self.size.width - 13, overflow="ellipsis", pad=True)
-        return line.append(f" {clock(now_ms)} UTC", "dim")
+        return line.append(f" {clock(now_ms())} UTC", "dim")
 
     def action_scale(self) -> None:
         """Ask for limits."""
         if self.chosen is not None:
-            self.app.push_screen(Ask(self.watching, self.chosen))
+            self.app.push_screen(ScaleForm(self.watching, self.chosen))
 
     def action_pause(self) -> None:
         """Pause automatic scaling of the workload, or end that."""
         if self.chosen is not None:
             node, workload = self.chosen
             paused = self.watching.seen.pause_of(self.chosen) is None
-            self.watching.say(ScalingControl(paused=paused, node=node, workload=workload))
+            self.watching.session.publish(ScalingControl(paused=paused, node=node, workload=workload))
             self.notify(f"automatic scaling of {workload} on {node} is {'paused' if paused else 'resumed'}")
 
 
@@ -149,11 +142,11 @@ class Fleet(View):
         self._keys = []
         super().on_resize(event)
 
-    def draw(self, now_ms: int) -> None:
+    def draw(self) -> None:
         """The cursor stays on its workload. In the first row it stays with the greatest need."""
         seen, width, text = self.watching.seen, self.size.width, self._find.value.lower()
-        needs = attention(seen, now_ms)
-        rows = [workload_row(seen, key, now_ms) for key in seen.workloads if text in " ".join(key).lower()]
+        needs = attention(seen, now_ms())
+        rows = [workload_row(seen, key, now_ms()) for key in seen.workloads if text in " ".join(key).lower()]
         rows = [row for row in rows if row.trouble or not self._only_needs]
         rows.sort(key=lambda row: (GRAVEST_FIRST.index(row.level), natural(row.workload), natural(row.node)))
         shown = "" if len(rows) == len(seen.workloads) else f"{len(rows)} of "
@@ -180,7 +173,7 @@ class Fleet(View):
     def on_data_table_row_selected(self) -> None:
         """Enter."""
         if self.chosen is not None:
-            self.app.push_screen(One(self.watching, self.chosen))
+            self.app.push_screen(Detail(self.watching, self.chosen))
 
     def action_find(self) -> None:
         """Type a part of a name."""
@@ -189,7 +182,7 @@ class Fleet(View):
 
     def on_input_changed(self) -> None:
         """Show what has these letters."""
-        self.draw(self.watching.now_ms())
+        self.draw()
 
     def on_input_submitted(self) -> None:
         """Keep the filter."""
@@ -198,16 +191,16 @@ class Fleet(View):
     def action_needs(self) -> None:
         """Only what needs attention, or all."""
         self._only_needs = not self._only_needs
-        self.draw(self.watching.now_ms())
+        self.draw()
 
     def action_all(self) -> None:
         """Everything again."""
         self._only_needs, self._find.value, self._find.display = False, "", False
         self._table.focus()
-        self.draw(self.watching.now_ms())
+        self.draw()
 
 
-class One(View):
+class Detail(View):
     """One workload: its limits, its latency, and what happened to it."""
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding("escape,backspace", "app.pop_screen", "back")]
@@ -231,16 +224,16 @@ class One(View):
         yield Static(id="events")
         yield Footer()
 
-    def draw(self, now_ms: int) -> None:
+    def draw(self) -> None:
         """What is known of it now."""
         seen, (node, workload) = self.watching.seen, self._key
         self.query_one("#head", Static).update(self.head(f"{workload} · {node}"))
         if self._key not in seen.workloads:
             self.query_one("#facts", Static).update("it is gone")
             return
-        row, series = workload_row(seen, self._key, now_ms), seen.history.follow(*self._key)
+        row, series = workload_row(seen, self._key, now_ms()), seen.history.follow(*self._key)
         facts = Text(
-            f"{SIGN_OF_LEVEL[row.level]} {row.state} for {ago(row.since, now_ms)}\n", STYLE_OF_LEVEL[row.level]
+            f"{SIGN_OF_LEVEL[row.level]} {row.state} for {ago(row.since, now_ms())}\n", STYLE_OF_LEVEL[row.level]
         )
         facts.append(printable(row.trouble or row.note or "nothing needs attention") + "\n\n", "bold")
         facts.append(f"CPU      {row.cpu.text}\nmemory   {row.memory.text}\n")
@@ -259,7 +252,7 @@ class One(View):
         self.query_one("#events", Static).update(Text("\n").join(lines or [Text("nothing happened yet", "dim")]))
 
 
-class Ask(ModalScreen[None]):
+class ScaleForm(ModalScreen[None]):
     """The limits that a workload is to have."""
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "app.pop_screen", "cancel")]
@@ -290,8 +283,8 @@ class Ask(ModalScreen[None]):
         self.app.pop_screen()
 
 
-class WatchApp(App[None]):
-    """Takes the terminal, and gives it back in the end."""
+class WatchApp(App[CliError]):
+    """Takes the terminal, and gives it back in the end. Its result is the error that ended it, if any."""
 
     ENABLE_COMMAND_PALETTE = False
     CSS = """
@@ -302,8 +295,8 @@ class WatchApp(App[None]):
     DataTable { height: 1fr; }
     Sparkline { height: 4; margin: 0 1; }
     .past Static, .past DataTable { opacity: 50%; }
-    Ask { align: center middle; }
-    Ask Label, Ask Input { width: 72; }
+    ScaleForm { align: center middle; }
+    ScaleForm Label, ScaleForm Input { width: 72; }
     """
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("ctrl+c", "quit", show=False, priority=True),
@@ -313,8 +306,6 @@ class WatchApp(App[None]):
     def __init__(self, watching: Watching) -> None:
         """`watching` is read from here on."""
         super().__init__()
-        self.failure: CliError | None = None
-        """Why it ended by itself."""
         self._watching = watching
         self._draw_at = 0.0
 
@@ -324,19 +315,18 @@ class WatchApp(App[None]):
         loop.add_signal_handler(signal.SIGTERM, self.exit, None, 128 + signal.SIGTERM)
         loop.add_signal_handler(signal.SIGHUP, os._exit, 128 + signal.SIGHUP)  # no terminal is left to give back
         self.push_screen(Fleet(self._watching))
-        self.set_interval(TAKE_S, self._look)
+        self.set_interval(TAKE_S, self._poll)
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         """Take in what came; draw now and then."""
         try:
             self._watching.take(0)
         except CliError as error:
-            self.failure = error
-            self.exit()
+            self.exit(error)
             return
         began = time.monotonic()
         if began >= self._draw_at and isinstance(self.screen, View):
-            self.screen.set_class(self._watching.lost_ms is not None, "past")
-            self.screen.draw(self._watching.now_ms())
+            self.screen.set_class(self._watching.seen.lost_ms is not None, "past")
+            self.screen.draw()
             took_s = time.monotonic() - began
             self._draw_at = began + took_s + max(DRAW_S, REST * took_s)
