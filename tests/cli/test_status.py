@@ -169,7 +169,7 @@ def test_on_a_terminal_a_fleet_is_short_and_ends_with_the_verdict() -> None:
     lines = printed(seen, on_a_terminal())
 
     assert len(lines) <= 24
-    assert any("240 workloads need no attention" in line for line in lines)
+    assert any("240 workloads are left out" in line for line in lines)
     assert lines[-1].startswith("✗ 1 thing needs attention")
     assert len(printed(seen)) > 240, "a pipe gets all"
     assert len(printed(seen, on_a_terminal(), wanted=Wanted(node="hpc-1"))) > 240

@@ -117,7 +117,8 @@ def _show(title: str, when: str, found: Sequence[Entry] | None, whose: Role, non
     """A decision that repeats for a workload is one row: the latest, with a count."""
     same: dict[object, list[Entry]] = {}
     for one in found or ():
-        same.setdefault((one.end.node, one.end.workload_id, one.end.action_id, one.end.reason), []).append(one)
+        key = (one.end.node, one.end.workload_id, one.end.action_id, one.end.reason, result_of(one.effect))
+        same.setdefault(key, []).append(one)
     heads = (f"{when} (UTC)", "NODE", "WORKLOAD", "OUTCOME", "LIMITS", "HELPED, OR WHY NOT", "ASKED BY")
     none = f"{whose} keeps no journal on this machine" if found is None else f"{none} in the last day"
     show_table(console(), title, heads, [group[0].row(len(group)) for group in same.values()], none=none)

@@ -79,9 +79,7 @@ def show(seen: Overview, screen: Console, settings: Settings, wanted: Wanted) ->
     if keys or not brief:
         _workloads(seen, screen, keys)
     if brief:
-        screen.print(
-            f"{len(seen.workloads) - len(keys)} workloads need no attention; --node lists them", style="dim"
-        )
+        screen.print(f"{len(seen.workloads) - len(keys)} workloads are left out; --node lists them", style="dim")
     elif not wanted.needs:
         show_policies({key: seen.workloads[key] for key in keys}, settings, screen)
     if not wanted.needs:
@@ -103,7 +101,7 @@ def _needs(needs: Sequence[Need], count: int, screen: Console) -> None:
 
 
 def _nodes(seen: Overview, screen: Console, wanted: Wanted) -> None:
-    rows = []
+    rows: list[Sequence[str | Text]] = []
     for row in node_rows(seen):
         if wanted.has(row.node):
             free = (part.text if part else "–" for part in (row.cpu, row.memory))

@@ -27,7 +27,7 @@ from schemas.resources import ResourceState
 from schemas.topics import Role
 
 UNEQUAL_LONG_MS: Final = 1_500
-"""How long an action may take until what it changes counts as wrong."""
+"""During an action, desired and actual may differ for this long."""
 
 WAITS_LONG_MS: Final = 5_000
 """An action that waits longer needs attention."""

@@ -167,8 +167,8 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
     why = joined(getattr(one, "reason", None), getattr(one, "message", None))
     match one:
         case PerfDegraded() | PerfRecovered():
-            use = one.usage and f"uses {describe_amount(one.usage)}"
-            limits = one.limits and f"of {describe_actual(one.limits)}"
+            use = f"uses {describe_amount(one.usage)}" if one.usage else ""
+            limits = f"of {describe_actual(one.limits)}" if one.limits else ""
             text = listed(describe_indicators(one.indicators), joined(use, limits))
             return (
                 ("degraded", text, Level.WARN)
@@ -176,7 +176,7 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
                 else ("recovered", text, Level.GOOD)
             )
         case ScalingAction():
-            before = one.current and f"{describe(one.current.only(set(one.target.asked)))} →"
+            before = f"{describe(one.current.only(set(one.target.asked)))} →" if one.current else ""
             waits = f", waits up to {one.wait_s:g} s for room" if one.on_shortage is OnShortage.WAIT else ""
             text = joined(before, describe(one.target), f"({one.cause.type}{waits})")
             return "dry run asked" if one.dry_run else "action asked", text, Level.BUSY
@@ -187,7 +187,7 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
             asked = Limits(cpu_limit=one.requested_cpu, memory_limit=one.requested_memory)
             return "room asked for", joined(describe(asked), _again(one.attempt)), Level.BUSY
         case ValidateReply():
-            room = one.available and f"available {describe_amount(one.available)}"
+            room = f"available {describe_amount(one.available)}" if one.available else ""
             if one.allowed:
                 return "room granted", listed(one.message, room), Level.BUSY
             return "room refused", joined(one.reason, one.message or room), Level.WARN

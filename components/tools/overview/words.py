@@ -46,7 +46,7 @@ def for_people(message: str) -> str:
 def root_reason(reason: Reason | None, message: str) -> Reason | None:
     """The reason that people need. Behind a COOLDOWN or an EXPIRED there may be a full node."""
     lack = _LACK.search(message) if reason in (Reason.COOLDOWN, Reason.EXPIRED) else None
-    return Reason(f"INSUFFICIENT_{lack[1].upper()}") if lack else reason
+    return Reason[f"INSUFFICIENT_{lack[1].upper()}"] if lack else reason
 
 
 def describe(limits: Limits | None) -> str:

@@ -54,7 +54,7 @@ class Account:
 
 
 def check_rights(settings: Settings, roles: Sequence[Role] = ()) -> list[Finding]:
-    """What the broker refuses. `roles`: whose rights are needed, if it is not for the user's name to say."""
+    """What the broker refuses. `roles`: whose rights are needed. By default the user's name says it."""
     accounts, found = accounts_of(settings, roles)
     for account in accounts:
         try:
@@ -99,7 +99,7 @@ def _principal(role: Role, node: str) -> Principal:
 
 
 def accounts_of(settings: Settings, roles: Sequence[Role] = ()) -> tuple[list[Account], list[Finding]]:
-    """Whom to ask for: ourselves; where each component has an identity of its own, all whose files are here."""
+    """The accounts to check: our own, or each identity whose files are on this machine."""
     node = settings.node_agent.node
     if not settings.broker.names_identities:
         name = identity_of(settings.broker)

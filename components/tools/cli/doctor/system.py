@@ -53,7 +53,7 @@ class System:
         self.offsets_ms: defaultdict[str, list[int]] = defaultdict(list)
         """By sender: how far its clock was ahead of ours, at each message."""
         self.forged: dict[str, str] = {}
-        """By topic: who else than ResourceManager said a workload's state."""
+        """By topic: who published a workload's state in the place of ResourceManager."""
         self.retained: Counter[str] = Counter()
         """Bytes by the first two levels of topics."""
         self.strange: Counter[str] = Counter()
@@ -121,7 +121,7 @@ def _judge_picture(system: System) -> Iterator[Finding]:
 
 
 def _judge_silence(system: System) -> Iterator[Finding]:
-    """Agents and applications of which nothing comes, though it should."""
+    """Agents and applications that should publish, and are silent."""
     seen = system.seen
     for (component, node), status in sorted(seen.components.items()):
         if component == Role.NODE_AGENT and status.state is ConnectionState.READY:

@@ -125,7 +125,7 @@ function options(at, [, label, unit], kind) {
     height: HEIGHTS[at],
     legend: { show: false },
     cursor: { drag: { x: false, y: false }, y: false, sync: { key: 'moment' } },
-    scales: { x: { time: true }, y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.15 : 1] } },
+    scales: { x: { time: true }, y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.3 : 1] } },
     axes: [
       { ...axis, space: 80, size: at ? 26 : 4, values: at ? '{HH}:{mm}:{ss}' : (_plot, times) => times.map(() => '') },
       { ...axis, size: 60, values: (_plot, values) => values.map((one) => `${one}${at ? (kind === 'cpu' ? ' CPU' : ' GiB') : unit}`) },
