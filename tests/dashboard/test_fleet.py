@@ -76,7 +76,8 @@ def test_nothing_jumps_while_it_is_read(browser: Browser) -> None:
                 site.say(*episode(*names[number * 7 % len(names)], number))
                 one.page.wait_for_timeout(2000)
             assert one.page.locator("#past-list li").count() == 10, "it was live"
-            assert one.page.evaluate("window.shift") <= 0.05
+            print("layout shift:", shift := one.page.evaluate("window.shift"))
+            assert shift <= 0.05
 
 
 def agent(node: str) -> ComponentStatus:

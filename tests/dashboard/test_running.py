@@ -66,7 +66,7 @@ def test_a_slow_application_is_seen_becoming_fast_from_the_metric_to_the_verifie
         expect(legend).to_contain_text("limit 1 CPU")
         expect(page.locator("#chart")).to_have_attribute("aria-label", re.compile("latency 1.*limit 1 CPU"))
         page.get_by_role("radio", name="Memory").check()
-        expect(legend).to_contain_text("limit 0.25 GiB")
+        expect(legend).to_contain_text("limit 256 MiB")
         row = page.locator("#workload-list tr", has_text="sim-1")
         expect(row).to_contain_text("SYNCHRONIZED")
         expect(row).to_contain_text("0.25 of 1")

@@ -16,7 +16,7 @@ _DIGITS: Final = re.compile(r"([0-9]{1,18})")
 _QUANTITY: Final = re.compile(r"\b([0-9]{1,15})(m|Mi)\b")
 """As components write them in their messages, exact and ready for `--cpu` and `--memory`."""
 
-_LACK: Final = re.compile(r"needs \S+ more (CPU|memory), node")
+_LACK: Final = re.compile(r"needs \S+ more (CPU|memory)")
 """How ResourceManager words a shortage. Whoever waits for room quotes it."""
 
 _MEASURE: Final = {
