@@ -93,8 +93,8 @@ class Carried:
 
     def at_work(self, controller: ActionController) -> None:
         """Invariant 5, whether actions name the container or gave its id."""
-        for lane in controller._lanes.values():
-            _in_turn(lane)
+        for tasks in controller._lanes.values():
+            _in_turn(tasks)
         for key, task in controller._reconciling.items():
             lane = controller._lanes.get(key)
             if lane is None or not lane[0].waits_for_turn or task.ending is not None:

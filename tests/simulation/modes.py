@@ -52,11 +52,12 @@ class Modes:
             return
         self.say(parked=False)
         rest(self._system)
+        history = self._system.policy_manager.component.state.history
         there = {
             (node, name): truth.limits.cpu_limit or 0
             for node, kernel in self._system.kernels.items()
             for name, truth in kernel.containers_by_name.items()
-            if truth.running
+            if truth.running and history((node, name)).before_mode is None  # else it waits for an earlier limit
         }
         self.say(parked=True)
         rest(self._system)
