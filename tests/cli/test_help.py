@@ -158,7 +158,7 @@ def test_an_agent_loads_nothing_of_other_components_or_of_screens(tmp_path: Path
     own = f'state_dir = "{tmp_path}"\npodman_url = "unix://{tmp_path}/none.sock"'
     file.write_text(f'broker.url = "mqtt://127.0.0.1:1"\n[node_agent]\n{own}', encoding="utf-8")
     program = f"import atexit, sys; atexit.register(lambda: print(*sys.modules)); {PROGRAM}"
-    command = [sys.executable, "-c", program, "run", "node_agent", "-c", str(file)]
+    command = [sys.executable, "-Werror", "-c", program, "run", "node_agent", "-c", str(file)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as agent:
         assert agent.stdout is not None
         agent.stdout.readline()

@@ -1,6 +1,7 @@
 """The command line: what there is, and how it is called. Each command imports its work when it runs."""
 
 import sys
+import warnings
 from functools import partial
 from pathlib import Path
 from typing import Annotated
@@ -328,6 +329,8 @@ app.command(cls=Command)(broker_config)
 def main() -> None:
     """The console script `piriscale`."""
     prepare_streams()
-    # Podman's library loads rich if it finds it: megabytes for a progress bar that we never show.
-    sys.modules["rich.progress"] = None  # type: ignore[assignment]
+    # Podman's library loads these if it finds them: megabytes for a progress bar, and for texts that are no UTF-8.
+    for optional in ("rich.progress", "charset_normalizer"):
+        sys.modules[optional] = None  # type: ignore[assignment]
+    warnings.filterwarnings("ignore", "Unable to find acceptable character detection")
     app()
