@@ -77,7 +77,7 @@ class View(Screen[None]):
             line = Text("● live ", "bold green").append(text, "bold")
             if session.dropped:
                 line.append(f"  {session.dropped} messages came too fast to be counted in", "yellow")
-        line.truncate(self.size.width - 15, overflow="ellipsis", pad=True)  # the time, and a scroll bar
+        line.truncate(self.size.width - self.scrollbar_size_vertical - 13, overflow="ellipsis", pad=True)
         return line.append(f" {clock(now_ms())} UTC", "dim")
 
     def action_scale(self) -> None:
