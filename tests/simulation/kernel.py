@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from greenlet import getcurrent  # type: ignore[import-untyped]  # has no stubs
 
@@ -29,9 +29,6 @@ from tests.simulation.world import World
 
 if TYPE_CHECKING:
     from tests.simulation.invariants import Monitor
-
-NOTICED_S: Final = 40.0
-"""Whoever runs for so long is seen, whatever is late or cut off."""
 
 
 class Kernel(ContainerRuntime):
@@ -60,7 +57,6 @@ class Kernel(ContainerRuntime):
         """Whether the proof that a call has ended is on its way until another has broken."""
         self._monitor = monitor
         self._ids = 0
-        self._alive_until: dict[str, float] = {}
         self.given: set[tuple[str, str, object]] = set()
         """Container name, limit and value: what people and tools gave."""
         self.births: dict[str, Limits] = {}
@@ -82,7 +78,7 @@ class Kernel(ContainerRuntime):
         """Delete a container."""
         truth = self.containers_by_name.pop(name, None)
         if truth is not None:
-            self._dies(truth)
+            truth.running = False
             self._told()
         return truth
 
@@ -99,21 +95,9 @@ class Kernel(ContainerRuntime):
         """End its processes."""
         truth = self.containers_by_name.get(name)
         if truth is not None and truth.running:
-            self._dies(truth)
+            truth.running = False
             truth.ours = {}
             self._told()
-
-    def _dies(self, truth: Truth) -> None:
-        if truth.running and self.world.now - truth.started_at / 1000 >= NOTICED_S:
-            self._alive_until[truth.name] = self.world.now
-        truth.running = False
-
-    def alive_until(self, name: str) -> float:
-        """When a container of this name ran last, for so long that everybody could notice."""
-        truth = self.containers_by_name.get(name)
-        if truth is not None and truth.running and self.world.now - truth.started_at / 1000 >= NOTICED_S:
-            return self.world.now
-        return self._alive_until.get(name, float("-inf"))
 
     def begin(self, name: str) -> None:
         """Start it (again), with the limits it was created with."""
@@ -292,12 +276,13 @@ class Kernel(ContainerRuntime):
             generation = getattr(write.order, "generation", None)
             for name in applied.asked:
                 truth.ours.pop(name, None)
+                if generation is None or name in truth.by_hand:  # a late command may undo what is being adopted
+                    self.given.add((truth.name, name, applied.asked[name]))
                 if generation is not None:
                     truth.ours[name] = generation
                     truth.by_hand.discard(name)
                 else:
                     truth.by_hand.add(name)
-                    self.given.add((truth.name, name, applied.asked[name]))
             self.world.note("kernel {}: {} now has {}", self.node, truth.name, truth.limits)
             self._monitor.kernel_changed(self.node, truth)
 

@@ -51,6 +51,8 @@ class Transitions:
         self._verdicts: set[str] = set()
         self._forged: set[tuple[int, int]] = set()
         """Generation and attempt of commands by somebody who speaks for ActionController."""
+        self._ran: dict[Key, float] = {}
+        """Until when ResourceManager took each for running."""
         self._absences = Absences()
         self._over: dict[str, int] = {}
         """By action: the attempt whose reservation has ended, without a verdict."""
@@ -259,6 +261,8 @@ class Transitions:
         monitor = self._system.monitor
         if old is not None:
             self._only_newer(key, old, new, item)
+            if old.running:
+                self._ran[key] = self._system.world.now
             if new.dormant and not old.dormant:
                 self._was_absent(key)
             if old.running and not new.running and isinstance(item, NodeSnapshot):
@@ -277,8 +281,7 @@ class Transitions:
             self._fail(invariant, f"{key}: changed by boot {told}, {self._boots[key[0]]} was heard")
 
     def _was_absent(self, key: Key) -> None:
-        kernel = self._system.kernels[key[0]]
-        absent = self._system.world.now - kernel.alive_until(key[1])
+        absent = self._system.world.now - self._ran.get(key, -math.inf)
         if absent < self._system.settings.resource_manager.absent_hold_s:
             self._fail("12 (held while absent)", f"{key}: let go after {absent:.1f} s")
 
