@@ -261,10 +261,7 @@ class Transitions:
         monitor = self._system.monitor
         if old is not None:
             self._only_newer(key, old, new, item)
-            if old.running:
-                self._ran[key] = self._system.world.now
-            if new.dormant and not old.dormant:
-                self._was_absent(key)
+            self._was_absent(key, old, new)
             if old.running and not new.running and isinstance(item, NodeSnapshot):
                 self._is_gone(key, item)
             renamed = old.runtime_id != new.runtime_id  # and what it desires came with it from its other name
@@ -280,9 +277,11 @@ class Transitions:
         if told is not None and told < self._boots.get(key[0], 0):
             self._fail(invariant, f"{key}: changed by boot {told}, {self._boots[key[0]]} was heard")
 
-    def _was_absent(self, key: Key) -> None:
+    def _was_absent(self, key: Key, old: WorkloadRecord, new: WorkloadRecord) -> None:
+        if old.running:
+            self._ran[key] = self._system.world.now
         absent = self._system.world.now - self._ran.get(key, -math.inf)
-        if absent < self._system.settings.resource_manager.absent_hold_s:
+        if new.dormant and not old.dormant and absent < self._system.settings.resource_manager.absent_hold_s:
             self._fail("12 (held while absent)", f"{key}: let go after {absent:.1f} s")
 
     def _is_gone(self, key: Key, told: NodeSnapshot) -> None:
