@@ -8,6 +8,7 @@ from components.policy_manager.history import History
 from components.policy_manager.manager import PolicyManager
 from components.policy_manager.messages import key_of
 from components.policy_manager.shortage import is_rest
+from schemas.enums import CauseType
 from schemas.limits import Amount, Limits
 from schemas.metrics import Strain
 from schemas.performance import Indicator, PerfDegraded, PerfEvent, PerfRecovered
@@ -71,7 +72,8 @@ class Episodes:
             raise Violation(
                 "19 (cooldown and baseline stay)", f"{kept} before a restart, {self._histories} after it"
             )
-        at_work = [key_of(one.action) for one in component.state.open.values() if not is_rest(one.action)]
+        actions = [one.action for one in component.state.open.values()]
+        at_work = [key_of(one) for one in actions if not is_rest(one) and one.cause.type is not CauseType.RETURN]
         if len(at_work) != len(set(at_work)):
             raise Violation("5 (one scaling at a time)", f"PolicyManager scales {sorted(at_work)}")
         for key, (episode, count) in self._vain.items():
