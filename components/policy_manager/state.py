@@ -17,6 +17,7 @@ from components.policy_manager.history import History
 from components.policy_manager.journal import Change, Journal
 from components.policy_manager.messages import Key, key_of
 from components.policy_manager.restoring import MostUsed
+from components.policy_manager.shortage import is_rest
 from schemas.codec import Cleared
 from schemas.enums import Reason
 from schemas.limits import Limits
@@ -229,6 +230,9 @@ class State:
         ended = self.open.pop(action.action_id)
         if self._newest.get(key_of(action)) is ended:
             del self._newest[key_of(action)]
+            for older in self.open.values():  # the return of a loan begins beside other actions
+                if key_of(older.action) == key_of(action) and not is_rest(older.action):
+                    self._newest[key_of(action)] = older
 
     def _remember(self, key: Key, history: History) -> None:
         self.histories[key] = history
