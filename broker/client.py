@@ -132,14 +132,23 @@ class MqttBus:
             await asyncio.sleep(self._backoff.pause(now - granted_at if granted_at is not None else 0.0))
 
     async def connect_once(self) -> tuple[End, float | None]:
-        """Connect once, and serve the connection to its end. Returns why, and when it was granted, if it was."""
-        options = self._options
+        """Connect once, and serve the connection to its end. Returns why, and when it was granted, if it was.
+
+        The members of a cluster are tried in turn, until one grants the connection.
+        """
+        for member in self._options.members:
+            end, granted_at = await self._serve(member)
+            if granted_at is not None or end.fatal:
+                break
+        return end, granted_at
+
+    async def _serve(self, options: BrokerOptions) -> tuple[End, float | None]:
         self._connections += 1
         self._connection = connection = Connection(
             self._connections, options, self._identity, self._sending, self.counts, self._deliver
         )
         try:
-            await self._open(connection)
+            await self._open(options, connection)
             end = await connection.ended
         except Exception as error:  # noqa: BLE001 - of whatever kind, the next try may do
             _log.debug("no connection to %s", options, exc_info=True)
@@ -155,9 +164,8 @@ class MqttBus:
             end = refused(options, why) or end
         return end, connection.granted_at
 
-    async def _open(self, connection: Connection) -> None:
+    async def _open(self, options: BrokerOptions, connection: Connection) -> None:
         """Raises OSError. For each connection the files are read anew: a renewed certificate needs no restart."""
-        options = self._options
         with contextlib.suppress(ValueError):  # half copied: what was read before may still do
             self._tls = options.tls.context() if options.tls else None
         dialled = asyncio.ensure_future(

@@ -1,7 +1,7 @@
 """Where the broker is and how it is spoken to."""
 
 import ssl
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 
@@ -65,6 +65,14 @@ class BrokerOptions:
     queue_frames: int = 10_000
     queue_bytes: int = 64 * 1024 * 1024
     """Frames that may wait to be sent."""
+    others: tuple[tuple[str, int], ...] = ()
+    """Host and port of further members of the same cluster."""
+
+    @property
+    def members(self) -> list["BrokerOptions"]:
+        """Each member of the cluster alone, in the order in which they are tried."""
+        addresses = ((self.host, self.port), *self.others)
+        return [replace(self, host=host, port=port, others=()) for host, port in addresses]
 
     def __str__(self) -> str:
-        return f"{self.host}:{self.port}"
+        return " or ".join(f"{member.host}:{member.port}" for member in self.members)

@@ -143,7 +143,7 @@ def test_an_empty_file_runs(tmp_path: Path) -> None:
     settings = load(tmp_path, "")
     assert settings == load_settings(None) == Settings()
     assert is_name(settings.node_agent.node)
-    assert settings.broker.address == ("127.0.0.1", 1883, False)
+    assert settings.broker.addresses == [("127.0.0.1", 1883)]
 
 
 def test_every_key_can_be_set_and_arrives(tmp_path: Path) -> None:
@@ -151,7 +151,7 @@ def test_every_key_can_be_set_and_arrives(tmp_path: Path) -> None:
     assert written(tomllib.loads(EVERY_KEY)) == keys(Settings)
     for section, value in settings:
         assert value != getattr(defaults, section), section
-    assert settings.broker.address == ("broker.car", 8884, True)
+    assert settings.broker.addresses == [("broker.car", 8884)]
     assert settings.broker.wire is Wire.JSON
     assert settings.policy[0].max == Limits(cpu_limit=4000, memory_limit=4096)
     assert settings.policy[0].min == Limits(cpu_limit=500, memory_limit=256)
@@ -176,6 +176,7 @@ def test_every_key_can_be_set_and_arrives(tmp_path: Path) -> None:
         ("[broker]\nurl = 'mqtt://h:99999'", "range 0-65535"),
         ("[broker]\nurl = 'mqtt://me:secret@h'", "use username, password_file"),
         ("[broker]\nurl = 'mqtt://h/car-7'", "topic_prefix"),
+        ("[broker]\nurl = []", "url is an empty list"),
         ("[broker]\nport = 0", "broker.port = 0: Input should be greater than or equal to 1"),
         ("[broker]\nwire = 'xml'", "broker.wire = 'xml': Input should be 'msgpack' or 'json'"),
         ("[broker]\ntopic_prefix = 'a/'", "broker.topic_prefix = 'a/'"),
@@ -286,7 +287,11 @@ def test_a_share_of_each_node_is_kept_for_the_system(reserved: dict[str, str], k
 )
 def test_the_broker_is_found_at_its_url(tmp_path: Path, url: str, address: tuple[str, int, bool]) -> None:
     tls = "\n[broker.tls]\nca_file = 'ca.pem'" if address[2] else ""
-    assert load(tmp_path, f"[broker]\nurl = '{url}'{tls}").broker.address == address
+    assert load(tmp_path, f"[broker]\nurl = '{url}'{tls}").broker.addresses == [address[:2]]
+
+
+def test_the_members_of_a_cluster_keep_their_order(tmp_path: Path) -> None:
+    assert load(tmp_path, "[broker]\nurl = ['mqtt://b', 'mqtt://a:1']").broker.addresses == [("b", 1883), ("a", 1)]
 
 
 @pytest.mark.parametrize(
@@ -295,6 +300,7 @@ def test_the_broker_is_found_at_its_url(tmp_path: Path, url: str, address: tuple
         "[broker]\nurl = 'mqtts://h'",
         "[broker]\nurl = 'mqtt://h'\n[broker.tls]\nca_file = 'ca.pem'",
         "[broker.tls]\nca_file = 'ca.pem'",
+        "[broker]\nurl = ['mqtts://a', 'mqtt://b']\n[broker.tls]\nca_file = 'ca.pem'",
     ],
 )
 def test_nobody_who_asked_for_tls_is_connected_without(tmp_path: Path, text: str) -> None:

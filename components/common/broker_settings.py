@@ -2,7 +2,7 @@
 
 from pathlib import Path
 from typing import Annotated, Final
-from urllib.parse import urlsplit
+from urllib.parse import SplitResult, urlsplit
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
@@ -39,7 +39,8 @@ class TlsSettings(Section):
 class BrokerSettings(Section):
     """Where the broker is. Without `url` a managed Mosquitto runs on loopback."""
 
-    url: str | None = None
+    url: str | tuple[str, ...] | None = None
+    """Several are the members of one cluster; they are tried in turn."""
     port: Annotated[int, Field(ge=1, le=65_535)] = 1883
     data_dir: Path | None = None
     """Where the managed broker keeps its messages; by default a folder per port in the state directory."""
@@ -51,15 +52,17 @@ class BrokerSettings(Section):
 
     @model_validator(mode="after")
     def _url_is_usable(self) -> "BrokerSettings":
-        if self.url is not None:
-            parts = urlsplit(self.url)
+        if self.url == ():
+            raise ValueError("url is an empty list; name a broker, or leave url out")
+        for parts in self._urls:
             if parts.scheme not in ("mqtt", "mqtts") or not parts.hostname or parts.port == 0:
                 raise ValueError("url must be mqtt://host:port or mqtts://host:port")
             if parts.username is not None or parts.path not in ("", "/"):
                 raise ValueError("url has a host and a port only; use username, password_file and topic_prefix")
-        secure = self.url is not None and urlsplit(self.url).scheme == "mqtts"
-        if secure != (self.tls is not None):
-            raise ValueError("mqtts:// needs a [broker.tls] section with ca_file, and that section needs mqtts://")
+            if (parts.scheme == "mqtts") != (self.tls is not None):
+                raise ValueError(
+                    "mqtts:// needs a [broker.tls] section with ca_file, and that section needs mqtts://"
+                )
         return self
 
     @model_validator(mode="after")
@@ -83,13 +86,14 @@ class BrokerSettings(Section):
         return self.of("anybody") != self
 
     @property
-    def address(self) -> tuple[str, int, bool]:
-        """Host, port, and whether TLS is used."""
-        if self.url is None:
-            return "127.0.0.1", self.port, False
-        parts = urlsplit(self.url)
-        secure = parts.scheme == "mqtts"
-        return str(parts.hostname), parts.port or (8883 if secure else 1883), secure
+    def addresses(self) -> list[tuple[str, int]]:
+        """Host and port of each broker; at least one."""
+        return [(str(parts.hostname), parts.port or (8883 if self.tls else 1883)) for parts in self._urls]
+
+    @property
+    def _urls(self) -> list[SplitResult]:
+        url = f"mqtt://127.0.0.1:{self.port}" if self.url is None else self.url
+        return [urlsplit(one) for one in ([url] if isinstance(url, str) else url)]
 
 
 def _filled(section: Section, identity: str) -> dict[str, str | Path]:

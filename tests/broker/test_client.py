@@ -20,7 +20,7 @@ from schemas.codec import MESSAGE_BYTES_MAX, Frame
 from tests.broker.proxy import PUBLISH
 from tests.broker.started import UNIT, Started, has_no_delay
 from tests.broker.worlds import RealWorld
-from tests.fixtures.broker import RunningBroker
+from tests.fixtures.broker import RunningBroker, free_port, running_broker
 
 LISTENER: Final = Identity("listener", (Subscription("#"),))
 
@@ -65,6 +65,18 @@ class TestLatency:
         sender.bus.publish(Frame("m", last, 0))
         listener.wait_messages(*stream, last)
         assert time.monotonic() - began > 0.9
+
+
+class TestMembers:
+    def test_when_the_first_dies_the_next_takes_its_place(self, broker: RunningBroker, started: Started) -> None:
+        with running_broker() as second:
+            listener = started.client(second, LISTENER)
+            listener.wait_connected()
+            others = ((second.host, free_port()), (second.host, second.port))
+            started.client(broker, UNIT, BrokerOptions(others=others)).wait_connected()
+            assert not listener.deliveries
+            broker.kill()
+            listener.wait(lambda: [each.payload for each in listener.deliveries] == [b"born"])
 
 
 class TestWindow:

@@ -55,13 +55,11 @@ broker.start()
 
 
 def run_as_nobody(script: str, home: Path) -> "subprocess.CompletedProcess[str]":
-    command = [sys.executable, "-c", script, str(home / "broker"), str(free_port())]
-    try:
-        return subprocess.run(
-            command, user="nobody", group="nogroup", extra_groups=[], capture_output=True, text=True, check=False
-        )
-    except PermissionError:
-        return subprocess.CompletedProcess(command, 1)
+    """Nobody keeps one right, that to read: Python or the checkout may be in root's home."""
+    nobody = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"]
+    nobody += ["--inh-caps=+dac_read_search", "--ambient-caps=+dac_read_search"]
+    command = [*nobody, sys.executable, "-c", script, str(home / "broker"), str(free_port())]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
 
 
 @pytest.fixture
@@ -178,9 +176,6 @@ class TestStarting:
             home = place.directory / "home"
             home.mkdir()
             shutil.chown(home, "nobody", "nogroup")
-            tried = run_as_nobody("import broker.mosquitto", home)
-            if tried.returncode:
-                pytest.skip("nobody may not run this Python or read this checkout")
             shown = run_as_nobody(START + "print(Path(f'/proc/{broker.pid}').owner())\nbroker.stop()", home)
             assert (shown.stdout, shown.stderr) == ("nobody\n", "")
 

@@ -134,8 +134,8 @@ def test_locked_each_service_has_its_own_certificate_and_no_other(locked: dict[s
 
 def test_both_configurations_are_valid_and_of_the_same_node() -> None:
     plain, locked = (load_settings(COMPOSE / name) for name in ("piriscale.toml", "secured.toml"))
-    assert plain.broker.address == ("broker", 1883, False)
-    assert locked.broker.address == ("broker", 8883, True)
+    assert plain.broker.url == "mqtt://broker:1883"
+    assert locked.broker.url == "mqtts://broker:8883"
     assert plain.node_agent == locked.node_agent
     assert plain.metrics == locked.metrics
     assert plain.dashboard == locked.dashboard

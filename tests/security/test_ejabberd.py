@@ -1,16 +1,18 @@
 """Ejabberd holds every identity to the same rights as Mosquitto does."""
 
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 from paho.mqtt.client import Client, MQTTv5
 from paho.mqtt.enums import CallbackAPIVersion
 
-from broker.access import COMPONENTS, Principal
-from broker.ejabberd import ejabberd_text, user_of
-from tests.cli.system import NODE, configuration, get
-from tests.fixtures.ejabberd import Ejabberd, running_ejabberd
+from broker.access import Principal
+from broker.bus import Disconnected, Identity
+from broker.client import MqttBus
+from broker.ejabberd import ejabberd_text
+from broker.inbox import Inbox
+from broker.options import BrokerOptions, TlsFiles
+from tests.fixtures.ejabberd import Locked, locked_ejabberd
 from tests.security.secured import until
 from tests.security.truth import IDENTITIES, OBSERVERS, RIGHTS, hearable, sayable
 
@@ -23,18 +25,19 @@ def test_two_identities_that_would_be_one_user_are_refused() -> None:
 
 
 @pytest.fixture(scope="module")
-def broker() -> Iterator[Ejabberd]:
-    known = [Principal.parse(name) for short, name in IDENTITIES.items() if short != "XX"]
-    with running_ejabberd(ejabberd_text(known)) as running:
+def locked() -> Iterator[Locked]:
+    known = [name for short, name in IDENTITIES.items() if short != "XX"]
+    with locked_ejabberd(known, strangers=[IDENTITIES["XX"]]) as running:
         yield running
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("who", IDENTITIES)
-def test_an_identity_says_and_hears_what_it_may_and_nothing_else(who: str, broker: Ejabberd) -> None:
+def test_an_identity_says_and_hears_what_it_may_and_nothing_else(who: str, locked: Locked) -> None:
+    (broker,) = locked.members
     refused: dict[int | None, bool] = {}
     client = Client(CallbackAPIVersion.VERSION2, f"client-{who}", protocol=MQTTv5)
-    client.username_pw_set(user_of(IDENTITIES[who]), "any")
+    locked.log_in(client, IDENTITIES[who])
     client.on_publish = lambda _client, _data, mid, code, _limits: refused.update({mid: code.is_failure})
     client.on_subscribe = lambda _client, _data, mid, codes, _limits: refused.update({mid: codes[0].is_failure})
     client.connect(broker.host, broker.port)
@@ -54,19 +57,13 @@ def test_an_identity_says_and_hears_what_it_may_and_nothing_else(who: str, broke
 
 
 @pytest.mark.slow
-def test_the_whole_chain_scales_over_it_also_after_it_was_killed(tmp_path: Path) -> None:
-    names = [*COMPONENTS, f"node_agent/{NODE}", "cli/alice"]
-    secret = tmp_path / "password"
-    secret.write_text("any")
-    alice = ("env", "PIRISCALE_IDENTITY=cli/alice")
-    with running_ejabberd(ejabberd_text(map(Principal.parse, names))) as broker:
-        login = f'username = "{{user}}"\npassword_file = "{secret}"'
-        settings = configuration(tmp_path, broker=login, url=f"mqtt://{broker.host}:{broker.port}")
-        with settings.child("up", "--log-level", "warning") as child:
-            for cpu in ("600m", "700m"):
-                until(lambda: get(settings.metrics_port, "/healthz") == (200, "ok\n"), "healthy")
-                with settings.child("scale", "sim-1", "--cpu", cpu, within=alice) as scaling:
-                    assert scaling.finish() == 0, scaling.err
-                broker.kill()
-                broker.start()
-            assert child.end() == 0, child.err
+@pytest.mark.parametrize("login", [(None, None), ("resource_manager", "guessed"), ("nobody", "any")])
+def test_nobody_is_let_in_without_the_password(locked: Locked, login: tuple[str | None, str | None]) -> None:
+    (broker,) = locked.members
+    inbox = Inbox()
+    options = BrokerOptions(broker.host, broker.port, TlsFiles(locked.ca_file), *login)
+    bus = MqttBus(options, Identity("intruder"), inbox.deliver)
+    bus.start()
+    told = inbox.take(20)
+    bus.stop(drain_s=0)
+    assert isinstance(told, Disconnected) and "refuses client intruder" in told.reason

@@ -27,12 +27,12 @@ class Fleet:
     """The processes, by component. Used as a context manager: starts all, ends all."""
 
     folder: Path
-    url: str
+    url: str | tuple[str, ...]
     agent: dict[str, Any]
     sections: dict[str, Any] = field(default_factory=dict)
     agent_prefix: Sequence[str] = ()
     """Words before the agent's command, such as `ip netns exec NAME`."""
-    agent_url: str | None = None
+    agent_url: str | tuple[str, ...] | None = None
     """Where the agent finds the broker, if elsewhere than the others."""
     together: bool = False
     """All in one process, as `piriscale up` runs them."""
@@ -56,12 +56,12 @@ class Fleet:
                 process.kill()
                 process.wait()
 
-    def _configure(self, name: str, url: str) -> None:
+    def _configure(self, name: str, url: str | tuple[str, ...]) -> None:
         body = {
-            "broker": {"url": url},
             "node_agent": {"node": NODE, "state_dir": str(self.folder / "agent"), **self.agent},
             "metrics": {"port": 0},
             **self.sections,
+            "broker": {"url": url, **self.sections.get("broker", {})},
         }
         for component in ("policy_manager", "resource_manager", "action_controller"):
             database = {"database": str(self.folder / f"{component}.sqlite3")}

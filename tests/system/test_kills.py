@@ -15,6 +15,7 @@ import pytest
 
 from components.node_agent.podman.private import PrivatePodman
 from tests.fixtures.broker import RunningBroker, running_broker
+from tests.fixtures.ejabberd import Ejabberd
 from tests.fixtures.podman import Box
 from tests.system.checker import Checker
 from tests.system.fleet import COMPONENTS, NODE, Fleet
@@ -37,6 +38,11 @@ VICTIMS = (*COMPONENTS, "broker", "podman")
 REPEAT_S = 1.0
 FINAL_WITHIN_S = 90.0
 DOWN_FOR_S = 0.3
+SECTIONS = {
+    "action_controller": {"retry_interval_s": 0.5, "deadline_ms": 3000},
+    "resource_manager": {"lease_s": 10},
+}
+AGENT = {"sync_interval_s": 2, "settle_s": 2, "call_timeout_s": 2}
 
 
 @dataclass
@@ -44,7 +50,7 @@ class Place:
     """All that runs, one container, and what was seen of it so far."""
 
     fleet: Fleet
-    broker: RunningBroker
+    broker: RunningBroker | Ejabberd
     podman: PrivatePodman
     client: ForeignClient
     container: Box
@@ -89,16 +95,12 @@ class Place:
 @pytest.fixture(scope="module")
 def place() -> Iterator[Place]:
     folder = Path(tempfile.mkdtemp(prefix="ps-kill-"))
-    sections = {
-        "action_controller": {"retry_interval_s": 0.5, "deadline_ms": 3000},
-        "resource_manager": {"lease_s": 10},
-    }
     with running_broker() as broker, PrivatePodman(folder / "p") as podman:
         container = Box(podman, "victim", podman.run("victim", cpus=0.2, memory_mib=64))
-        agent = {"podman_url": podman.url, "sync_interval_s": 2, "settle_s": 2, "call_timeout_s": 2}
+        agent = {"podman_url": podman.url, **AGENT}
         url = f"mqtt://{broker.host}:{broker.port}"
         with (
-            Fleet(folder, url, agent, sections) as fleet,
+            Fleet(folder, url, agent, SECTIONS) as fleet,
             ForeignClient(broker.port) as client,
             Checker(broker.port),
         ):
@@ -110,6 +112,10 @@ def place() -> Iterator[Place]:
 @pytest.mark.parametrize("victim", VICTIMS)
 @pytest.mark.parametrize("phase", PHASES)
 def test_killed_at_a_phase_and_started_again_all_agrees(place: Place, phase: str, victim: str) -> None:
+    kill_and_check(place, phase, victim)
+
+
+def kill_and_check(place: Place, phase: str, victim: str) -> None:
     number = next(place.numbers)
     cpu = 250 + 50 * (number % 5)
     action: Body = {

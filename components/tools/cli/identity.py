@@ -44,7 +44,7 @@ def options_of(settings: BrokerSettings, identity: str | None = None) -> BrokerO
     """
     named = settings
     settings = settings.of(identity or person())
-    host, port, secure = settings.address
+    (host, port), *others = settings.addresses
     tls = None
     if settings.tls is not None:
         tls = TlsFiles(settings.tls.ca_file, settings.tls.cert_file, settings.tls.key_file)
@@ -53,18 +53,18 @@ def options_of(settings: BrokerSettings, identity: str | None = None) -> BrokerO
         except ValueError as error:
             hint = "" if identity or named == settings else _HINT.format(identity=person())
             raise UsageError(f"broker.tls: {error}{hint}") from error
-    elif secure:
-        raise UsageError("broker.url is mqtts://, so [broker.tls] ca_file must name the file of who is trusted")
     password = _password(settings)
-    if password is not None and not secure and not is_loopback(host):
-        _log.warning("the password goes to %s:%d in clear; use mqtts://", host, port)
+    for address in settings.addresses:
+        if password is not None and tls is None and not is_loopback(address[0]):
+            _log.warning("the password goes to %s:%d in clear; use mqtts://", *address)
     for secret in (settings.password_file, settings.tls.key_file if settings.tls else None):
         if secret is not None and secret.stat().st_mode & stat.S_IROTH:
             _log.warning("%s can be read by everybody on this machine: chmod 600 %s", secret, secret)
     return BrokerOptions(
         host=host,
         port=port,
-        tls=tls if secure else None,
+        others=tuple(others),
+        tls=tls,
         username=settings.username,
         password=password,
         topic_prefix=settings.topic_prefix,

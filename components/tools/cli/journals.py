@@ -56,7 +56,7 @@ def add_journals(seen: Overview, settings: Settings) -> None:
         (Role.ACTION_CONTROLLER, _add_endings),
         (Role.POLICY_MANAGER, _add_pauses),
     ):
-        ours = getattr(settings, role).database is not None or settings.broker.address[0] in _HERE
+        ours = getattr(settings, role).database is not None or settings.broker.addresses[0][0] in _HERE
         with suppress(StorageError, ValueError, PermissionError):  # `history` says why
             if ours and (path := database_of(role, settings)).exists():
                 add(seen, path)

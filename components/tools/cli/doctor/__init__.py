@@ -48,7 +48,7 @@ def checks_on_bus(settings: Settings, ours: BrokerSettings, roles: Sequence[Role
     return [
         Check("rights", lambda: check_rights(settings, roles), _HANGS),
         Check("limits", lambda: check_promises(ours), _HANGS),
-        Check("storing", lambda: check_configuration(*ours.address[:2]), _HANGS),
+        Check("storing", lambda: check_configuration(*ours.addresses[0]), _HANGS),
         Check("system", lambda: check_system(settings, ours), _HANGS),
     ]
 

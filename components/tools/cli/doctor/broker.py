@@ -49,7 +49,7 @@ _NEEDED: Final[tuple[tuple[Callable[[Promises], bool], str, str], ...]] = (
 
 
 def check_connection(settings: BrokerSettings) -> list[Finding]:
-    """The program, if we manage the broker ourselves, and a connection."""
+    """The program, if we manage the broker ourselves, and a connection to each member of a cluster."""
     findings = []
     if settings.url is None:
         try:
@@ -58,8 +58,7 @@ def check_connection(settings: BrokerSettings) -> list[Finding]:
             remedy = "apt-get install mosquitto, or set broker.url to a broker that runs elsewhere"
             return [wrong("mosquitto is not installed", remedy)]
     try:
-        options = options_of(settings)
-        findings.append(_connection(options, managed=settings.url is None))
+        findings += [_connection(member, managed=settings.url is None) for member in options_of(settings).members]
     except (UsageError, ValueError) as error:
         findings.append(wrong(str(error), "mend the section [broker] of the configuration, or the file it names"))
     return findings
