@@ -18,3 +18,15 @@ def fleet(request: pytest.FixtureRequest) -> Iterator[Fleet]:
     fleet.start()
     yield fleet
     fleet.close()
+
+
+@pytest.fixture(scope="module")
+def failed_before(request: pytest.FixtureRequest) -> int:
+    return request.session.testsfailed
+
+
+@pytest.fixture
+def in_order(request: pytest.FixtureRequest, failed_before: int) -> None:
+    """For tests that go on from the last: after a failure, what comes next would wait in vain."""
+    if request.session.testsfailed > failed_before:
+        pytest.fail("a test before this one failed")

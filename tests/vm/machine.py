@@ -16,16 +16,20 @@ from types import TracebackType
 from typing import Any, Final, Self
 
 BOOT_TIMEOUT_S: Final = 600.0
-"""Booting takes 35 s on a free machine."""
+"""Booting takes some 20 s on a free machine."""
 ANSWER_GRACE_S: Final = 30.0
 """How long an answer may take beyond the time-out of the command itself."""
 ACCELERATOR: Final = os.environ.get("PIRISCALE_VM_ACCEL", "tcg,thread=multi")
 """Emulation works everywhere. /dev/kvm may be there and yet boot nothing, as on a host that is virtual itself."""
+PROCESSOR: Final = "Nehalem"
+"""The wide vectors of newer ones are slow to emulate."""
 MEMORY_MIB: Final = 2048
 CPUS: Final = 2
 CONSOLE_LINES: Final = 60
 KERNEL_ARGUMENTS: Final = (
     "root=/dev/vda rw console=ttyS0 fsck.mode=skip quiet"
+    # What protects a real machine only costs time here.
+    " mitigations=off norandmaps nokaslr init_on_alloc=0 cryptomgr.notests tsc=reliable"
     # systemd's own patience, a minute and a half, is too short on a host that is busy.
     " systemd.default_device_timeout_sec=600 systemd.default_timeout_start_sec=600"
 )
@@ -68,11 +72,19 @@ class Machine:
     """One boot. A context manager; entering it waits until the machine takes commands."""
 
     def __init__(
-        self, image: Path, checkout: Path, scratch: Path, kernel_arguments: str = "", *, reboots: bool = False
+        self,
+        image: Path,
+        checkout: Path,
+        scratch: Path,
+        kernel_arguments: str = "",
+        *,
+        reboots: bool = False,
+        cpus: int = CPUS,
     ) -> None:
         """`checkout` is an ext4 image labelled "checkout"; sockets and logs go to the folder `scratch`.
 
-        Unless it `reboots`, the machine is off when its system ends.
+        Unless it `reboots`, the machine is off when its system ends. One processor suffers least from a busy host:
+        several wait for each other.
         """
         self._image = image
         self._checkout = checkout
@@ -80,6 +92,7 @@ class Machine:
         self.console = scratch / "console.log"
         self._kernel_arguments = kernel_arguments
         self._reboots = reboots
+        self._cpus = cpus
         self._ids = itertools.count(1)
         self._received = b""
         self._process: subprocess.Popen[bytes] | None = None
@@ -105,8 +118,8 @@ class Machine:
 
     def _command_line(self) -> list[str]:
         return [
-            *("qemu-system-x86_64", "-accel", ACCELERATOR, "-cpu", "max"),
-            *("-smp", str(CPUS), "-m", str(MEMORY_MIB), "-nodefaults", "-display", "none"),
+            *("qemu-system-x86_64", "-accel", ACCELERATOR, "-cpu", PROCESSOR),
+            *("-smp", str(self._cpus), "-m", str(MEMORY_MIB), "-nodefaults", "-display", "none"),
             *(() if self._reboots else ("-no-reboot",)),
             *(
                 "-kernel",
