@@ -4,8 +4,8 @@
 #
 #   run        .venv with piriscale, and nothing else
 #   simulated  the same and mosquitto: all of piriscale but real containers
-#   demo       the same and Podman
-#   bench      demo, network namespaces, Prometheus and Mosquitto's own clients; bench-simulated: without Podman
+#   demo       the same, Podman and Mosquitto's own clients
+#   bench      demo, network namespaces and Prometheus; bench-simulated: without Podman
 #   test       demo, the developer's Python tools, and whatever else an everyday test needs
 #
 # Installs only what is missing. stdout stays empty; progress and errors go to stderr.
@@ -40,6 +40,9 @@ quietly() {
 
 has() { command -v "$1" >/dev/null; }
 
+# Asks for the password, if one is needed and somebody is there to type it.
+may_sudo() { sudo -n true 2>/dev/null || { [ -t 0 ] && sudo -v; }; }
+
 # The demo's images are this one file, so it must not need shared libraries.
 has_static_busybox() {
     has busybox && [[ $(LC_ALL=C ldd "$(command -v busybox)" 2>&1) == *"not a dynamic"* ]]
@@ -53,9 +56,9 @@ missing_packages() {
     has_venv || echo python3-venv
     [ "$1" != run ] || return 0
     has mosquitto || echo mosquitto
+    [ "$1" = simulated ] || has mosquitto_pub || echo mosquitto-clients
     if [[ $1 == bench* ]]; then
         has ip || echo iproute2
-        has mosquitto_pub || echo mosquitto-clients
         has prometheus || echo prometheus
     fi
     [[ $1 != *simulated ]] || return 0
@@ -75,7 +78,6 @@ missing_tools() {
     has gcc || echo gcc libc6-dev
     has ip || echo iproute2
     has_mosquitto_headers || echo libmosquitto-dev
-    has mosquitto_pub || echo mosquitto-clients
     has openssl || echo openssl
     has promtool || echo prometheus
     has shellcheck || echo shellcheck
@@ -114,8 +116,7 @@ ensure_packages() {
     has apt-get || fail "these Debian packages, or the like of them, are missing: ${missing[*]} (there is no apt-get here)"
     if [ "$(id -u)" -ne 0 ]; then
         has sudo || fail "missing: ${missing[*]}. There is no sudo here; as root run: $by_hand"
-        # Asks for the password, if one is needed and somebody is there to type it.
-        sudo -n true 2>/dev/null || { [ -t 0 ] && sudo -v; } ||
+        may_sudo ||
             fail "missing: ${missing[*]}. sudo was refused; as root run: $by_hand. Without containers: compose/demo --simulated"
         as_root=(sudo -n)
     fi
@@ -150,7 +151,7 @@ is_usable() {
 }
 
 ensure_venv() {
-    local extras=$1 what=$root started=$SECONDS
+    local extras=$1 what=$root started=$SECONDS log=$venv/pip.log lacking
     if [ "$extras" = dev ]; then
         is_ready dev && return
         what="${root}[dev]"
@@ -163,8 +164,10 @@ ensure_venv() {
     fi
     say "installing piriscale and its Python packages into .venv"
     rm -f "$stamp".*
-    quietly "$venv/bin/python" -m pip --disable-pip-version-check install -e "$what" ||
-        fail "pip could not fetch or install them; its output is above. Behind a proxy set https_proxy; with a mirror, PIP_INDEX_URL"
+    if ! "$venv/bin/python" -m pip --disable-pip-version-check install -e "$what" >"$log" 2>&1 </dev/null; then
+        lacking=$(sed -n '/No matching distribution found for /{s/.* found for //p;q}' "$log")
+        fail "pip could not get ${lacking:-them}. Behind a proxy set https_proxy; with a mirror, PIP_INDEX_URL. All it said is in $log"
+    fi
     fingerprint >"$stamp.$extras"
     say ".venv is ready ($((SECONDS - started)) s)"
 }

@@ -111,7 +111,7 @@ def test_environment_is_made_anew_when_pyproject_changes(ready_checkout: Path) -
     [
         ("run", {"python3-venv"}),
         ("simulated", {"python3-venv", "mosquitto"}),
-        ("demo", {"python3-venv", "mosquitto", "podman", "runc", "busybox-static"}),
+        ("demo", {"python3-venv", "mosquitto", "mosquitto-clients", "podman", "runc", "busybox-static"}),
         ("test", {"python3-venv", "mosquitto", "podman", "runc", "busybox-static", *TOOLS}),
     ],
 )
@@ -132,6 +132,20 @@ def test_who_cannot_install_is_told_what_is_missing_and_how_to_get_it(checkout: 
     refused = bash(f". compose/setup.sh; {user}; ensure_packages simulated", cwd=checkout)
     assert refused.returncode == 1
     assert "apt-get install --no-install-recommends python3-venv mosquitto" in refused.stderr
+
+
+def test_a_refused_sudo_leads_to_the_simulated_demo_also_when_all_is_installed(ready_checkout: Path) -> None:
+    user = "id() { echo 1000; }; sudo() { false; }; export -f id sudo"
+    refused = bash(f"{user}; compose/demo", cwd=ready_checkout)
+    assert refused.returncode == 1
+    assert "compose/demo --simulated" in refused.stderr
+
+
+def test_offline_one_line_says_what_is_lacking_and_how_to_get_it(checkout: Path) -> None:
+    offline = "export PIP_NO_INDEX=1 PIP_FIND_LINKS= PIP_CONFIG_FILE=/dev/null"
+    failed = bash(f"{offline}; compose/demo --help", cwd=checkout)
+    _making, _installing, told = failed.stderr.splitlines()
+    assert "could not get hatchling" in told and "PIP_INDEX_URL" in told
 
 
 def test_without_python_the_message_names_the_package(checkout: Path, tmp_path: Path) -> None:

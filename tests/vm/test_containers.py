@@ -19,19 +19,20 @@ from tests.vm.columns import DEBIAN_13
 from tests.vm.fleet import CHECKOUT, IMAGE, IMPORT_IMAGE
 from tests.vm.machine import Machine, build_image
 from tests.vm.reader import PATIENT, blocks, do, get, until, until_enforced
+from tests.vm.test_package import THRESHOLD
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800), pytest.mark.usefixtures("in_order")]
 
 PREPARE: Final = f"""
 cd; tar -xf {CHECKOUT}/compose.tar; {PATIENT} compose/piriscale.toml
-printf '[[monitoring.thresholds]]\\nworkload = "navigation"\\nlatency_ms = 300\\ncpu_percent = "off"\\n' >>compose/piriscale.toml
-printf '[[policy]]\\nworkload = "navigation"\\nmax = {{ cpu = "200m" }}\\n' >>compose/piriscale.toml
+echo '{THRESHOLD}' >>compose/piriscale.toml
 # Health checks start a Python every ten seconds in each container, which is too much for an emulated machine.
 systemctl set-environment DISABLE_HC_SYSTEMD=true
 """
 PROMETHEUS: Final = f"""
 tar -ch /usr/bin/prometheus $(ldd /usr/bin/prometheus | grep -o '/[^ ]*') | podman import --quiet \\
-    --change 'ENTRYPOINT ["/usr/bin/prometheus", "--storage.tsdb.path=/prometheus"]' - {SERVICES["prometheus"]["image"]}
+    --change 'ENTRYPOINT ["/usr/bin/prometheus", "--storage.tsdb.path=/prometheus"]' \\
+    - {SERVICES["prometheus"]["image"]}
 """
 """Debian's Prometheus under the name of the image, which only a registry has."""
 BUSY: Final = f"""
