@@ -34,7 +34,7 @@ def bash(script: str, *, cwd: Path, path: Path | None = None) -> subprocess.Comp
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=110,
         check=False,
     )
 
@@ -141,6 +141,7 @@ def test_a_refused_sudo_leads_to_the_simulated_demo_also_when_all_is_installed(r
     assert "compose/demo --simulated" in refused.stderr
 
 
+@pytest.mark.slow
 def test_offline_one_line_says_what_is_lacking_and_how_to_get_it(checkout: Path) -> None:
     offline = "export PIP_NO_INDEX=1 PIP_FIND_LINKS= PIP_CONFIG_FILE=/dev/null"
     failed = bash(f"{offline}; compose/demo --help", cwd=checkout)

@@ -9,13 +9,14 @@ from tests.vm.machine import Machine
 
 PATIENCE_S: Final = 360.0
 """An emulated machine is some ten times slower than a real one."""
-LOOK_S: Final = 3.0
+LOOK_S: Final = 4.0
 SUDO: Final = 'sudo() { "$@"; }'
 """The machine has none, and root needs none."""
-PATIENT: Final = r"sed -i '/^\[node_agent\]/a call_timeout_s = 60'"
-"""For a file of configuration: an emulated Podman needs ten seconds to say what it is."""
-QUOTA: Final = "cat /sys/fs/cgroup$(cut -d: -f3 /proc/$(pgrep -nf '^busybox sh -c while')/cgroup)/cpu.max"
-"""Prints the CPU limit of the one busy container."""
+PATIENT: Final = r"sed -i '/^\[node_agent\]/a call_timeout_s = 60\nmetrics_interval_s = 5'"
+"""For a file of configuration: an emulated Podman needs ten seconds to say what it is, and measuring is slow."""
+BUSY_PID: Final = "$(pgrep -nf '^busybox sh -c while')"
+"""Of the one busy container."""
+QUOTA: Final = f"cat /sys/fs/cgroup$(cut -d: -f3 /proc/{BUSY_PID}/cgroup)/cpu.max"
 
 
 def blocks(document: str, after: str, language: str = "sh") -> list[str]:

@@ -36,7 +36,7 @@ tar -ch /usr/bin/prometheus $(ldd /usr/bin/prometheus | grep -o '/[^ ]*') | podm
 """
 """Debian's Prometheus under the name of the image, which only a registry has."""
 BUSY: Final = f"""
-podman run -d --replace --name navigation --network none --cpus 0.1 --memory 64m --stop-timeout 0 {IMAGE} \\
+podman run -d --replace --name navigation --network none --cpus 0.05 --memory 64m --stop-timeout 0 {IMAGE} \\
     busybox sh -c 'while :; do :; done'
 """
 MEASURED: Final = json.dumps({"latency_ms": 450, "throughput": 12.5, "fps": 9})
@@ -76,7 +76,7 @@ def test_compose_starts_all_and_prometheus_reaches_each_component(machine: Machi
 
 def test_an_application_beside_compose_gets_more_cpu_in_the_kernel(machine: Machine) -> None:
     do(machine, BUSY)
-    until_enforced(machine, 200, SLOW)
+    until_enforced(machine, 100, SLOW)
 
 
 def test_prometheus_has_data_for_every_panel_of_the_dashboard(machine: Machine) -> None:
@@ -89,7 +89,7 @@ def test_prometheus_has_data_for_every_panel_of_the_dashboard(machine: Machine) 
 
 def test_quadlets_start_all_and_an_application_gets_more_cpu_in_the_kernel(machine: Machine) -> None:
     do(machine, f"cd; podman-compose -f compose/compose.yaml down --volumes\n{BUSY}")
-    until_enforced(machine, 100)
+    until_enforced(machine, 50)
     do(machine, "cd\n" + blocks("compose/quadlet/README.md", "#")[0])
-    until_enforced(machine, 200, SLOW)
+    until_enforced(machine, 100, SLOW)
     until(machine, get(9465, ""), "piriscale")

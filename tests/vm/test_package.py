@@ -13,7 +13,7 @@ from tests.vm import checkout
 from tests.vm.columns import DEBIAN_13, USER
 from tests.vm.fleet import CHECKOUT, can_build
 from tests.vm.machine import Machine, build_image
-from tests.vm.reader import PATIENT, blocks, do, get, until, until_enforced
+from tests.vm.reader import BUSY_PID, PATIENT, blocks, do, get, until, until_enforced
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800), pytest.mark.usefixtures("in_order")]
 
@@ -29,14 +29,14 @@ latency_ms = 300
 cpu_percent = "off"  # it is always busy
 [[policy]]
 workload = "navigation"
-max = { cpu = "200m" }
+max = { cpu = "100m" }
 """
 QUADLET: Final = """
 [Container]
 ContainerName=navigation
 Image=localhost/busybox:latest
 Network=none
-PodmanArgs=--cpus 0.1 --memory 128m --stop-timeout 0
+PodmanArgs=--cpus 0.05 --memory 128m --stop-timeout 0
 Exec=busybox sh -c "while :; do :; done"
 [Install]
 WantedBy=multi-user.target
@@ -80,9 +80,9 @@ def until_healthy(machine: Machine) -> None:
 def until_confirmed(machine: Machine) -> None:
     """The kernel enforces the higher limit, and ResourceManager desires it and knows that it is in force."""
     until_healthy(machine)
-    until_enforced(machine, 200)
+    until_enforced(machine, 100)
     metrics = "; ".join(get(port, "metrics") for port in PORTS[:4])
-    until(machine, f"({metrics}) | grep '^piriscale_desired_cpu_cores.*navigation'", "} 0.2\n")
+    until(machine, f"({metrics}) | grep '^piriscale_desired_cpu_cores.*navigation'", "} 0.1\n")
     until(machine, f"({metrics}) | grep '^piriscale_sync_state.*\"SYNCHRONIZED'", "} 1.0\n")
 
 
@@ -112,9 +112,10 @@ def test_a_container_of_ones_own_is_scaled_as_the_readme_says(machine: Machine, 
     slow, look = tell.split("done\n")
     do(machine, f"{slow}done", user)
     until_enforced(machine, 400)
-    until(machine, "cd; piriscale history -c own.toml", "COMPLETED", user)
-    shown = do(machine, f"cd\n{look}", user)
-    assert "→ 0.4" in shown and "40000 100000" in shown
+    do(machine, f"kill -STOP {BUSY_PID}")  # the processor is needed
+    history, kernel = look.splitlines()
+    assert do(machine, kernel, user) == "40000 100000\n"
+    until(machine, f"cd; {history}", "COMPLETED  CPU 0.2 → 0.4", user)
     do(machine, "cd; kill $(cat up.pid); podman rm --force --time 0 navigation", user)
     until(machine, "cd; ! kill -0 $(cat up.pid)", user=user)
     left = "ls -d /var/lib/piriscale* ~/.local/state/piriscale /tmp/piriscale*; pgrep mosquitto"
@@ -145,8 +146,8 @@ def test_stopped_locked_and_started_every_component_is_ready(machine: Machine) -
 def test_an_application_that_is_slow_gets_more_cpu_in_the_kernel(machine: Machine) -> None:
     machine.check("install", "-D", "/dev/stdin", "/etc/containers/systemd/navigation.container", stdin=QUADLET)
     do(machine, "systemctl daemon-reload; systemctl start navigation")
-    until_enforced(machine, 100)
-    until_enforced(machine, 200, blocks(DOCUMENT, "## Locked")[1].replace("WORKLOAD", "navigation"))
+    until_enforced(machine, 50)
+    until_enforced(machine, 100, blocks(DOCUMENT, "## Locked")[1].replace("WORKLOAD", "navigation"))
     until_confirmed(machine)
     agent = "$(systemctl show --property=MainPID --value piriscale-agent)"
     do(machine, f"nsenter --target {agent} --mount test -w /sys/fs/cgroup/system.slice")
@@ -199,4 +200,4 @@ def test_a_purge_leaves_nothing(machine: Machine) -> None:
     do(machine, "apt-get -q -y purge piriscale")
     left = "find /etc /usr/bin /usr/lib/systemd /usr/share /usr/lib /var/lib -maxdepth 4 -name '*piriscale*'"
     assert do(machine, f"{left}; grep piriscale /etc/passwd /etc/group || true") == ""
-    until_enforced(machine, 200)  # and takes nothing from who was given it
+    until_enforced(machine, 100)  # and takes nothing from who was given it
