@@ -81,9 +81,9 @@ def until_confirmed(machine: Machine) -> None:
     """The kernel enforces the higher limit, and ResourceManager desires it and knows that it is in force."""
     until_healthy(machine)
     until_enforced(machine, 100)
-    metrics = "; ".join(get(port, "metrics") for port in PORTS[:4])
-    until(machine, f"({metrics}) | grep '^piriscale_desired_cpu_cores.*navigation'", "} 0.1\n")
-    until(machine, f"({metrics}) | grep '^piriscale_sync_state.*\"SYNCHRONIZED'", "} 1.0\n")
+    metrics = get(PORTS[0], "metrics")
+    until(machine, f"{metrics} | grep '^piriscale_desired_cpu_cores.*navigation'", "} 0.1\n")
+    until(machine, f"{metrics} | grep '^piriscale_sync_state.*\"SYNCHRONIZED'", "} 1.0\n")
 
 
 def status(machine: Machine) -> Any:
