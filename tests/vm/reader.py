@@ -7,7 +7,7 @@ from typing import Final
 from tests.vm.checkout import ROOT
 from tests.vm.machine import Machine
 
-PATIENCE_S: Final = 360.0
+PATIENCE_S: Final = 600.0
 """An emulated machine is some ten times slower than a real one."""
 LOOK_S: Final = 4.0
 SUDO: Final = 'sudo() { "$@"; }'
