@@ -222,6 +222,7 @@ def test_who_may_open_the_socket_may_scale_where_it_is_asked_for(tmp_path: Path)
         assert site.ask("GET", "/", host="evil.example").status == 421, "nor is it a way in for foreign names"
         with pytest.raises(PortTakenError, match=r"page.sock .* \[dashboard\] socket"):
             build(site.settings, lambda _: None)
+        assert site.ask("GET", "/").status == 200, "and the first goes on"
     assert not place.exists()
 
 

@@ -147,6 +147,8 @@ def test_who_comes_later_sees_the_same_retained_values(system: Configuration, se
     with explorer(system.broker_port) as later:
         until(lambda: f"debug/resources/capacity/{NODE}" in later.retained, "retained mirrors come")
         until(lambda: f"debug/resources/state/{NODE}/sim-{CONTAINERS}" in later.retained, "of all")
+        states = {f"resources/state/{NODE}/sim-{number + 1}" for number in range(CONTAINERS)}
+        until(lambda: all(topic in later.retained for topic in states), "and their originals")
         time.sleep(0.5)  # whatever else is retained
     originals = {topic for topic in later.retained if not topic.startswith((DEBUG_PREFIX, "$SYS/"))}
     mirrors = {topic.removeprefix(DEBUG_PREFIX) for topic in later.retained if topic.startswith(DEBUG_PREFIX)}
