@@ -17,11 +17,10 @@ packages=(
     uidmap dbus-user-session passt fuse-overlayfs slirp4netns
     mosquitto mosquitto-clients busybox-static python3 procps util-linux iproute2
 )
-# What our own package wants of this release, which alone has it in these versions; and what the compose file wants.
+# What our own package wants of this release, which alone has it in these versions.
 [ "$suite" != trixie ] || packages+=(
     python3-cryptography python3-msgpack python3-paho-mqtt python3-podman python3-prometheus-client python3-psutil
     python3-pydantic python3-rich python3-starlette python3-textual python3-typer python3-uvicorn python3-yaml
-    podman-compose prometheus
 )
 readonly packages
 
@@ -85,7 +84,7 @@ configure() {
     mkdir -p "$root/opt/checkout" "$root/var/log/journal" # a user can read his journal only if it is kept on disk
     in_root systemctl mask serial-getty@ttyS0.service getty@tty1.service apt-daily.timer apt-daily-upgrade.timer \
         dpkg-db-backup.timer e2scrub_all.timer fstrim.timer man-db.timer podman-auto-update.timer systemd-timesyncd.service \
-        podman-restart.service e2scrub_reap.service mosquitto.service prometheus.service
+        podman-restart.service e2scrub_reap.service mosquitto.service
 
     # Quadlets of users wait a minute and a half for this target, which nothing else here would reach.
     in_root systemctl add-wants multi-user.target network-online.target

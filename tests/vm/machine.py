@@ -16,20 +16,16 @@ from types import TracebackType
 from typing import Any, Final, Self
 
 BOOT_TIMEOUT_S: Final = 600.0
-"""Booting takes some 20 s on a free machine."""
+"""Booting takes 35 s on a free machine."""
 ANSWER_GRACE_S: Final = 30.0
 """How long an answer may take beyond the time-out of the command itself."""
 ACCELERATOR: Final = os.environ.get("PIRISCALE_VM_ACCEL", "tcg,thread=multi")
 """Emulation works everywhere. /dev/kvm may be there and yet boot nothing, as on a host that is virtual itself."""
-PROCESSOR: Final = "Nehalem"
-"""The wide vectors of newer ones are slow to emulate."""
 MEMORY_MIB: Final = 2048
 CPUS: Final = 2
 CONSOLE_LINES: Final = 60
 KERNEL_ARGUMENTS: Final = (
     "root=/dev/vda rw console=ttyS0 fsck.mode=skip quiet"
-    # What protects a real machine only costs time here.
-    " mitigations=off norandmaps nokaslr init_on_alloc=0 cryptomgr.notests tsc=reliable"
     # systemd's own patience, a minute and a half, is too short on a host that is busy.
     " systemd.default_device_timeout_sec=600 systemd.default_timeout_start_sec=600"
 )
@@ -80,6 +76,7 @@ class Machine:
         *,
         reboots: bool = False,
         cpus: int = CPUS,
+        processor: str = "max",
     ) -> None:
         """`checkout` is an ext4 image labelled "checkout"; sockets and logs go to the folder `scratch`.
 
@@ -93,6 +90,7 @@ class Machine:
         self._kernel_arguments = kernel_arguments
         self._reboots = reboots
         self._cpus = cpus
+        self._processor = processor
         self._ids = itertools.count(1)
         self._received = b""
         self._process: subprocess.Popen[bytes] | None = None
@@ -118,7 +116,7 @@ class Machine:
 
     def _command_line(self) -> list[str]:
         return [
-            *("qemu-system-x86_64", "-accel", ACCELERATOR, "-cpu", PROCESSOR),
+            *("qemu-system-x86_64", "-accel", ACCELERATOR, "-cpu", self._processor),
             *("-smp", str(self._cpus), "-m", str(MEMORY_MIB), "-nodefaults", "-display", "none"),
             *(() if self._reboots else ("-no-reboot",)),
             *(
