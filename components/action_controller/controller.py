@@ -119,6 +119,7 @@ class ActionController(Component):
     def tick(self, now: Instant) -> list[Output]:
         """Repeat unanswered requests, run due retries, and end tasks that waited too long."""
         out: list[Output] = list(self._repeater.due(now.monotonic))
+        self._retry_early(now)
         try:
             for task in [t for t in self._tasks.values() if t.due is not None and t.due <= now.monotonic]:
                 out += self._follow(task, task.ending or self._workflow.due(task, now), now)
@@ -126,6 +127,13 @@ class ActionController(Component):
         except StorageError as error:
             self.problem = str(error)
         return out
+
+    def _retry_early(self, now: Instant) -> None:
+        """Retry at once when a restarted agent has announced itself. ResourceManager has heard that, too."""
+        for task in self._tasks.values():
+            node = self._nodes.get(task.action.node) if task.waits_to_retry else None
+            if node and node.boot_id > max(task.boot_id, task.met_boot):
+                task.met_boot, task.due = node.boot_id, now.monotonic
 
     def _keep_house(self, now: Instant) -> None:
         heard = now.monotonic - SAID_AFTER_S

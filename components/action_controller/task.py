@@ -60,9 +60,7 @@ class Task:
     boot_id: int = 0
     """The boot of the agent that the update is meant for."""
     met_boot: int = 0
-    """The latest agent boot that answered an update. An agent refuses updates meant for an earlier boot."""
-    hurries: bool = False
-    """Whether the next attempt can come sooner, because the update failed only on an agent restart."""
+    """The latest agent boot for which a retry came early."""
     reason: Reason | None = None
     message: str = ""
     request_id: str | None = None
@@ -101,6 +99,11 @@ class Task:
     def waits_for_room(self) -> bool:
         """Whether the task waits for room. It holds no reservation meanwhile."""
         return self.phase is Phase.WAITING and self.ending is None
+
+    @property
+    def waits_to_retry(self) -> bool:
+        """Whether an attempt failed and the next one has not begun."""
+        return self.phase is Phase.CONFIRMING and self.request_id is None and self.ending is None
 
     def urgency(self, now: float) -> float:
         """The task's priority at a monotonic time. It rises with waiting, so that no task waits for ever."""

@@ -34,8 +34,6 @@ MISMATCH: Final = frozenset({Reason.PARTIAL, Reason.VERIFY_FAILED})
 """Failures that leave limits other than the desired ones in force: the outcome is INCONSISTENT."""
 ANSWER_GRACE_S: Final = 1.0
 """How long after an update's deadline its answer may still come."""
-BEGINS_WITHIN_S: Final = 0.25
-"""A restarted agent has usually announced itself to ResourceManager within this time."""
 LOOK_AGAIN_S: Final = 5.0
 """How often an action that waits for room retries by itself, in case a capacity message is lost."""
 
@@ -200,8 +198,6 @@ class Workflow:
             # The agent saw a later attempt before this process crashed: continue from that attempt.
             task.attempt = reply.fence.attempt
             return self._update_again(task, now)
-        task.hurries = reply.reason is Reason.EXPIRED and reply.boot_id > max(task.boot_id, task.met_boot)
-        task.met_boot = max(task.met_boot, reply.boot_id)
         result = UpdateResult.PARTIAL if reply.partial else UpdateResult.FAILED
         if reply.success:
             result = UpdateResult.SUCCESS
@@ -232,8 +228,7 @@ class Workflow:
         """End a reconcile because an action arrived."""
         if task.ending is not None:
             return []
-        waits_to_retry = task.phase is Phase.CONFIRMING and task.request_id is None
-        if waits_to_retry:
+        if task.waits_to_retry:
             task.attempt += 1
         elif task.phase is not Phase.UPDATING:
             return []
@@ -260,9 +255,7 @@ class Workflow:
             return self._judged(task, reply, now)
         task.reason, task.message = reply.reason, reply.message
         self._stop_asking(task)
-        wait_s = self._settings.retry_interval_s
-        task.due = now.monotonic + (min(wait_s, BEGINS_WITHIN_S) if task.hurries else wait_s)
-        task.hurries = False
+        task.due = now.monotonic + self._settings.retry_interval_s
         return [task.status()]
 
     def _judged(

@@ -5,10 +5,10 @@ import pytest
 from schemas.enums import ActionOutcome, DesiredOperation, Phase, Reason, TaskState, UpdateResult, Verdict
 from schemas.limits import Limits
 from schemas.message import Message
-from schemas.node import UpdateRequest
+from schemas.node import NodeInfo, UpdateRequest
 from schemas.resources import ActualReport, DesiredRequest, Fence, ValidateRequest
 from schemas.scaling import ScalingStatus
-from tests.action_controller.bench import Bench
+from tests.action_controller.bench import NODE, Bench, amount
 
 
 def test_a_retry_records_anew_with_the_next_attempt_and_updates_for_the_present_boot(bench: Bench) -> None:
@@ -58,13 +58,21 @@ def test_how_far_apart_retries_are_is_configured() -> None:
     assert bench.only(DesiredRequest).attempt == 2
 
 
-def test_an_agent_that_began_anew_is_asked_again_soon_but_only_once_a_boot(bench: Bench) -> None:
-    """It waits for nothing then; but ResourceManager may not know its new boot yet, and attempts are few."""
+@pytest.mark.parametrize("before_the_verdict", [True, False])
+def test_a_restarted_agent_is_asked_again_when_it_has_announced_itself_once_a_boot(
+    bench: Bench, *, before_the_verdict: bool
+) -> None:
+    """Until then ResourceManager does not know the new boot, and attempts are few."""
+    announcement = NodeInfo(id="i", node=NODE, boot_id=101, total=amount(8000, 8192))
     bench.up_to(Phase.UPDATING)
     bench.not_updated(reason=Reason.EXPIRED, boot_id=101)
+    if before_the_verdict:
+        bench.hear(announcement)
     bench.judged(Verdict.RETRY, reason=Reason.EXPIRED)
-    bench.after(0.2)
-    assert bench.heard(DesiredRequest) == []
+    if not before_the_verdict:
+        bench.after(1)
+        assert bench.heard(DesiredRequest) == []
+        bench.hear(announcement)
     bench.after(0.05)
     assert bench.only(DesiredRequest).attempt == 2
 

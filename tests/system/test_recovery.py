@@ -91,9 +91,10 @@ class Place:
         """One action; all dies while Podman is at it; all is started again."""
         wanted = 250 + 10 * number
         action_id = f"recovery-{number}"
+        start_ms = time.time() * 1000
         with self.up() as process, ForeignClient(self.broker.port) as client:
-            since = client.mark()
-            client.await_message(f"component/node_agent/{NODE}", lambda b: b["state"] == "ready", since=since)
+            # What the last run left retained does not count: an update for that boot would never reach Podman.
+            client.await_message(f"node/{NODE}/actual", lambda b: b["ts"] > start_ms)
             client.await_message(f"resources/capacity/{NODE}", lambda b: b["total"]["cpu"] > 0)
             client.await_message(f"resources/state/{NODE}/victim", lambda b: "actual" in b)
             if held:
