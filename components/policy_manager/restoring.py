@@ -57,13 +57,14 @@ class Restoring(BaseModel):
 
 
 class MostUsed:
-    """A container's peak usage, taken about once a second at any sampling rate. CPU is the mean over that time."""
+    """A container's peak usage. Memory counts in every sample. CPU counts as the mean of about a second."""
 
     def __init__(self) -> None:
         self.amount: Amount | None = None
         """None: the container was not observed for long enough."""
         self._since = self._at = float("-inf")
         self._worked = 0.0
+        self._memory = 0
 
     def add(self, used: Amount, now: float) -> None:
         """Add the container's usage since the last sample."""
@@ -71,11 +72,13 @@ class MostUsed:
             self._since, self._worked = now, 0.0
         else:
             self._worked += used.cpu * (now - self._at)
-        self._at = now
+        self._at, self._memory = now, max(self._memory, used.memory)
+        cpu = self.amount.cpu if self.amount else None
         if now - self._since >= SECOND_S:
-            most, cpu = self.amount or Amount(), math.ceil(self._worked / (now - self._since))
-            self.amount = Amount(cpu=max(most.cpu, cpu), memory=max(most.memory, used.memory))
+            cpu = max(cpu or 0, math.ceil(self._worked / (now - self._since)))
             self._since, self._worked = now, 0.0
+        if cpu is not None:
+            self.amount = Amount(cpu=cpu, memory=self._memory)
 
 
 def step_back(
