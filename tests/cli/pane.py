@@ -90,7 +90,7 @@ def watching(settings: Configuration, width: int = 80, height: int = 24) -> Iter
     require(shutil.which("tmux") is not None, "tmux (apt-get install tmux)")
     pane = Pane(width, height, {"PIRISCALE_CONFIG": str(settings.path), "PS1": "$ "})
     try:
-        command = f"{shlex.quote(sys.executable)} -c {shlex.quote(PROGRAM)} watch; echo {LEFT} $?"
+        command = f"COLUMNS=60 {shlex.quote(sys.executable)} -c {shlex.quote(PROGRAM)} watch; echo {LEFT} $?"
         pane.type(command)
         pane.press("Enter")
         pane.wait("● live")

@@ -130,6 +130,7 @@ def test_own_applies_what_is_desired_again_as_an_action_by_hand(system: Configur
 
     assert result.exit_code == 0, result.stdout + result.stderr
     assert result.stdout.startswith(f"sim-1 on {NODE}: 1.5 CPU")
+    assert system.cli("release", "sim-2", "--node", NODE).exit_code == 0
     nothing = system.cli("own", "sim-2", "--node", NODE)
     assert nothing.exit_code != 0
     assert "nothing is desired of sim-2" in nothing.stderr

@@ -1,6 +1,7 @@
 """`watch`: the whole system live in a terminal. Without a terminal it prints one line for each change."""
 
 import contextlib
+import os
 import sys
 
 from components.common.settings import Settings
@@ -19,6 +20,8 @@ def watch(settings: Settings, *, as_json: bool) -> int:
             follow_lines(watching, as_json=as_json)
         from components.tools.cli.watch.app import WatchApp  # takes half a second
 
+        for name in ("COLUMNS", "LINES"):  # exported by some shells; they would hide the window's real size
+            os.environ.pop(name, None)
         app = WatchApp(watching)
         if failure := app.run():
             raise failure
