@@ -5,12 +5,13 @@ from collections.abc import Callable
 from dataclasses import asdict
 from typing import Any, Final
 
-from tests.vm.guest import lifecycle, quadlet, updates
+from tests.vm.guest import ahead, lifecycle, quadlet, updates
 from tests.vm.guest.bench import Bench, resource_limits
 from tests.vm.guest.cells import STEADY, Cell
 
 OPERATIONS: Final[dict[str, Callable[[Bench], Cell]]] = {
     "CPU limit, raised and lowered": updates.cpu_only,
+    "a raise with the agent killed between kernel and Podman": ahead.killed_between,
     "memory limit, raised and lowered": updates.memory_only,
     "CPU and memory in one request": updates.cpu_and_memory,
     "one raised, the other lowered": updates.opposite,
