@@ -10,6 +10,7 @@ from broker.options import BrokerOptions
 from schemas.codec import Frame
 from tests.broker.worlds import Client
 from tests.fixtures.broker import RunningBroker
+from tests.fixtures.ejabberd import Ejabberd
 
 UNIT: Final = Identity(
     "unit",
@@ -26,7 +27,9 @@ class Started:
     def __init__(self) -> None:
         self.clients: list[Client] = []
 
-    def client(self, broker: RunningBroker, identity: Identity, options: BrokerOptions | None = None) -> Client:
+    def client(
+        self, broker: RunningBroker | Ejabberd, identity: Identity, options: BrokerOptions | None = None
+    ) -> Client:
         used = replace(options or BrokerOptions(), port=broker.port)
         self.clients.append(Client(lambda deliver: MqttBus(used, identity, deliver)))
         return self.clients[-1]

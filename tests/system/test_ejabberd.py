@@ -11,9 +11,13 @@ from pathlib import Path
 import pytest
 
 from broker.access import COMPONENTS
+from components.common.broker_settings import BrokerSettings
 from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.doctor.broker import check_cluster
+from components.tools.cli.doctor.checks import Level
 from tests.fixtures.ejabberd import Ejabberd, Locked, locked_ejabberd
 from tests.fixtures.podman import Box
+from tests.security.secured import until
 from tests.system.fleet import NODE, Fleet
 from tests.system.foreign import ForeignClient
 from tests.system.test_kills import AGENT, SECTIONS, Place, kill_and_check
@@ -32,9 +36,9 @@ KILLS = (
 """Each dies when it is its turn."""
 
 
-def person_at(locked: Locked, member: Ejabberd) -> ForeignClient:
+def client_at(locked: Locked, member: Ejabberd, identity: str = PERSON) -> ForeignClient:
     client = ForeignClient(member.port, host=member.host)
-    locked.log_in(client._client, PERSON)
+    locked.log_in(client._client, identity)
     return client
 
 
@@ -45,7 +49,7 @@ def place_on(locked: Locked) -> Iterator[Place]:
         container = Box(podman, "victim", podman.run("victim", cpus=0.2, memory_mib=64))
         agent, sections = {"podman_url": podman.url, **AGENT}, {**SECTIONS, "broker": locked.login}
         fleet = Fleet(Path(name), locked.urls, agent, sections, agent_url=locked.urls[::-1])
-        with fleet, person_at(locked, locked.members[-1]) as client:
+        with fleet, client_at(locked, locked.members[-1]) as client:
             fleet.await_ready(client)
             client.state(NODE, "victim", lambda b: "actual" in b)
             yield Place(fleet, locked.members[0], podman, client, container)
@@ -78,8 +82,9 @@ def test_a_cluster_goes_on_without_a_member_and_takes_it_back() -> None:
     with locked_ejabberd(IDENTITIES, members=2) as locked, place_on(locked) as place:
         first, second = locked.members
         for member in locked.members:
-            with person_at(locked, member) as late:
+            with client_at(locked, member) as late:
                 place.fleet.await_ready(late)  # finds what was retained through the other one, too
+        assert "✓ cluster" in command(place, "doctor").stdout
 
         action = {"action_id": "across", "node": NODE, "workload_id": "victim", "target": {"cpu_limit": 300}}
         place.client.say("scaling/action", action)
@@ -95,8 +100,21 @@ def test_a_cluster_goes_on_without_a_member_and_takes_it_back() -> None:
 
         first.start()
         second.kill()
-        with person_at(locked, first) as place.client:
+        with client_at(locked, first) as place.client:
             place.client.state(NODE, "victim", lambda b: b["desired"]["cpu_limit"] == 400)
             back = action | {"action_id": "back", "target": {"cpu_limit": 500}}
             assert place.final(back)["outcome"] == "COMPLETED"
         assert place.container.quota_and_period == (50_000, 100_000)
+
+
+def test_doctor_names_the_member_that_lacks_our_module() -> None:
+    with locked_ejabberd(IDENTITIES, members=2, indexed=False) as locked:
+        first, second = locked.members
+        settings = BrokerSettings.model_validate({"url": locked.urls, **locked.login}).of(PERSON)
+        assert [one.level for one in check_cluster(settings)] == [Level.NOTE]
+        with client_at(locked, first, "resource_manager") as component:
+            component.publish("component/resource_manager/main", b"{}", 1, retain=True)
+            until(lambda: check_cluster(settings)[0].level is Level.WRONG, "doctor notices it")
+        (found,) = check_cluster(settings)
+    assert found.text.startswith(f"{second.host}:{second.port} does not find")
+    assert "mod_retained_index" in found.remedy

@@ -7,7 +7,7 @@ from typing import Final
 from components.common.broker_settings import BrokerSettings
 from components.common.settings import Settings
 from components.tools.cli.assembly import role_of
-from components.tools.cli.doctor.broker import check_connection, check_promises
+from components.tools.cli.doctor.broker import check_cluster, check_connection, check_promises
 from components.tools.cli.doctor.certificates import check_certificates
 from components.tools.cli.doctor.checks import Check, Finding, Level, run_all
 from components.tools.cli.doctor.mosquitto_conf import check_configuration
@@ -48,6 +48,7 @@ def checks_on_bus(settings: Settings, ours: BrokerSettings, roles: Sequence[Role
     return [
         Check("rights", lambda: check_rights(settings, roles), _HANGS),
         Check("limits", lambda: check_promises(ours), _HANGS),
+        Check("cluster", lambda: check_cluster(ours), _HANGS),
         Check("storing", lambda: check_configuration(*ours.addresses[0]), _HANGS),
         Check("system", lambda: check_system(settings, ours), _HANGS),
     ]

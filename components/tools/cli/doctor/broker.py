@@ -3,6 +3,7 @@
 import time
 import uuid
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from broker.bus import Connected, Disconnected, Identity
@@ -14,10 +15,12 @@ from broker.options import BrokerOptions
 from broker.packets import Promises
 from broker.probe import Probe
 from components.common.broker_settings import BrokerSettings
+from components.tools.cli.connection import Session, subscriptions_to
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
-from components.tools.cli.errors import UsageError
+from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.identity import options_of
 from schemas.codec import MESSAGE_BYTES_MAX
+from schemas.operations import ComponentStatus
 
 ANSWER_WITHIN_S: Final = 7.0
 PACKET_NEEDED: Final = MESSAGE_BYTES_MAX + 1024
@@ -107,3 +110,29 @@ def judge(promises: Promises) -> list[Finding]:
         if not kept(promises)
     ]
     return lacking or [ok("the broker takes and keeps what is said here")]
+
+
+def check_cluster(settings: BrokerSettings) -> list[Finding]:
+    """Whether each member finds what the components retained through the others."""
+    members = options_of(settings).members
+    if len(members) == 1:
+        return []
+    try:
+        # Twice, since a component may start while we go from one member to the next.
+        before, after = ([_retained(settings, member) for member in members] for _ in range(2))
+    except CliError as error:
+        return [note(f"its members cannot be compared: {error}", "run doctor as cli/NAME")]
+    lasting = set[str]().union(*before) & set[str]().union(*after)
+    if not lasting:
+        return [note("its members cannot be compared: no component has spoken", "start them, and ask again")]
+    remedy = "join the members; ejabberd also needs mod_retained_index on each: compose/ejabberd/README.md"
+    return [
+        wrong(f"{member} does not find what another member retains, such as {min(lasting - found)}", remedy)
+        for member, found in zip(members, after, strict=True)
+        if lasting - found
+    ] or [ok("each member finds what the components retained")]
+
+
+def _retained(settings: BrokerSettings, member: BrokerOptions) -> set[str]:
+    with Session(settings, subscriptions_to(ComponentStatus, qos=0), partial(MqttBus, member)) as session:
+        return {heard.topic for heard in session.retained() if heard.retained}

@@ -30,7 +30,8 @@ def check_configuration(host: str, port: int) -> list[Finding]:
     found = running_at(host, port)
     if found is None:
         text = "whether the broker keeps messages over a restart cannot be seen from here"
-        return [note(text, "see that mosquitto.conf there says: persistence true, autosave_interval 10")]
+        remedy = "see that mosquitto.conf there says: persistence true, autosave_interval 10"
+        return [note(text, f"{remedy}. Ejabberd keeps only what is retained")]
     return judge(*found)
 
 
