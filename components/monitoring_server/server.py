@@ -194,6 +194,7 @@ class MonitoringServer(Component):
         event = self._event(PerfDegraded, workload, episode, now)
         episode.event_id, episode.raised_at = event.event_id, now.monotonic
         episode.early = not workload.looked_at(episode)
+        episode.told_kill, workload.untold_kills = bool(event.strain and event.strain.oom_kills), 0
         return [self._raise(event, workload, now), self._open.lasts(workload, episode, now)]
 
     def _end(self, workload: Workload, now: Instant) -> list[Output]:

@@ -44,6 +44,8 @@ class Episode:
     """When the next event is due, if nothing changes."""
     early: bool = False
     """Whether the newest event was raised before there were enough container samples to find a cause."""
+    told_kill: bool = False
+    """Whether the newest event told of an OOM kill. Further kills then wait for the next regular event."""
 
     @property
     def good_at(self) -> float:
@@ -71,6 +73,8 @@ class Workload:
         self.throttled_ms = 0.0
         self.limit_hits = self.oom_kills = 0
         """Totals of all reports so far, like `throttled_ms`."""
+        self.untold_kills = 0
+        """OOM kills under the present memory limit. They stay proof until an event tells of them."""
         self.app: dict[str, tuple[float, float]] = {}
         """The application's newest measures by name, each with when it came, monotonic seconds."""
         self.app_at = NEVER
@@ -97,25 +101,28 @@ class Workload:
         span, self.used_at = now - self.used_at, now
         if use.cpu_throttled_ms:
             self.throttled_ms += use.cpu_throttled_ms
-        if use.memory_limit_hits:
-            self.limit_hits += use.memory_limit_hits
-        if use.oom_kills:
-            self.oom_kills += use.oom_kills
+        self.limit_hits += use.memory_limit_hits or 0
+        self.oom_kills += use.oom_kills or 0
         if self._recent is None:
             return False
+        memory = self._by_metric.get(MEMORY)
+        if before is not None and before.limits.memory_limit != use.limits.memory_limit:
+            self.untold_kills = 0
+        elif use.oom_kills and memory and use.limits.memory_limit and self.episode and not self.episode.told_kill:
+            self.untold_kills += use.oom_kills
         if before is not None and before.limits is not use.limits and _other_limits(before, use):
             self.begin_anew(now)  # this sample spans the change, so it is skipped too
             return False
         self._recent.add(use, now)
         cpu, throttled = self._by_metric.get(CPU), self._by_metric.get(THROTTLED)
-        memory = self._by_metric.get(MEMORY)
         if cpu is not None and (limit := use.limits.cpu_limit):
             cpu.add(100 * use.usage.cpu / limit, now)
         if throttled is not None and use.cpu_throttled_percent is not None:
             throttled.add(use.cpu_throttled_percent, now)
         if memory is not None and (limit := use.limits.memory_limit):
-            share = max(100 * use.usage.memory / limit, 100.0 if use.oom_kills else 0.0)
-            if use.oom_kills or (share > memory.threshold.value and _fills(before, use, span, limit)):
+            killed = use.oom_kills or self.untold_kills
+            share = max(100 * use.usage.memory / limit, 100.0 if killed else 0.0)
+            if killed or (share > memory.threshold.value and _fills(before, use, span, limit)):
                 memory.prove(share, now)
             else:
                 memory.add(share, now)
@@ -134,7 +141,10 @@ class Workload:
         if self._recent is None or now - self.used_at > stale_s:
             return None
         told = [window.since for window in self._telling(now)]
-        return self._recent.since(min(told, default=now))
+        found = self._recent.since(min(told, default=now))
+        if found and self.untold_kills:
+            return found[0], found[1].model_copy(update={"oom_kills": self.untold_kills})
+        return found
 
     def take_app(self, measured: AppMetrics, now: float) -> None:
         """Add the application's own measurements."""
@@ -218,9 +228,10 @@ class Workload:
         """Whether the degradation continues after a change of limits, or after an event that came too early.
 
         The first case needs a full window after the change. The second needs enough container samples.
+        An OOM kill that was not told yet is a reason, too.
         """
         changed = self.changed_at > episode.raised_at
-        if not changed and not (episode.early and self.looked_at(episode)):
+        if not changed and not self.untold_kills and not (episode.early and self.looked_at(episode)):
             return False
         return any(window.over and (window.full or not changed) and window.fresh(now) for window in self.windows)
 

@@ -162,6 +162,30 @@ def test_an_oom_kill_is_proof_where_memory_is_watched() -> None:
     assert look(Car(SLOW), 100, memory=300, oom_kills=1) == []
 
 
+def test_an_oom_kill_during_an_episode_is_told_at_once_and_further_ones_do_not_flood() -> None:
+    car = Car()
+    (busy,) = looks(car, 3, 1000, memory=300)
+    car.answer(busy)
+    (killed,) = look(car, 0, memory=10, oom_kills=1)
+    assert killed.strain is not None and killed.strain.oom_kills == 1
+    car.answer(killed)
+    assert looks(car, 10, 0, memory=10, oom_kills=1) == []
+    assert [type(event) for event in looks(car, 10, 0, memory=10)] == [PerfRecovered]
+
+
+@pytest.mark.parametrize(("given", "kills"), [({"cpu_limit": 2000}, [1]), ({"memory_limit": 2000}, [])])
+def test_an_oom_kill_during_a_scaling_is_told_unless_that_gave_memory(
+    given: dict[str, int], kills: list[int]
+) -> None:
+    car = Car()
+    (busy,) = looks(car, 3, 1000, memory=300)
+    assert look(car, 0, memory=10, oom_kills=1) == []
+    car.answer(busy)
+    assert busy.limits is not None
+    told = looks(car, 4, 0, memory=10, limits=busy.limits.model_copy(update=given))
+    assert [event.strain.oom_kills for event in told if event.strain and event.strain.oom_kills] == kills
+
+
 def test_recovery_says_how_long_it_took_from_the_first_sign_to_relief_and_to_the_end() -> None:
     car = Car(SLOW)
     (first,) = car.latency(450, 450, 450)
