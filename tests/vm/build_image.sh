@@ -17,10 +17,11 @@ packages=(
     uidmap dbus-user-session passt fuse-overlayfs slirp4netns
     mosquitto mosquitto-clients busybox-static python3 procps util-linux iproute2
 )
-# What our own package wants of this release, which alone has it in these versions.
+# What our own package and compose.yaml want of this release, which alone has it in these versions.
 [ "$suite" != trixie ] || packages+=(
     python3-cryptography python3-msgpack python3-paho-mqtt python3-podman python3-prometheus-client python3-psutil
     python3-pydantic python3-rich python3-starlette python3-textual python3-typer python3-uvicorn python3-yaml
+    podman-compose
 )
 readonly packages
 

@@ -69,7 +69,7 @@ def disk(python: str, scratch: Path, more: Iterable[Path] = ()) -> Path:
     for file in more:
         shutil.copy(file, content)
     image = scratch / "checkout.ext4"
-    command = ["mkfs.ext4", "-q", "-L", "checkout", "-O", "^has_journal", "-d", str(content), str(image), "256M"]
+    command = ["mkfs.ext4", "-q", "-L", "checkout", "-O", "^has_journal", "-d", str(content), str(image), "2G"]
     subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=120)
     shutil.rmtree(content)
     return image

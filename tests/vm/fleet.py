@@ -80,7 +80,9 @@ def carry_out(boot: Boot, jobs: Mapping[Job, Future[Any]]) -> None:
         with tempfile.TemporaryDirectory(prefix="piriscale-vm-") as name:
             scratch = Path(name)
             disk = checkout.disk(boot.python, scratch)
-            with Machine(build_image(boot.suite), disk, scratch, boot.kernel_arguments) as machine:
+            with Machine(
+                build_image(boot.suite), disk, scratch, boot.kernel_arguments, quick=boot.quick
+            ) as machine:
                 ready = set[Column]()
                 for job, result in jobs.items():
                     fill(result, partial(do, machine, job, ready))

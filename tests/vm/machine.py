@@ -29,6 +29,8 @@ KERNEL_ARGUMENTS: Final = (
     # systemd's own patience, a minute and a half, is too short on a host that is busy.
     " systemd.default_device_timeout_sec=600 systemd.default_timeout_start_sec=600"
 )
+QUICK: Final = "mitigations=off norandmaps nokaslr init_on_alloc=0 cryptomgr.notests tsc=reliable"
+"""With these arguments of the kernel, and a processor without wide vectors, a boot costs half."""
 HERE: Final = Path(__file__).parent
 
 
@@ -76,7 +78,7 @@ class Machine:
         *,
         reboots: bool = False,
         cpus: int = CPUS,
-        processor: str = "max",
+        quick: bool = False,
     ) -> None:
         """`checkout` is an ext4 image labelled "checkout"; sockets and logs go to the folder `scratch`.
 
@@ -87,10 +89,10 @@ class Machine:
         self._checkout = checkout
         self._socket_path = scratch / "command.sock"
         self.console = scratch / "console.log"
-        self._kernel_arguments = kernel_arguments
+        self._kernel_arguments = f"{QUICK} {kernel_arguments}" if quick else kernel_arguments
         self._reboots = reboots
         self._cpus = cpus
-        self._processor = processor
+        self._processor = "Nehalem" if quick else "max"
         self._ids = itertools.count(1)
         self._received = b""
         self._process: subprocess.Popen[bytes] | None = None

@@ -31,6 +31,10 @@ def test_output_and_exit_code_of_a_command_come_back(machine: Machine) -> None:
     assert (finished.exit_code, finished.stdout, finished.stderr) == (3, "ä fine line\n", "worse\n")
 
 
+def test_a_long_output_comes_back_whole(machine: Machine) -> None:
+    assert len(machine.check("seq", "30000").split()) == 30000
+
+
 def test_a_command_that_fails_says_why(machine: Machine) -> None:
     with pytest.raises(CommandError, match="No such file"):
         machine.check("cat", "/nothing")

@@ -20,8 +20,6 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800), pytest.mark.usefixtur
 DOCUMENT: Final = "compose/systemd/README.md"
 OK: Final = 49
 """Tenths of an exposure that `systemd-analyze security` still calls OK."""
-QUICK: Final = "mitigations=off norandmaps nokaslr init_on_alloc=0 cryptomgr.notests tsc=reliable"
-"""With these arguments of the kernel, and a processor without wide vectors, a boot costs half."""
 CERTS: Final = "/etc/piriscale/certs"
 CONFIGURATION: Final = "/etc/piriscale/piriscale.toml"
 THRESHOLD: Final = """
@@ -70,7 +68,7 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
     scratch = tmp_path_factory.mktemp("package")
     image = build_image(DEBIAN_13.suite)
     disk = checkout.disk(DEBIAN_13.python, scratch, packages(scratch))
-    with Machine(image, disk, scratch, QUICK, reboots=True, cpus=1, processor="Nehalem") as machine:
+    with Machine(image, disk, scratch, reboots=True, cpus=1, quick=True) as machine:
         yield machine
 
 

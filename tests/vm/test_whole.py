@@ -1,16 +1,19 @@
 """The whole of piriscale where people run it: systemd, crun, cgroup v2, Podman 5.4; as root and as a user."""
 
+from dataclasses import replace
+
 import pytest
 
-from tests.vm.columns import COLUMNS
+from tests.vm.columns import COLUMNS, DEBIAN_13
 from tests.vm.fleet import Fleet, Job
 from tests.vm.guest.whole import STEPS
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000)]
 
 WHERE = ("podman54-v2-rootful-systemd", "podman54-v2-rootless-systemd")
+BOOT = replace(DEBIAN_13, quick=True)
 JOBS = [
-    pytest.param(Job(column, "whole", tuple(column.command)), id=column.name)
+    pytest.param(Job(replace(column, boot=BOOT), "whole", tuple(column.command)), id=column.name)
     for column in COLUMNS
     if column.name in WHERE
 ]

@@ -90,10 +90,10 @@ def kept_or_lost(bench: Bench, name: str, cpu: int, memory: int) -> Cell:
     return Cell("lost, re-applied", f"{view.cpu()}m, {view.memory()}Mi")
 
 
-def wait_until(done: Callable[[], bool], timeout_s: float = 60.0) -> None:
+def wait_until(done: Callable[[], bool], timeout_s: float = 60.0, look_s: float = 0.1) -> None:
     """Poll. Raises TimeoutError."""
     deadline = time.monotonic() + timeout_s
     while not done():
         if time.monotonic() > deadline:
             raise TimeoutError("it did not come to that")
-        time.sleep(0.1)
+        time.sleep(look_s)

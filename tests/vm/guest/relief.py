@@ -14,6 +14,8 @@ THRESHOLDS: Final[list[dict[str, Any]]] = [
     {"workload": "step"},
     {"workload": "grows"},
 ]
+POLICY: Final = {"workload": "grows", "max": {"cpu": "500m", "memory": "32Mi"}}
+"""It gets no more. An emulated process grows so slowly that help could come before the kill."""
 
 WHEN_TOLD: Final = "until [ -e /go ]; do /bin/busybox sleep 0.2; done"
 BURSTS: Final = "while :; do i=0; while [ $i -lt 6000 ]; do i=$((i+1)); done; /bin/busybox sleep 0.6; done"
@@ -42,11 +44,11 @@ def burst(vehicle: Vehicle) -> str:
     """It uses less than its limit, and is slow because the kernel throttles it."""
     bench, client = vehicle.bench, vehicle.client
     bench.start("burst", script=BURSTS, **resource_limits(cpu=200, memory=64))
-    ended = threading.Event()
+    kernel, ended = bench.kernel("burst"), threading.Event()
 
     def app() -> None:
         while not ended.wait(1):
-            held_up = (bench.kernel("burst").cpu() or 0) <= 200
+            held_up = (kernel.cpu() or 0) <= 200
             client.say(f"metrics/{NODE}/app/burst", {"latency_ms": 290 if held_up else 90})
 
     telling = threading.Thread(target=app)
@@ -67,7 +69,8 @@ def step(vehicle: Vehicle) -> str:
     vehicle.bench.start("step", script=TWO_THREADS, **resource_limits(cpu=50, memory=64))
     try:
         _seen(vehicle, "step")
-        wait_until(lambda: (vehicle.bench.kernel("step").cpu() or 0) >= 400, PATIENCE_S)
+        kernel = vehicle.bench.kernel("step")
+        wait_until(lambda: (kernel.cpu() or 0) >= 400, PATIENCE_S, look_s=1)
         return "eight times its limit"
     finally:
         vehicle.bench.remove("step")

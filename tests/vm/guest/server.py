@@ -53,9 +53,10 @@ def carry_out(order: dict[str, Any]) -> dict[str, Any]:
 
 
 def say(port: BinaryIO, message: dict[str, Any]) -> None:
-    """Send one line."""
-    port.write(json.dumps(message).encode() + b"\n")
-    port.flush()
+    """Send one line. The port takes at most 32 KiB at a time."""
+    rest = json.dumps(message).encode() + b"\n"
+    while rest:
+        rest = rest[port.write(rest) :]
 
 
 def serve(port: BinaryIO) -> None:

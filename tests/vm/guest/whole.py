@@ -51,7 +51,7 @@ class Vehicle:
     def await_limits(self, workload: str, cpu: int, memory: int) -> str:
         """Wait until the kernel enforces these limits."""
         wanted = (cpu, memory)
-        wait_until(lambda: self.limits(workload) == wanted, PATIENCE_S)
+        wait_until(lambda: self.limits(workload) == wanted, PATIENCE_S, look_s=1)
         return "re-applied"
 
     def limits(self, workload: str) -> tuple[int | None, int | None] | None:
@@ -66,8 +66,8 @@ class Vehicle:
 
 
 def scaled(vehicle: Vehicle) -> str:
-    outcome = vehicle.scale(APP, cpu_limit=1000, memory_limit=200)
-    return outcome if vehicle.limits(APP) == (1000, 200) else f"{outcome}, but {vehicle.limits(APP)} is in force"
+    outcome = vehicle.scale(APP, cpu_limit=300, memory_limit=200)
+    return outcome if vehicle.limits(APP) == (300, 200) else f"{outcome}, but {vehicle.limits(APP)} is in force"
 
 
 def too_much(vehicle: Vehicle) -> str:
@@ -78,21 +78,21 @@ def drifted(vehicle: Vehicle) -> str:
     since = vehicle.client.mark()
     vehicle.bench.cli("update", "--cpus", "0.25", APP)
     vehicle.state(APP, lambda b: b["sync_state"] == "DRIFT_DETECTED", since)
-    return vehicle.await_limits(APP, 1000, 200)
+    return vehicle.await_limits(APP, 300, 200)
 
 
 def recreated(vehicle: Vehicle) -> str:
-    vehicle.bench.start(APP, **resource_limits(cpu=500, memory=128))
-    return vehicle.await_limits(APP, 1000, 200)
+    vehicle.bench.start(APP, **resource_limits(cpu=200, memory=128))
+    return vehicle.await_limits(APP, 300, 200)
 
 
 def below_use(vehicle: Vehicle) -> str:
     vehicle.bench.start("full", script=HOLD, **resource_limits(cpu=100, memory=128))
     try:
-        wait_until(lambda: vehicle.bench.kernel("full").memory_used() > HELD_MIB << 20, PATIENCE_S)
+        view = vehicle.bench.kernel("full")
+        wait_until(lambda: view.memory_used() > HELD_MIB << 20, PATIENCE_S)
         vehicle.state("full", lambda b: b["actual"]["memory_limit"] == 128)
         outcome = vehicle.scale("full", memory_limit=40)
-        view = vehicle.bench.kernel("full")
         return outcome if view.memory() == 128 and not view.killed() else f"{outcome}, with harm done"
     finally:
         vehicle.bench.remove("full")
@@ -101,11 +101,11 @@ def below_use(vehicle: Vehicle) -> str:
 def from_quadlet(vehicle: Vehicle) -> str:
     with quadlet.running(vehicle.bench) as systemctl:
         vehicle.state("quadlet", lambda b: b["actual"]["cpu_limit"] == 500)
-        outcome = vehicle.scale("quadlet", cpu_limit=700, memory_limit=160)
+        outcome = vehicle.scale("quadlet", cpu_limit=100, memory_limit=160)
         if outcome != "COMPLETED":
             return outcome
         run(*systemctl, "restart", quadlet.SERVICE)
-        return vehicle.await_limits("quadlet", 700, 160)
+        return vehicle.await_limits("quadlet", 100, 160)
 
 
 STEPS: Final[dict[str, tuple[Callable[[Vehicle], str], str]]] = {
@@ -119,7 +119,10 @@ STEPS: Final[dict[str, tuple[Callable[[Vehicle], str], str]]] = {
     "a load that steps up has enough": (relief.step, "eight times its limit"),
     "a process that was killed for want of memory": (relief.killed, "seen"),
 }
-"""What is done, and what must come of it."""
+"""What is done, and what must come of it.
+
+Limits are small: the node has 1.8 CPU to give, and keeps the room of a container that has ended for minutes.
+"""
 
 
 def drive(bench: Bench, url: str, folder: Path) -> dict[str, Any]:
@@ -137,18 +140,18 @@ def drive(bench: Bench, url: str, folder: Path) -> dict[str, Any]:
         "node_agent": agent,
         "action_controller": {"deadline_ms": 60_000, "retries": 0},
         "resource_manager": {"reserved": {"cpu": "200m", "memory": "256Mi"}},
-        "monitoring": {"thresholds": relief.THRESHOLDS},
+        "monitoring": {"stale_s": 60, "thresholds": relief.THRESHOLDS},
         "metrics": {"port": free_port()},
     }
     for component in ("policy_manager", "resource_manager", "action_controller"):
         body[component] = {"database": str(folder / f"{component}.sqlite3"), **body.get(component, {})}
     configuration = folder / "piriscale.toml"
-    configuration.write_text(toml(body), encoding="utf-8")
-    bench.start(APP, **resource_limits(cpu=500, memory=128))
+    configuration.write_text(toml({**body, "policy": [relief.POLICY]}), encoding="utf-8")
+    bench.start(APP, **resource_limits(cpu=200, memory=128))
     with RunningSystem(configuration, folder / "piriscale.log") as system, connected(port, system) as client:
         vehicle = Vehicle(bench, client)
         client.await_message(f"resources/capacity/{NODE}", lambda b: b["total"]["cpu"] > 0, timeout_s=PATIENCE_S)
-        vehicle.state(APP, lambda b: (b["actual"]["cpu_limit"], b["actual"]["memory_limit"]) == (500, 128))
+        vehicle.state(APP, lambda b: (b["actual"]["cpu_limit"], b["actual"]["memory_limit"]) == (200, 128))
         steps = {name: take(step, vehicle) for name, (step, _) in STEPS.items()}
         return {"steps": steps, "log": "\n".join([*vehicle.answers, system.log_tail(60)])}
 
