@@ -180,7 +180,8 @@ class ResourceManager(Component):
                 self._missed = False
                 agents.ask_all(turn)
             agents.look(turn)
-        absence.look(turn)
+        if not self._later:  # a postponed message may say that a node is away
+            absence.look(turn)
         absence.judge_withheld(turn)
         retained.restate(turn)
         drift.look_again(turn)

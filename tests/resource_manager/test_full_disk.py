@@ -264,7 +264,20 @@ def test_an_agent_that_went_away_while_the_disk_was_full_is_known_to_be_away_aft
     assert bench.state().reason is Reason.NODE_UNAVAILABLE
 
 
-def test_but_not_when_it_has_come_back_since(bench: Bench) -> None:
+def test_no_hold_ends_before_an_agent_is_known_to_be_away(bench: Bench) -> None:
+    bench.agent_is(ConnectionState.READY)
+    bench.scaled(cpu_limit=2500)
+    bench.snapshot(NAV, trigger=SnapshotTrigger.CONTAINER)
+    held = bench.capacity().allocated
+    with full_disk(bench):
+        refused(bench, lost_agent(bench))
+        bench.after(bench.rules.resource_manager.absent_hold_s + 1)
+
+    bench.after(2)
+    assert bench.capacity().allocated == held
+
+
+def test_an_agent_is_not_away_when_it_has_come_back_since(bench: Bench) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2500)
     with full_disk(bench):

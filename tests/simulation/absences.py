@@ -4,7 +4,7 @@ from collections import defaultdict
 from typing import Any
 
 from components.resource_manager.records import NEVER, Key, Stamp, WorkloadRecord
-from components.resource_manager.room import Share
+from components.resource_manager.room import Share, share
 from schemas.enums import ConnectionState, SnapshotTrigger, SyncState
 from schemas.limits import Limits, mismatches
 from schemas.node import NodeSnapshot, StatusReply
@@ -54,7 +54,7 @@ class Absences:
             # A report that is newer saw it run (again), only the snapshot that says so is not here yet.
             absent = not record.running and record.stamp <= self._told.get(key, NEVER)
             wanted = record.running or record.managed or ledger.active.get(key)
-            if written and not wanted and ledger.by_node[key[0]][key[1]] != Share():
+            if written and not wanted and share(record, ()) != Share():
                 raise Violation("2 (what is gone takes no room)", f"{key}: nobody asked for its limits")
             if written and key[0] not in away and not ledger.active.get(key):
                 _claims_no_less(record)

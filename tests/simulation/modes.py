@@ -63,7 +63,7 @@ class Modes:
         rest(self._system)
         self._system.broker.retained.pop("control/mode")
         for process in (self._system.policy_manager, self._system.resource_manager):
-            process.restart_after = 1.0
+            process.starts_again, process.restart_after = True, 1.0  # it may be a second one that took over
             process.kill()
         rest(self._system)
         self._before = there

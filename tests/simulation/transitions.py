@@ -70,9 +70,9 @@ class Transitions:
         self._synchronized.pop(key, None)
 
     def said(self, process: Process, frame: Frame, message: Any) -> None:
-        """Note when snapshots are said, what others command, and what agents are asked when a lease ended."""
+        """Note when snapshots are first said, what others command, and what agents are asked when a lease ended."""
         if isinstance(message, NodeSnapshot):
-            self._seen[message.node, (message.boot_id, message.seq)] = self._system.world.now
+            self._seen.setdefault((message.node, (message.boot_id, message.seq)), self._system.world.now)
         elif process.name == "client":
             self._forged.add((message.generation, message.attempt))
         elif frame.topic.endswith("status/get") and message.id.startswith("lease:"):
