@@ -70,7 +70,7 @@ class Transitions:
         self._synchronized.pop(key, None)
 
     def said(self, process: Process, frame: Frame, message: Any) -> None:
-        """Note when snapshots are first said, what others command, and what agents are asked when a lease ended."""
+        """Note when snapshots are first said, what others command, and what agents are asked after a lease."""
         if isinstance(message, NodeSnapshot):
             self._seen.setdefault((message.node, (message.boot_id, message.seq)), self._system.world.now)
         elif process.name == "client":
