@@ -48,11 +48,15 @@ def presence(turn: Turn, told: ComponentStatus) -> None:
 def lost(turn: Turn, node: str, text: str) -> None:
     """Note that nothing is known of a node's containers any more."""
     for record in turn.ledger.workloads_of(node):
-        if record.dormant:
-            continue
-        unknown = turn.keep(replace(record, actual_known=False))
-        if unknown.managed and turn.ledger.open_row(unknown.key) is None:
-            turn.fail(unknown, Reason.NODE_UNAVAILABLE, text)
+        if not record.dormant:
+            unobserved(turn, record, text)
+
+
+def unobserved(turn: Turn, record: WorkloadRecord, text: str) -> None:
+    """Note that no agent reports a workload's limits. An open action ends first."""
+    unknown = turn.keep(replace(record, actual_known=False))
+    if unknown.managed and turn.ledger.open_row(unknown.key) is None:
+        turn.fail(unknown, Reason.NODE_UNAVAILABLE, text)
 
 
 def ask(turn: Turn, node: NodeRecord) -> None:

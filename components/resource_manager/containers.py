@@ -76,9 +76,14 @@ def look_back(turn: Turn) -> None:
     """Judge observations made during an action or reconcile that just ended: agents report a difference once."""
     for key in list(turn.ended):
         record = turn.ledger.workloads.get(key)
-        if record is not None and not (record.running or record.dormant):
+        if record is None or record.dormant:
+            continue
+        if not record.running:
             absence.note(turn, record)  # it was confirmed late
-        elif record is not None and record.confirmed_generation == record.generation:
+        elif record.sync_state is SyncState.SYNCHRONIZED and not turn.agent(record.node).reachable:
+            text = f"the agent of {record.node} is away; what is in force there is not known"
+            agents.unobserved(turn, record, text)
+        elif record.confirmed_generation == record.generation:
             consider(turn, record, ReconcileCause.UPDATE)
 
 
@@ -110,11 +115,12 @@ def _seen(turn: Turn, node: str, container: ContainerReport, stamp: Stamp, cause
     if not turn.newer(record, stamp):
         return
     turn.live.missing.pop(key, None)
+    known = record.generation  # a rollback below may take a new one
     record = _same_workload(turn, record, container)
     was_running, was_dormant = record.running, record.dormant
     record = _left_alone(turn, turn.keep(_observed(turn, record, container, stamp)))
     record = agents.recognize_unlimited(turn, record)
-    record = _heed_fence(turn, record)
+    record = _heed_fence(turn, record, known)
     if container.running:
         turn.live.absent.pop(key, None)
     if record.managed and container.running and (was_dormant or (record.withheld and record.confirmed_generation)):
@@ -132,9 +138,9 @@ def _seen(turn: Turn, node: str, container: ContainerReport, stamp: Stamp, cause
         consider(turn, record, cause)
 
 
-def _heed_fence(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
+def _heed_fence(turn: Turn, record: WorkloadRecord, known: int) -> WorkloadRecord:
     """A fence above the known generation shows that this ledger is not the one that sent the commands."""
-    if record.fence is None or record.fence.generation <= record.generation:
+    if record.fence is None or record.fence.generation <= known:
         return record
     turn.ledger.doubt(record.key, record.fence.generation)
     claim = turn.live.claims.pop(record.key, None)

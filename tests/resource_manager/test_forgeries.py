@@ -126,7 +126,10 @@ def test_random_forged_states_change_neither_ledger_nor_kernel_nor_room(
     said = []
     for one in forgeries:
         bench.retained[f"resources/state/{NODE}/{one.workload_id}"] = one
-        said += [*bench.hear(one), *bench.after(0.25)]
+        answers = [*bench.hear(one), *bench.after(0.25)]
+        said += answers
+        for echo in answers:
+            said += bench.hear(echo) if isinstance(echo, ResourceState) else []
     said += bench.after(6)
 
     assert known(bench) == before

@@ -56,7 +56,7 @@ class Absences:
             wanted = record.running or record.managed or ledger.active.get(key)
             if written and not wanted and share(record, ()) != Share():
                 raise Violation("2 (what is gone takes no room)", f"{key}: nobody asked for its limits")
-            if written and key[0] not in away and not ledger.active.get(key):
+            if written and not ledger.active.get(key):
                 _claims_no_less(record)
             if absent and record.sync_state is SyncState.SYNCHRONIZED and record.actual_known:
                 raise Violation(INVARIANT, f"{key} does not run, and is SYNCHRONIZED with {record.actual}")
@@ -88,7 +88,8 @@ def _of_nodes_away(ledger: Any, before: dict[Key, WorkloadRecord], away: set[str
         old = before.get(key)
         if record.dormant and old is not None and not old.dormant:
             raise Violation("12 (away is not gone)", f"{key} was let go while its agent was away")
-        if key[0] in news and record.actual_known and not record.dormant:
+        told_before = old is not None and old.stamp == record.stamp
+        if key[0] in news and told_before and record.actual_known and not record.dormant:
             raise Violation(INVARIANT, f"{key}: {record.actual} is taken for known, though its agent has gone")
 
 

@@ -143,5 +143,6 @@ def _find_foreign_changes(system: System) -> None:
             continue  # others were started since
         if record.sync_state is SyncState.SYNCHRONIZED and mismatches(record.desired or Limits(), found.limits):
             raise Violation("at rest", f"8: {node}/{name} is called SYNCHRONIZED {FOREIGN_S:g} s after a change")
-        if record.actual != found.limits and record.sync_state is not SyncState.DRIFT_DETECTED:
+        changing = record.sync_state in (SyncState.DRIFT_DETECTED, SyncState.APPLYING)
+        if record.actual != found.limits and not changing:
             raise Violation("at rest", f"11: {node}/{name} is not seen as it is, {FOREIGN_S:g} s after a change")

@@ -278,6 +278,8 @@ class Transitions:
             self._fail(invariant, f"{key}: changed by boot {told}, {self._boots[key[0]]} was heard")
 
     def _was_absent(self, key: Key, old: WorkloadRecord, new: WorkloadRecord) -> None:
+        if old.runtime_id != new.runtime_id and not new.managed:
+            return  # another container took the name, and nothing is held for that one
         if old.running:
             self._ran[key] = self._system.world.now
         absent = self._system.world.now - self._ran.get(key, -math.inf)
@@ -292,6 +294,7 @@ class Transitions:
         if (
             truth is not None
             and truth.running
+            and not truth.names  # else it may have had another name then
             and seen is not None
             and truth.started_at / 1000 < seen - SEEN_LATE_S
         ):

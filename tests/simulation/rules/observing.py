@@ -38,7 +38,7 @@ RULES: Final = (
         "fence-shows-loss",
         "a fence above what the ledger knows tells nothing",
         _CONTAINERS + "_heed_fence",
-        "record.fence is None or record.fence.generation <= record.generation",
+        "record.fence is None or record.fence.generation <= known",
         "True",
     ),
     rule(
@@ -176,9 +176,9 @@ RULES: Final = (
     rule(
         "unknown-while-away",
         "what an agent told is taken for true while it is away",
-        _AGENTS + "lost",
+        _AGENTS + "unobserved",
         "unknown.managed and turn.ledger.open_row(unknown.key) is None",
         "False",
-        Edit(_AGENTS + "lost", "turn.keep(replace(record, actual_known=False))", "record"),
+        Edit(_AGENTS + "unobserved", "turn.keep(replace(record, actual_known=False))", "record"),
     ),
 )
