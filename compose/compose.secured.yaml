@@ -5,7 +5,7 @@
 #   chown -R 10002 /etc/piriscale/broker                                # the broker's user in its container
 #   chown -R 10001 /etc/piriscale/certs/{resource_manager,action_controller,policy_manager,monitoring_server,debug_tap,dashboard}
 #   PIRISCALE_CONFIG=./secured.toml podman-compose --podman-run-args=--cgroupns=host \
-#       -f compose/compose.yaml -f compose/compose.secured.yaml up --detach
+#       -f $PWD/compose/compose.yaml -f $PWD/compose/compose.secured.yaml up --detach
 #
 # And to look at it, from the same folder:
 #

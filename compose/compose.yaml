@@ -1,7 +1,7 @@
 # piriscale on one node: broker, its agent, the control plane, the web page, Prometheus and Grafana.
 #
 #   sudo systemctl enable --now podman.socket     # the agent scales the containers of this Podman
-#   sudo podman-compose --podman-run-args=--cgroupns=host -f compose/compose.yaml up --build --detach
+#   sudo podman-compose --podman-run-args=--cgroupns=host -f $PWD/compose/compose.yaml up --build --detach
 #
 # podman-compose 1.3 or newer; it does not know `cgroup: host`, hence the option. Ports are opened on loopback only. The
 # broker takes everybody in this network at his word; compose.secured.yaml locks it.
