@@ -97,13 +97,19 @@ def _take_in(
     agent = turn.agent(told.node)
     turn.live.agents[told.node] = replace(agent, spoke=True)
     cause = cause if agent.spoke else ReconcileCause.STARTUP
+    # A rename or a rollback below takes a new generation. That must not hide a fence above the known one.
+    known = {
+        one.workload_id: turn.ledger.generations.get((told.node, one.workload_id), 0) for one in told.containers
+    }
     for container in _renamed(turn, told, stamp):
-        _seen(turn, told.node, container, stamp, cause)
+        _seen(turn, told.node, container, stamp, cause, known[container.workload_id])
     return cause
 
 
-def _seen(turn: Turn, node: str, container: ContainerReport, stamp: Stamp, cause: ReconcileCause) -> None:
-    """Take in one container, if this observation is newer than the last."""
+def _seen(
+    turn: Turn, node: str, container: ContainerReport, stamp: Stamp, cause: ReconcileCause, known: int
+) -> None:
+    """Take in one container, if this observation is newer than the last. `known`: its name's generation before."""
     key = (node, container.workload_id)
     record = turn.ledger.workloads.get(key)
     if record is None:
@@ -115,7 +121,7 @@ def _seen(turn: Turn, node: str, container: ContainerReport, stamp: Stamp, cause
     if not turn.newer(record, stamp):
         return
     turn.live.missing.pop(key, None)
-    known = record.generation  # a rollback below may take a new one
+    known = min(known, record.generation)
     record = _same_workload(turn, record, container)
     was_running, was_dormant = record.running, record.dormant
     record = _left_alone(turn, turn.keep(_observed(turn, record, container, stamp)))

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from components.common.settings import PolicySettings
 from components.policy_manager.decision import Facts, NotRequired, Scale, decide, limits_in_force
 from components.policy_manager.episode import Episode, Step, Verdict
-from components.policy_manager.restoring import MostUsed, step_back
+from components.policy_manager.restoring import step_back
 from schemas.enums import Reason, SyncState
 from schemas.labels import OwnPolicy
 from schemas.limits import LARGEST_QUANTITY, Amount, Limits
@@ -310,22 +310,6 @@ def test_a_step_back_goes_as_far_as_use_allows(
 ) -> None:
     back = step_back(Limits(cpu_limit=1000), Limits(cpu_limit=present), Amount(cpu=used), PolicySettings())
     assert back.cpu_limit == target, expectation
-
-
-def test_a_short_look_at_a_burst_does_not_hold_a_step_up() -> None:
-    most = MostUsed()
-    for tenth in range(31):
-        most.add(Amount(cpu=0 if tenth % 10 else 1000, memory=tenth), 100 + tenth / 10)
-    assert most.amount is not None
-    assert 80 <= most.amount.cpu <= 120
-
-
-@pytest.mark.parametrize("peak", range(13))
-def test_a_step_back_heeds_the_memory_of_every_sample(peak: int) -> None:
-    most = MostUsed()
-    for tenth in range(13):
-        most.add(Amount(memory=500 if tenth == peak else 10), 100 + tenth / 10)
-    assert most.amount == Amount(memory=500)
 
 
 @given(

@@ -26,3 +26,11 @@ def test_a_fence_shows_an_old_ledger_though_the_same_snapshot_ends_an_action(ben
     bench.snapshot(container("cam", image_id="image-2", runtime_id="cam-id-2", fence=fence))
 
     assert bench.validate("a-2", cpu=2100).reason is Reason.OVERLOADED
+
+
+def test_a_fence_shows_an_old_ledger_though_the_same_snapshot_renames_its_container(bench: Bench) -> None:
+    fence = (bench.scaled(cpu_limit=2500).generation, 1)
+
+    bench.snapshot(container("eye", 2500, runtime_id="cam-id-1", fence=fence))
+
+    assert bench.validate("a-2", "eye", cpu=2100).reason is Reason.OVERLOADED
