@@ -125,7 +125,7 @@ def test_a_container_in_a_crash_loop_for_want_of_memory_gets_it_and_lives(bench:
     container = box(None, "sh", "-c", script, memory_mib=24, options=options)
     bench.client.state(NODE, container.name, lambda b: "actual" in b)
     final = bench.client.final(bench.client.scale(NODE, container.name, target={"memory_limit": 256}))
-    assert final["outcome"] == "COMPLETED", final
+    assert final["outcome"] == "COMPLETED", final["message"]
     bench.client.state(NODE, container.name, lambda b: b["sync_state"] == "SYNCHRONIZED")
     pid = container.pid
     time.sleep(1.0)
