@@ -6,7 +6,7 @@ import shutil
 import subprocess
 import sys
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -63,13 +63,21 @@ class Pane:
         """Write all that the command sends to the terminal from now on into a file."""
         self._tmux("pipe-pane", f"cat > {shlex.quote(str(path))}")
 
+    def until(self, condition: Callable[[], bool], what: str) -> None:
+        """Wait for a condition. A failure shows the screen as it was in the end."""
+        try:
+            until(condition, what)
+        except AssertionError as error:
+            error.add_note(self.text)
+            raise
+
     def wait(self, text: str) -> None:
         """Wait until the screen shows this."""
-        until(lambda: text in self.text, f"{text!r} on the screen:\n{self.text}")
+        self.until(lambda: text in self.text, f"{text!r} on the screen")
 
     def wait_gone(self, text: str) -> None:
         """Wait until the screen does not show this any more."""
-        until(lambda: text not in self.text, f"no {text!r} on the screen")
+        self.until(lambda: text not in self.text, f"no {text!r} on the screen")
 
     def close(self) -> None:
         self._tmux("kill-server")
@@ -85,13 +93,13 @@ class Pane:
 
 
 @contextmanager
-def watching(settings: Configuration, width: int = 80, height: int = 24) -> Iterator[Pane]:
-    """`piriscale watch`, started from a shell in a terminal of this size, when it is live."""
+def watching(settings: Configuration, width: int = 80, height: int = 24, within: str = "") -> Iterator[Pane]:
+    """`piriscale watch`, started by the command `within` in a terminal of this size, when it is live."""
     require(shutil.which("tmux") is not None, "tmux (apt-get install tmux)")
     pane = Pane(width, height, {"PIRISCALE_CONFIG": str(settings.path), "PS1": "$ "})
     try:
-        command = f"COLUMNS=60 {shlex.quote(sys.executable)} -c {shlex.quote(PROGRAM)} watch; echo {LEFT} $?"
-        pane.type(command)
+        command = shlex.join([sys.executable, "-c", PROGRAM, "watch"])
+        pane.type(f"COLUMNS=60 {within} {command}; echo {LEFT} $?")
         pane.press("Enter")
         pane.wait("● live")
         yield pane

@@ -1,5 +1,6 @@
 """`watch` in a real terminal, on a running system."""
 
+import asyncio
 import os
 import signal
 from functools import partial
@@ -8,7 +9,14 @@ from pathlib import Path
 import psutil
 import pytest
 from rich.cells import cell_len
+from textual.events import Resize
+from textual.geometry import Size
 
+from components.common.settings import load_settings
+from components.tools.cli.connection import Session, subscriptions_to
+from components.tools.cli.watch.app import Fleet, Table, WatchApp
+from components.tools.cli.watch.watching import Watching
+from components.tools.overview.overview import HEARD
 from schemas.codec import encode
 from schemas.enums import SyncState
 from tests.cli.fleet import well, workload
@@ -24,8 +32,10 @@ def row(pane: Pane, name: str) -> str:
     return next((line for line in pane.lines if line[2:].startswith(f"{name} ")), "")
 
 
-def clock_at_the_edge(pane: Pane, width: int) -> bool:
-    return pane.lines[0].endswith("UTC") and cell_len(pane.lines[0]) == width
+def filled(pane: Pane, width: int, height: int) -> bool:
+    """Whether the clock is at the right edge, and the keys are at the bottom."""
+    first, *_, last = lines = pane.lines
+    return first.endswith("UTC") and (cell_len(first), len(lines)) == (width, height) and "q quit" in last
 
 
 @pytest.mark.parametrize(("width", "height"), SIZES)
@@ -38,11 +48,9 @@ def test_a_scaling_is_seen_as_it_happens(system: Configuration, width: int, heig
         assert system.cli("scale", "sim-2", "--cpu", cpu).exit_code == 0
 
         until(lambda: f" of {(width + 500) / 1000:.2f}" in row(pane, "sim-2"), "the limit of sim-2")
-        lines = pane.lines
-        assert len(lines) == height
-        assert clock_at_the_edge(pane, width)
+        pane.until(partial(filled, pane, width, height), "a whole picture")
         assert "CPU free  ● hpc-1 " in pane.text
-        assert "s scale" in lines[-1] and "q quit" in lines[-1]
+        assert "s scale" in pane.lines[-1]
 
 
 @pytest.mark.slow
@@ -163,13 +171,28 @@ def test_a_part_of_a_name_finds_workloads(system: Configuration) -> None:
 
 
 @pytest.mark.slow
-def test_a_window_that_changes_its_size_is_filled_anew(system: Configuration) -> None:
-    with watching(system) as pane:
+@pytest.mark.parametrize("within", ["", "env --block-signal=WINCH"])
+def test_a_window_that_changes_its_size_is_filled_anew(system: Configuration, within: str) -> None:
+    with watching(system, within=within) as pane:
         for width, height in ((132, 40), (72, 18), (80, 24)):
             pane.resize(width, height)
-            until(partial(clock_at_the_edge, pane, width), f"the clock at column {width}")
-            assert "q quit" in pane.lines[-1]
-            assert len(pane.lines) == height
+            pane.until(partial(filled, pane, width, height), f"a picture of {width} by {height}")
+
+
+def test_a_picture_between_a_new_width_and_its_event_has_the_new_columns(system: Configuration) -> None:
+    async def widen(app: WatchApp) -> list[int]:
+        async with app.run_test(size=(80, 24)):
+            screen, counts = app.screen, []
+            assert isinstance(screen, Fleet)
+            for size in (Size(80, 24), Size(132, 40)):
+                await app._on_resize(Resize(size, size))  # the screen hears of it some milliseconds later
+                screen.draw()
+                counts.append(len(screen.query_one(Table).columns))
+            return counts
+
+    settings = load_settings(system.path)
+    with Session(settings.broker, subscriptions_to(*HEARD)) as session:
+        assert asyncio.run(widen(WatchApp(Watching(session, settings)))) == [3, 6]
 
 
 def test_those_in_need_come_first_with_the_reason_in_their_row(

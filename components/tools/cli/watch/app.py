@@ -1,6 +1,7 @@
 """The screens of `watch`: all workloads by need, one workload, and the form that scales it."""
 
 import os
+import shutil
 import signal
 import time
 import uuid
@@ -12,6 +13,7 @@ from textual.app import App, ComposeResult
 from textual.binding import Binding, BindingType
 from textual.coordinate import Coordinate
 from textual.events import Resize
+from textual.geometry import Size
 from textual.screen import ModalScreen, Screen
 from textual.widgets import DataTable, Footer, Input, Label, Sparkline, Static
 
@@ -114,6 +116,7 @@ class Fleet(View):
         super().__init__(watching)
         self._only_needs = False
         self._keys: list[Key] = []
+        self._width = 0
         self._table = Table(cursor_type="row", cell_padding=0)
         self._find = Input(placeholder="a part of the name of a workload or its node; esc shows all")
 
@@ -137,11 +140,6 @@ class Fleet(View):
         row = self._table.cursor_row
         return self._keys[row] if 0 <= row < len(self._keys) else None
 
-    def on_resize(self, event: Resize) -> None:
-        """Other columns fit."""
-        self._keys = []
-        super().on_resize(event)
-
     def draw(self) -> None:
         """The cursor stays on its workload. In the first row it stays with the greatest need."""
         seen, width, text = self.watching.seen, self.size.width, self._find.value.lower()
@@ -156,7 +154,7 @@ class Fleet(View):
         self.query_one("#nodes", Static).update(node_list(node_rows(seen), width))
         del rows[ROWS_MAX:]
         keys, chosen = [(row.node, row.workload) for row in rows], self.chosen if self._table.cursor_row else None
-        if keys == self._keys:
+        if (keys, width) == (self._keys, self._width):  # the width changes before `on_resize` is called
             for index, row in enumerate(rows):
                 for column, cell in enumerate(cells(row, width)):
                     if self._table.get_cell_at(Coordinate(index, column)) != cell:
@@ -166,7 +164,7 @@ class Fleet(View):
         for label, size in columns(width):
             self._table.add_column(label, width=size)
         self._table.add_rows(cells(row, width) for row in rows)
-        self._keys = keys
+        self._keys, self._width = keys, width
         if chosen in keys:
             self._table.move_cursor(row=keys.index(chosen), animate=False)
 
@@ -324,8 +322,10 @@ class WatchApp(App[CliError]):
         except CliError as error:
             self.exit(error)
             return
+        if (size := Size(*shutil.get_terminal_size())) != self.size:  # a parent process may have blocked SIGWINCH
+            self.post_message(Resize(size, size))
         began = time.monotonic()
-        if began >= self._draw_at and isinstance(self.screen, View):
+        if began >= self._draw_at and isinstance(self.screen, View) and self.screen.is_mounted:
             self.screen.set_class(self._watching.seen.lost_ms is not None, "past")
             self.screen.draw()
             took_s = time.monotonic() - began
