@@ -105,7 +105,7 @@ class Observer:
             try:
                 look = ContainerSample(container, self._runtime.read(container) if container.alive else None)
             except NotRunningError:
-                state = ContainerState.RESTARTING if container.restarted else ContainerState.STOPPED
+                state = ContainerState.RESTARTING if container.restarts else ContainerState.STOPPED
                 stale, look = True, ContainerSample(replace(container, state=state))
             except ContainerRuntimeError as error:
                 problem, look = str(error), ContainerSample(container)

@@ -53,8 +53,8 @@ class Container:
     """UTC epoch ms; 0: never started."""
     pid: int = 0
     """Its first process in the host's PID namespace; 0: none."""
-    restarted: bool = False
-    """Its restart policy started it this time."""
+    restarts: bool = False
+    """Its restart policy may start it again when this run ends."""
     infra: bool = False
     """Holds the namespaces of a pod, and runs nothing of the user's."""
     pod: str = ""

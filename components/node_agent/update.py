@@ -127,7 +127,7 @@ class UpdateProcedure:
             except ContainerRuntimeError as error:
                 return result.but(error.reason, _unknown(str(error), None))
             # Podman may not know yet that the container ended.
-            dead = result.reason is Reason.NOT_RUNNING and (ran.restarting or ran.restarted)
+            dead = result.reason is Reason.NOT_RUNNING and (ran.restarting or ran.restarts)
             ended = dead or now.restarting or now.pid != ran.pid
             if not ended or refuse_container(now, order.runtime_id) is not None:
                 return result

@@ -1,10 +1,12 @@
 """A container that its restart policy starts again and again can have the memory that it needs to live."""
 
+import threading
 import time
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import psutil
 import pytest
 
 from components.node_agent.podman.catalog import from_inspect
@@ -80,7 +82,7 @@ class TestSimulated:
     def test_one_that_ends_right_after_it_was_given_its_limits_is_given_them_again(self, crashing: Driver) -> None:
         crashing.runtime.restart("app")
         resolve = crashing.runtime.resolve
-        crashing.runtime.resolve = lambda workload: replace(resolve(workload), restarted=True)  # type: ignore[method-assign]
+        crashing.runtime.resolve = lambda workload: replace(resolve(workload), restarts=True)  # type: ignore[method-assign]
         lives = [False, False, True]
         crashing.runtime.lives_on = lambda container: lives.pop(0)  # type: ignore[method-assign]
         reply = crashing.update(crashing.command(5, memory_limit=256))
@@ -89,7 +91,7 @@ class TestSimulated:
     def test_one_that_died_though_the_runtime_does_not_know_yet_is_tried_again(self, crashing: Driver) -> None:
         crashing.runtime.restart("app")
         resolve, update, deaths = crashing.runtime.resolve, crashing.runtime.update, [1, 2]
-        crashing.runtime.resolve = lambda workload: replace(resolve(workload), restarted=True)  # type: ignore[method-assign]
+        crashing.runtime.resolve = lambda workload: replace(resolve(workload), restarts=True)  # type: ignore[method-assign]
 
         def dead(*arguments: object) -> None:
             if deaths:
@@ -101,20 +103,20 @@ class TestSimulated:
         reply = crashing.update(crashing.command(5, memory_limit=256))
         assert (reply.success, deaths) == (True, []), reply.message
 
-    @pytest.mark.parametrize("restarted", [False, True])
+    @pytest.mark.parametrize("restarts", [False, True])
     def test_one_that_ended_while_it_was_looked_at_is_not_told_to_run_unless_it_starts_by_itself(
-        self, crashing: Driver, *, restarted: bool
+        self, crashing: Driver, *, restarts: bool
     ) -> None:
         crashing.runtime.restart("app")
         resolve = crashing.runtime.resolve
-        crashing.runtime.resolve = lambda workload: replace(resolve(workload), restarted=restarted)  # type: ignore[method-assign]
+        crashing.runtime.resolve = lambda workload: replace(resolve(workload), restarts=restarts)  # type: ignore[method-assign]
 
         def ended(container: Container) -> Enforced:
             raise NotRunningError("it has just ended")
 
         crashing.runtime.read = ended  # type: ignore[method-assign]
         report = self.report(crashing)
-        assert (report.running, report.restarting) == (restarted, restarted or None)
+        assert (report.running, report.restarting) == (restarts, restarts or None)
         assert report.actual is None
 
     @pytest.mark.parametrize("lives_again", [False, True])
@@ -274,3 +276,21 @@ def test_a_container_without_a_restart_policy_is_stopped_when_it_ends(own_podman
     own_podman.run("once", "true")
     result = Updater(own_podman.url)("once", memory_limit=256)
     assert result.reason is Reason.NOT_RUNNING
+
+
+def test_a_first_death_that_podman_has_not_noticed_is_no_stop(own_podman: PrivatePodman) -> None:
+    box = Box(own_podman, "first", own_podman.run("first", memory_mib=24, options=OPTIONS))
+    process = psutil.Process(box.pid)
+    conmon = psutil.Process(process.ppid())  # it tells Podman of the end
+    update = Updater(own_podman.url)
+    conmon.suspend()
+    notices = threading.Timer(1.0, conmon.resume)
+    notices.start()
+    process.kill()
+    wait_for(lambda: process.status() == psutil.STATUS_ZOMBIE, "it is dead")
+
+    result = update("first", memory_limit=256)
+
+    notices.join()
+    assert result.success, result.message
+    assert box.memory == 256 * 1024 * 1024

@@ -51,9 +51,9 @@ ASK_AGAIN_S: Final = 5.0
 START_LOOK_S: Final = 0.01
 """How often to check whether a restarting container has started; it may crash some milliseconds later."""
 LIVES_S: Final = 0.3
-"""For how long a container that restarted by itself has to run with new limits."""
+"""For how long a container that restarts by itself has to run with new limits."""
 YOUNG_MS: Final = 2_000
-"""A container that restarted less than this long ago may be about to end again."""
+"""A container that started less than this long ago may be in a crash loop."""
 
 
 class PodmanRuntime(ContainerRuntime):
@@ -183,8 +183,8 @@ class PodmanRuntime(ContainerRuntime):
             time.sleep(START_LOOK_S)
 
     def lives_on(self, container: Container) -> bool:
-        """Whether the container keeps running. It is watched for a moment if it has just restarted by itself."""
-        young = container.restarted and time.time() * 1000 - container.started_at < YOUNG_MS
+        """Whether the container keeps running. A young one with a restart policy is watched for a moment."""
+        young = container.restarts and time.time() * 1000 - container.started_at < YOUNG_MS
         give_up = time.monotonic() + (LIVES_S if container.restarting or young else 0.0)
         while time.monotonic() < give_up:
             if not self._kernel.cgroups.alive(container):

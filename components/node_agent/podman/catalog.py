@@ -47,16 +47,18 @@ def from_inspect(body: Mapping[str, Any]) -> Container:
     """A container from `containers/{id}/json`."""
     state = body.get("State") or {}
     status = _STATES.get(str(state.get("Status")), ContainerState.STOPPED)
-    if status is ContainerState.RESTARTING and not _starts_again(body, state):
+    started_at = epoch_ms(str(state.get("StartedAt") or ""))
+    starts_again = started_at > 0 and _restarts(body, failed=bool(state.get("ExitCode")))
+    if status is ContainerState.RESTARTING and not starts_again:
         status = ContainerState.STOPPED
     return Container(
         name=workload_name(str(body["Name"]), str(body["Id"])),
         id=str(body["Id"]),
         state=status,
         image_id=str(body.get("Image") or ""),
-        started_at=epoch_ms(str(state.get("StartedAt") or "")),
+        started_at=started_at,
         pid=int(state.get("Pid") or 0),
-        restarted=bool(body.get("RestartCount")),
+        restarts=_restarts(body, failed=True),
         infra=bool(body.get("IsInfra")),
         pod=str(body.get("Pod") or ""),
         created_with=_created_with(body.get("HostConfig") or {}),
@@ -81,15 +83,13 @@ def _created_with(host: Mapping[str, Any]) -> Limits | None:
         return None
 
 
-def _starts_again(body: Mapping[str, Any], state: Mapping[str, Any]) -> bool:
-    """Whether its restart policy starts a container again that ended just now."""
-    if epoch_ms(str(state.get("StartedAt") or "")) == 0:
-        return False
+def _restarts(body: Mapping[str, Any], *, failed: bool) -> bool:
+    """Whether the restart policy starts a container again after an end, with or without a failure."""
     policy = (body.get("HostConfig") or {}).get("RestartPolicy") or {}
     if policy.get("Name") != "on-failure":
         return policy.get("Name") in ("always", "unless-stopped")
     most = int(policy.get("MaximumRetryCount") or 0)
-    return bool(state.get("ExitCode")) and (most == 0 or int(body.get("RestartCount") or 0) < most)
+    return failed and (most == 0 or int(body.get("RestartCount") or 0) < most)
 
 
 def epoch_ms(text: str) -> int:
@@ -170,5 +170,5 @@ class Catalog:
             container,
             started_at=known.started_at,
             created_with=known.created_with,
-            restarted=known.restarted,
+            restarts=known.restarts,
         )
