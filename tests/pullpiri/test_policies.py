@@ -60,6 +60,19 @@ def test_the_least_is_never_above_the_most(folder: Path) -> None:
     assert (found.min.cpu_limit, found.max.cpu_limit) == (400, 400)
 
 
+@pytest.mark.parametrize("first", [None, "parked"])
+def test_a_model_holds_in_every_mode_of_the_vehicle(folder: Path, first: str | None) -> None:
+    parked = {"mode": "parked", "max": {"cpu": "700m"}}
+    body = {"mode": first, "policy": [parked], "pullpiri": {"models": [str(folder)], "max_factor": 2}}
+    settings = with_models(Settings.model_validate(body))
+
+    assert settings.in_mode("parked").policy_of("navigation_router").max == Limits(
+        cpu_limit=700, memory_limit=2048
+    )
+    driving = settings.in_mode("driving").policy_of("navigation_router")
+    assert (driving.max, driving.mode) == (Limits(cpu_limit=4000, memory_limit=2048), None)
+
+
 def test_others_keep_their_policy(folder: Path) -> None:
     said = {"workload": "nav*", "factor": 5}
     assert policy(folder, "navigation", said).factor == 5

@@ -13,18 +13,24 @@ _log = logging.getLogger(__name__)
 def with_models(settings: Settings) -> Settings:
     """The settings with a policy for every container that the configured models describe, before all others.
 
-    A workload's `[[policy]]` takes precedence; the model fills in the missing values. Raises ModelError.
+    A workload's `[[policy]]` takes precedence; the model fills in the missing values, in each mode of the vehicle.
+    Raises ModelError.
     """
     if not settings.pullpiri.models:
         return settings
     found = read_models(settings.pullpiri.models)
     _log.info("models of Pullpiri describe %d containers", len(found))
-    own = tuple(_policy(one, settings) for one in found.values())
+    modes = dict.fromkeys((None, *(policy.mode for policy in settings.policy)))
+    own = [
+        _filled(given, one, settings.pullpiri.max_factor)
+        for one in found.values()
+        for mode in modes
+        if (given := settings.model_copy(update={"mode": mode}).policy_of(one.workload)).mode == mode
+    ]
     return settings.model_copy(update={"policy": (*own, *settings.policy)})
 
 
-def _policy(one: Described, settings: Settings) -> PolicySettings:
-    given, factor = settings.policy_of(one.workload), settings.pullpiri.max_factor
+def _filled(given: PolicySettings, one: Described, factor: float | None) -> PolicySettings:
     grown = {name: math.floor(value * factor) for name, value in one.limits.asked.items()} if factor else {}
     most = Limits(**grown).merged(given.max)
     return given.model_copy(
