@@ -1,9 +1,9 @@
 """`reload`: the processes on this machine that run with a configuration read it again."""
 
+import argparse
 import contextlib
 import signal
 from collections.abc import Sequence
-from itertools import pairwise
 from pathlib import Path
 
 import psutil
@@ -15,9 +15,9 @@ def reload(file: Path | None) -> int:
     """Tell each `up` and `run` with this file, or without any, to begin anew. Returns the exit code."""
     signalled = []
     for process in psutil.process_iter():
-        with contextlib.suppress(psutil.Error):  # it ended, or is another user's
+        with contextlib.suppress(psutil.Error, argparse.ArgumentError):  # it ended, is ending, or is not ours
             words = _words(process.cmdline())
-            if not {"up", "run"}.isdisjoint(words) and _file_of(process) == (file and file.resolve()):
+            if words and _runs_with(file, process, words):
                 process.send_signal(signal.SIGHUP)
                 signalled.append(f"piriscale {' '.join(words)} (process {process.pid})")
     if not signalled:
@@ -27,13 +27,16 @@ def reload(file: Path | None) -> int:
 
 
 def _words(command: Sequence[str]) -> Sequence[str]:
-    """The arguments of `piriscale`, if it is that: Python and its options stand before."""
+    """The arguments of `piriscale`, if this is its Python process. A `sudo` that started it has none."""
     names = [Path(word).name for word in command[:3]]
-    return command[names.index("piriscale") + 1 :] if "piriscale" in names else ()
+    ours = "piriscale" in names and names[0].startswith("python")
+    return command[names.index("piriscale") + 1 :] if ours else ()
 
 
-def _file_of(process: psutil.Process) -> Path | None:
-    """The configuration of a piriscale process."""
-    named = dict(pairwise(process.cmdline()))
-    file = named.get("-c") or named.get("--config") or process.environ().get("PIRISCALE_CONFIG")
-    return Path(process.cwd(), file).resolve() if file else None
+def _runs_with(file: Path | None, process: psutil.Process, words: Sequence[str]) -> bool:
+    """Whether a piriscale process runs components, and with this configuration."""
+    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False, exit_on_error=False)
+    parser.add_argument("-c", "--config", default=process.environ().get("PIRISCALE_CONFIG"))
+    named, rest = parser.parse_known_args(words)
+    its = Path(process.cwd(), named.config).resolve() if named.config else None
+    return rest[:1] in (["up"], ["run"]) and its == (file and file.resolve())
