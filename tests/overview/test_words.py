@@ -7,6 +7,8 @@ from components.tools.overview.words import (
     describe_actual,
     describe_loans,
     describe_strain,
+    for_people,
+    is_over,
     joined,
     lasting,
     listed,
@@ -14,6 +16,7 @@ from components.tools.overview.words import (
 )
 from schemas.limits import Amount, Limits, ranges
 from schemas.metrics import Strain
+from schemas.performance import Indicator
 from schemas.scaling import Loan, NodeLoans
 
 
@@ -82,3 +85,13 @@ def test_who_lends_to_whom_is_told_of_both() -> None:
     assert describe_loans(told, "media") == "lends 0.9 CPU to navigation"
     assert describe_loans(told, "navigation") == "has 0.9 CPU lent by media"
     assert describe_loans(told, "map") is describe_loans(None, "media") is None
+
+
+def test_quantities_are_rewritten_and_names_that_look_like_them_are_not() -> None:
+    said = "held by radar-100m 500m, 200m-lidar 2048Mi, cam.30m (100m), 50m.a; needs 300m."
+    assert for_people(said) == "held by radar-100m 0.5, 200m-lidar 2 GiB, cam.30m (0.1), 50m.a; needs 0.3."
+
+
+@pytest.mark.parametrize("metric", ["latency_ms", "throughput"])
+def test_a_value_at_its_threshold_is_not_over_it(metric: str) -> None:
+    assert not is_over(Indicator(metric=metric, value=300, threshold=300))

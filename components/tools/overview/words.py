@@ -13,8 +13,8 @@ from schemas.scaling import NodeLoans
 from schemas.units import MIB_PER_GIB, cpus, memory
 
 _DIGITS: Final = re.compile(r"([0-9]{1,18})")
-_QUANTITY: Final = re.compile(r"\b([0-9]{1,15})(m|Mi)\b")
-"""As components write them in their messages, exact and ready for `--cpu` and `--memory`."""
+_QUANTITY: Final = re.compile(r"(?<![\w.-])([0-9]{1,15})(m|Mi)(?![\w-]|\.\w)")
+"""As components write them in their messages, exact and ready for `--cpu` and `--memory`. Not within a name."""
 
 _LACK: Final = re.compile(r"needs \S+ more (CPU|memory)")
 """How ResourceManager words a shortage. Whoever waits for room quotes it."""
@@ -107,15 +107,16 @@ def compared(metric: str, value: float, sign: str, other: float) -> str:
 
 def describe_indicators(indicators: Iterable[Indicator]) -> str:
     """What is beyond its threshold: "451 > 100 ms"."""
-    return ", ".join(
-        compared(one.metric, one.value, ">" if one.value > one.threshold else "<", one.threshold)
-        for one in indicators
-    )
+    return ", ".join(compared(one.metric, one.value, _sign(one), one.threshold) for one in indicators)
+
+
+def _sign(one: Indicator) -> str:
+    return "=" if one.value == one.threshold else ">" if one.value > one.threshold else "<"
 
 
 def is_over(one: Indicator) -> bool:
     """Whether the value is on the wrong side of its threshold at this moment."""
-    return one.value < one.threshold if one.metric == "throughput" else one.value >= one.threshold
+    return one.value < one.threshold if one.metric == "throughput" else one.value > one.threshold
 
 
 def number(value: float) -> str:
