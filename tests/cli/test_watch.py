@@ -69,7 +69,7 @@ def test_one_workload_is_opened_scaled_and_paused_by_keys(system: Configuration)
 
         pane.press("s")
         pane.wait("Limits of sim-2 on hpc-1")
-        pane.type("nonsense")
+        pane.type("[/nonsense]")
         pane.press("Enter")
         pane.wait("is no CPU quantity")
         pane.press("C-u")

@@ -275,7 +275,7 @@ class ScaleForm(ModalScreen[None]):
         try:
             self._watching.ask(action_of(written, f"cli-{uuid.uuid4().hex}", CauseType.CLI))
         except ValueError as error:
-            self.notify(str(error), severity="error")
+            self.query_one(Label).update(Text(printable(str(error)), "bold red"))
             return
         self.notify(f"{workload} on {node}: asked for it")
         self.app.pop_screen()
