@@ -216,8 +216,7 @@ def _below(principal: Principal, prefixes: tuple[TopicPrefix, ...]) -> tuple[Top
 
 
 def _topics(filters: Iterable[str], prefixes: Iterable[TopicPrefix]) -> Iterable[str]:
-    topics = (each if each.startswith("$") else prefix.add(each) for prefix in prefixes for each in filters)
-    return dict.fromkeys(topics)
+    return dict.fromkeys(prefix.add(each) for prefix in prefixes for each in filters)
 
 
 def _lines(access: str, filters: Iterable[str], prefixes: Iterable[TopicPrefix]) -> list[str]:

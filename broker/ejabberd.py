@@ -32,9 +32,11 @@ def ejabberd_text(principals: Iterable[Principal], topic_prefix: str = "") -> st
         users[user] = principal
         for topic in spelled_out(principal, principals):
             said[prefix.add(topic)].append({"allow": user})
-        # A subscription that takes in more than is allowed is refused, so observers are allowed all.
-        for topic in ("#",) if principal.kind in OBSERVERS else rights_of(principal).subscribe:
-            heard[topic if topic.startswith("$") else prefix.add(topic)].append({"allow": user})
+        wanted = rights_of(principal).subscribe
+        if principal.kind in OBSERVERS:  # a subscription that takes in more than is allowed is refused
+            wanted = ("#", *(topic for topic in wanted if topic.startswith("$")))
+        for topic in wanted:
+            heard[prefix.add(topic)].append({"allow": user})
     # JSON is YAML in which every name is quoted: ejabberd takes no others for topics.
     module = {
         "access_publish": said,

@@ -37,13 +37,16 @@ def matches(pattern: str, topic: str) -> bool:
 
 @dataclass(frozen=True)
 class TopicPrefix:
-    """What goes before every topic, so that several vehicles share a broker; "": nothing."""
+    """What goes before every topic, so that several vehicles share a broker; "": nothing.
+
+    The broker's own topics begin with `$`, and have no prefix.
+    """
 
     text: str = ""
 
     def add(self, topic: str) -> str:
         """A topic or filter as the broker knows it."""
-        return f"{self.text}/{topic}" if self.text else topic
+        return f"{self.text}/{topic}" if self.text and not topic.startswith("$") else topic
 
     def add_to(self, frame: Frame) -> Frame:
         """A frame as the broker knows it."""
@@ -51,7 +54,7 @@ class TopicPrefix:
 
     def strip(self, topic: str) -> str | None:
         """A topic as components know it; None when it lies outside of the prefix and is none of ours."""
-        if not self.text:
+        if not self.text or topic.startswith("$"):
             return topic
         start = f"{self.text}/"
         return topic[len(start) :] if topic.startswith(start) and len(topic) > len(start) else None

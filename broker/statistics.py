@@ -6,7 +6,6 @@ nothing is no trouble.
 
 import contextlib
 from collections.abc import Iterator
-from dataclasses import replace
 from typing import TYPE_CHECKING, Self
 
 from broker.access import BROKER_DROPPED, BROKER_FIGURES, BROKER_MEMORY, BROKER_STORED
@@ -25,7 +24,7 @@ class BrokerStatistics:
         self.figures: dict[str, int] = {}
         """What the broker told on this connection, by topic."""
         wanted = tuple(Subscription(figure, qos=0) for figure in BROKER_FIGURES)
-        self._bus = MqttBus(replace(options, topic_prefix=""), Identity(client_id, wanted), self._heed)
+        self._bus = MqttBus(options, Identity(client_id, wanted), self._heed)
 
     def __enter__(self) -> Self:
         """Connect, and stay connected, in the background."""

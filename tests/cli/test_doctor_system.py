@@ -22,6 +22,7 @@ from schemas.operations import ComponentStatus
 from schemas.resources import ResourceState
 from tests.cli.findings import all_ok, only_wrong
 from tests.cli.fleet import use, well
+from tests.cli.system import until
 from tests.fixtures.broker import RunningBroker, running_broker
 from tests.fixtures.watch import watching
 
@@ -95,6 +96,19 @@ def test_what_an_acl_withholds_is_silence_that_is_told(tmp_path: Path) -> None:
     assert f"metrics/{NODE}/node" in told.text
     assert f"node/{NODE}/info" not in told.text
     assert "may not read" in told.remedy
+
+
+def test_the_memory_of_the_broker_is_heard_beside_a_topic_prefix(
+    broker: RunningBroker, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("components.tools.cli.doctor.system.FULL", 0)
+    where = {"url": f"mqtt://{broker.host}:{broker.port}", "topic_prefix": "car-7"}
+    settings = Settings.model_validate({"broker": where})
+
+    def full() -> bool:
+        return any("the broker uses" in one.text for one in check_system(settings, settings.broker, listen_s=0.5))
+
+    until(full, "a finding on its memory")
 
 
 def test_a_broker_on_which_nobody_speaks(broker: RunningBroker) -> None:

@@ -13,6 +13,7 @@ from typing import Final
 
 from broker.access import Person, Principal, component_identity, rights_of
 from broker.certificates import CertificateError, read_certificate
+from broker.frames import TopicPrefix
 from broker.options import BrokerOptions
 from broker.packets import REFUSED_FROM
 from broker.probe import Probe, ask_to_publish
@@ -143,10 +144,9 @@ def _judge(
     lacking = [f"publish {_list(no_write)}"] if no_write else []
     lacking += [f"subscribe to {_list(no_read)}"] if no_read else []
     if lacking:
-        prefix = f"{topic_prefix}/" if topic_prefix else ""
-        lines = [f"topic write {prefix}{one}" for one in no_write] + [
-            f"topic read {prefix}{one}" for one in no_read
-        ]
+        prefix = TopicPrefix(topic_prefix)
+        lines = [f"topic write {prefix.add(one)}" for one in no_write]
+        lines += [f"topic read {prefix.add(one)}" for one in no_read]
         yield wrong(
             f"{account} may not do what {principal.kind} must: {' and '.join(lacking)}",
             f"write its ACL anew (piriscale broker-config), or allow it there for {account}: {_list(lines)}",
