@@ -251,18 +251,18 @@ class Settings(Section):
         """The settings for another vehicle mode; None: for the configured mode."""
         return self if mode is None else self.model_copy(update={"mode": mode})
 
-    def _present(self, entries: Iterable[_Moded]) -> list[_Moded]:
+    def present(self, entries: Iterable[_Moded]) -> list[_Moded]:
         """The entries that apply in the current mode. Entries that name the mode come first."""
         return sorted((one for one in entries if one.mode in (None, self.mode)), key=lambda one: one.mode is None)
 
     def policy_of(self, workload: str) -> PolicySettings:
         """The first policy that matches, else the default one."""
-        present = self._present(self.policy)
+        present = self.present(self.policy)
         return next((one for one in present if fnmatchcase(workload, one.workload)), PolicySettings())
 
     def thresholds_of(self, workload: str) -> ThresholdSettings | None:
         """The first thresholds that match; their percentages default to the policy's."""
-        for found in self._present(self.monitoring.thresholds):
+        for found in self.present(self.monitoring.thresholds):
             if fnmatchcase(workload, found.workload):
                 policy = self.policy_of(workload)
                 return found.model_copy(

@@ -1,6 +1,7 @@
 """`status` tells at a glance what is wrong, and then everything in tables that fit."""
 
 import io
+from pathlib import Path
 
 import pytest
 from rich.cells import cell_len
@@ -12,7 +13,9 @@ from components.tools.cli.status import Wanted, show
 from components.tools.overview.overview import Overview
 from schemas.enums import Phase, Reason, SyncState
 from schemas.labels import OwnPolicy
+from schemas.scaling import VehicleMode
 from tests.cli.fleet import NOW_MS, action, picture, status, use, well, workload
+from tests.pullpiri.garage import NAVIGATION
 
 
 def printed(
@@ -173,3 +176,18 @@ def test_on_a_terminal_a_fleet_is_short_and_ends_with_the_verdict() -> None:
     assert lines[-1].startswith("✗ 1 thing needs attention")
     assert len(printed(seen)) > 240, "a pipe gets all"
     assert len(printed(seen, on_a_terminal(), wanted=Wanted(node="hpc-1"))) > 240
+
+
+def test_the_policies_shown_are_those_of_the_present_mode_and_of_the_models(tmp_path: Path) -> None:
+    (tmp_path / "navigation.yaml").write_text(NAVIGATION, encoding="utf-8")
+    thresholds = [{"workload": "*", "latency_ms": 90}, {"workload": "*", "mode": "parked", "latency_ms": 900}]
+    body = {"monitoring": {"thresholds": thresholds}, "policy": [{"mode": "parked", "max": {"cpu": "700m"}}]}
+    settings = Settings.model_validate({**body, "pullpiri": {"models": [tmp_path]}})
+    seen = picture([*well("hpc-1"), workload("navigation_router"), VehicleMode(mode="parked")])
+
+    text = " ".join(" ".join(printed(seen, settings=settings)).split())
+
+    for told in ("latency_ms 900 (", "cpu_max 700m (", "cpu_baseline 2000m ("):
+        assert told in text
+    elsewhere = Settings.model_validate({**body, "pullpiri": {"models": [tmp_path / "absent"]}})
+    assert "without Pullpiri's models" in " ".join(printed(seen, settings=elsewhere))

@@ -7,8 +7,10 @@ from pydantic import BaseModel
 from rich.console import Console
 
 from components.common.labelled import policy_for, thresholds_for
+from components.common.pullpiri.places import ModelError
+from components.common.pullpiri.policies import with_models
 from components.common.settings import PolicySettings, Settings
-from components.tools.cli.screen import show_table
+from components.tools.cli.screen import printable, show_table
 from components.tools.overview.newest import Key
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS
@@ -17,13 +19,17 @@ from schemas.resources import ResourceState
 
 def show_policies(states: dict[Key, ResourceState], settings: Settings, screen: Console) -> None:
     """A row for each workload of which the configuration or a label says something; nothing if there is none."""
-    rows = []
+    try:
+        settings = with_models(settings)
+    except ModelError as error:  # they may be on the control plane's machine only
+        screen.print(f"policies are shown without Pullpiri's models: {printable(str(error))}", style="dim")
+    rows, entries = [], settings.present(settings.monitoring.thresholds)
     for (node, name), state in states.items():
         own = state.policy
         if own is not None and own.untouchable:
             rows.append((node, name, "–", "nobody: piriscale.enabled=false (label)"))
             continue
-        watched = next((one for one in settings.monitoring.thresholds if fnmatchcase(name, one.workload)), None)
+        watched = next((one for one in entries if fnmatchcase(name, one.workload)), None)
         thresholds = _with_sources(thresholds_for(settings, name, own), watched, own)
         policy = _with_sources(policy_for(settings, name, own), settings.policy_of(name), own)
         if watched or thresholds or policy:

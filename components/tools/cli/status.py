@@ -24,7 +24,7 @@ from components.tools.overview.rows import node_rows, workload_row
 from components.tools.overview.words import describe, for_people, in_order, joined
 from schemas.metrics import ContainerMetrics
 from schemas.operations import DeadLetter
-from schemas.scaling import ScalingStatus
+from schemas.scaling import ScalingStatus, VehicleMode
 
 ATTENTION_MAX: Final = 20
 WORKLOADS_MAX: Final = 30
@@ -52,8 +52,8 @@ def show_status(settings: Settings, wanted: Wanted, *, as_json: bool) -> int:
 
     JSON, for scripts that judge by themselves, is 0.
     """
-    topics = (*subscriptions_to(*RETAINED, ScalingStatus, DeadLetter), *subscriptions_to(ContainerMetrics, qos=0))
-    with Session(settings.broker, topics) as session:
+    topics = subscriptions_to(*RETAINED, VehicleMode, ScalingStatus, DeadLetter)
+    with Session(settings.broker, (*topics, *subscriptions_to(ContainerMetrics, qos=0))) as session:
         seen = session.overview()
         measures = session.until(time.monotonic() + MEASURED_WITHIN_S)
         while seen.measures.unmeasured and (measured := next(measures, None)) is not None:
@@ -81,7 +81,7 @@ def show(seen: Overview, screen: Console, settings: Settings, wanted: Wanted) ->
     if brief:
         screen.print(f"{len(seen.workloads) - len(keys)} workloads are left out; --node lists them", style="dim")
     elif not wanted.needs:
-        show_policies({key: seen.workloads[key] for key in keys}, settings, screen)
+        show_policies({key: seen.workloads[key] for key in keys}, settings.in_mode(seen.mode), screen)
     if not wanted.needs:
         _actions(seen, screen, wanted)
     if wanted == Wanted() and not brief:

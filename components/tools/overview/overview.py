@@ -23,7 +23,7 @@ from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus, DeadLetter
 from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState
 from schemas.resources import NodeCapacity, ResourceState
-from schemas.scaling import NodeLoans, ScalingAction, ScalingControl, ScalingStatus, SignedAction
+from schemas.scaling import NodeLoans, ScalingAction, ScalingControl, ScalingStatus, SignedAction, VehicleMode
 from schemas.topics import topic_of
 
 RETAINED: Final[tuple[type[Message], ...]] = (
@@ -106,6 +106,8 @@ class Overview:
         """The pauses in force, the latest last; see `pauses_known`."""
         self.pauses_known = True
         """False if a pause from before we listened may still be in force."""
+        self.mode: str | None = None
+        """The mode of the vehicle, if `control/mode` is subscribed to and names one."""
         self.dead_letters: dict[str, DeadLetters] = {}
         self.events: deque[Event] = deque(maxlen=EVENTS_MAX)
         """What happened, the latest last."""
@@ -210,12 +212,21 @@ class Overview:
                 known = self.dead_letters.get(message.component)
                 letters = DeadLetters(known.count + 1 if known else 1, message, now_ms)
                 self._put(self.dead_letters, message.component, letters, DEAD_LETTERS_MAX)
-            case Cleared(kind) if kind is ScalingControl:
-                self._take_control(ScalingControl(paused=False))
-            case Cleared(kind, values) if kind in self._states:
-                self._forget(kind, itemgetter(*topic_of(kind).fields)(values))
+            case VehicleMode():
+                self.mode = message.mode
+            case Cleared():
+                self._take_deletion(message)
             case Message() if type(message) in self._states:
                 self._take_state(message)
+
+    def _take_deletion(self, cleared: Cleared) -> None:
+        kind = cleared.message
+        if kind is VehicleMode:
+            self.mode = None
+        elif kind is ScalingControl:
+            self._take_control(ScalingControl(paused=False))
+        elif kind in self._states:
+            self._forget(kind, itemgetter(*topic_of(kind).fields)(cleared.values))
 
     def _take_state(self, state: Message) -> None:
         """Its key is what its topic names: a node, or a pair such as node and workload."""

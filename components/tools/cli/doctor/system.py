@@ -136,7 +136,7 @@ def _judge_silence(system: System) -> Iterator[Finding]:
         return
     for node, name in sorted(seen.measures.uses.keys() - seen.measures.apps.keys())[:SILENT_MAX]:
         state = seen.workloads.get((node, name))
-        threshold = thresholds_for(system.settings, name, state.policy if state else None)
+        threshold = thresholds_for(system.settings.in_mode(seen.mode), name, state.policy if state else None)
         if threshold and (threshold.latency_ms or threshold.throughput_min):
             remedy = f"let its application publish on metrics/{node}/app/{name}"
             yield note(f"{name} on {node} has a threshold, and nothing that it measures comes", remedy)
