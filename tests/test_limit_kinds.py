@@ -125,7 +125,7 @@ def test_what_is_in_the_kernel_is_read(tmp_path: Path, kind: str, version: int) 
 def test_podman_is_told_or_the_agent_writes_it_itself(tmp_path: Path, kind: str, version: int) -> None:
     reader = unlimited(tmp_path, version).reader()
     body = resources_for(some(kind), OWN)
-    reader.write_untold(CONTAINER, some(kind))
+    reader.write_directly(CONTAINER, some(kind))
     written = mismatches(some(kind), reader.read(CONTAINER).limits) == []
     with step(2, "`tell`, or `write` where Podman's API does not know it"):
         assert (body != {}) is not written
@@ -133,7 +133,7 @@ def test_podman_is_told_or_the_agent_writes_it_itself(tmp_path: Path, kind: str,
 
 
 @each_version
-@pytest.mark.parametrize("kind", [name for name, kind in CGROUP_KINDS.items() if kind.tell])
+@pytest.mark.parametrize("kind", [name for name, kind in CGROUP_KINDS.items() if kind.oci])
 def test_podman_is_told_what_was_before_even_if_that_was_no_limit(tmp_path: Path, kind: str, version: int) -> None:
     """Since 5.1 it stores what it then refuses, and would use it at the next start."""
     reader = unlimited(tmp_path, version).reader()

@@ -290,7 +290,7 @@ class ActionController(Component):
         """Repeat unanswered updates when an agent restarts: they may have been sent before it subscribed."""
         if not credible(told.boot_id, now.epoch_ms) or not self._nodes[told.node].heard(told):
             return []
-        return [*self._workflow.update_again(told.node, now)]
+        return [*self._workflow.unanswered_updates(told.node, now)]
 
     def _snapshot(self, told: NodeSnapshot, _now: Instant) -> list[Output]:
         self._nodes[told.node].aliases.learn(told)

@@ -53,7 +53,7 @@ class Workflow:
         """
         if task.reconcile is not None:
             return self._update(task, now)
-        task.record_ahead = self._decision(task, DesiredOperation.RECORD, term) if term else None
+        task.record_ahead = self._desired_request(task, DesiredOperation.RECORD, term) if term else None
         return [*self._validate(task, now), *filter(None, [task.record_ahead])]
 
     def _validate(self, task: Task, now: Instant) -> list[Message]:
@@ -127,7 +127,7 @@ class Workflow:
         """Reject the action. If a RECORD may still be carried out, abandon the action first."""
         if task.reason is Reason.STORAGE_ERROR and task.record_sent:
             task.abandoned = True
-            return self._ask(task, Phase.RECORDING, self._decision(task, DesiredOperation.ABANDON), now)
+            return self._ask(task, Phase.RECORDING, self._desired_request(task, DesiredOperation.ABANDON), now)
         return self.ended(task, ActionOutcome.REJECTED, task.reason, task.message, now)
 
     def _record(self, task: Task, now: Instant) -> Step:
@@ -140,9 +140,9 @@ class Workflow:
             status, _sent_already = self._ask(task, Phase.RECORDING, task.record_ahead, now)
             return [status]
         task.record_ahead = None  # its answer came long ago, if there was one
-        return self._ask(task, Phase.RECORDING, self._decision(task, DesiredOperation.RECORD), now)
+        return self._ask(task, Phase.RECORDING, self._desired_request(task, DesiredOperation.RECORD), now)
 
-    def _decision(self, task: Task, operation: DesiredOperation, term: str | None = None) -> DesiredRequest:
+    def _desired_request(self, task: Task, operation: DesiredOperation, term: str | None = None) -> DesiredRequest:
         return DesiredRequest(
             id=request_id(task.id, "ahead" if term else operation.lower(), task.attempt),
             action_id=task.id,
@@ -210,7 +210,7 @@ class Workflow:
         task.enter(Phase.CONFIRMING, now.monotonic)
         return self._update(task, now)
 
-    def update_again(self, node: str, now: Instant) -> list[Message]:
+    def unanswered_updates(self, node: str, now: Instant) -> list[Message]:
         """The updates that an agent has not answered, to be sent again at once."""
         return self._repeater.repeat_all(
             now.monotonic, lambda said: isinstance(said, UpdateRequest) and said.node == node

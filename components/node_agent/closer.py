@@ -57,7 +57,7 @@ class _Memory:
 
 
 @dataclass(slots=True)
-class _Looked:
+class _Sampled:
     container: Container
     limits: Limits
     until: float
@@ -80,7 +80,7 @@ class Closer:
         """The containers that may reach a limit before the next regular observation."""
         self._glances: Mapping[str, Glance] = {}
         self._memory: dict[str, _Memory] = {}
-        self._closer: dict[str, _Looked] = {}
+        self._closer: dict[str, _Sampled] = {}
         self._rests: dict[str, float] = {}
         """When fast sampling may resume for containers that had it for LONGEST_S, by id."""
         self._glance_at = self._look_at = 0.0
@@ -109,7 +109,7 @@ class Closer:
 
     def seen(self, observation: Observation, uses: Iterable[ContainerUse], now: Instant) -> None:
         """Learn from a regular observation which containers exist, and which are near a limit."""
-        read = [(look.container, look.reading) for look in observation.looks if look.reading is not None]
+        read = [(sample.container, sample.reading) for sample in observation.samples if sample.reading is not None]
         self._memory = {
             one.id: _Memory(kernel.memory_bytes, limit)
             for one, kernel in read
@@ -139,26 +139,26 @@ class Closer:
 
     def _heed(self, uses: Iterable[ContainerUse], at: float) -> None:
         for use in uses:
-            looked = self._closer.get(use.runtime_id)
-            if looked is not None and looked.limits != use.limits:
-                looked.limits, looked.until = use.limits, at + LONGEST_S
+            sampled = self._closer.get(use.runtime_id)
+            if sampled is not None and sampled.limits != use.limits:
+                sampled.limits, sampled.until = use.limits, at + LONGEST_S
             if hurts(use) and use.runtime_id in self._there:
-                if looked is not None:
-                    looked.hurt_at = at
+                if sampled is not None:
+                    sampled.hurt_at = at
                 else:
                     self._begin(self._there[use.runtime_id], use.limits, at)
 
     def _begin(self, container: Container, limits: Limits, at: float) -> None:
         free = len(self._closer) < AT_ONCE_MAX and container.id not in self._closer
         if free and self._rests.get(container.id, at) <= at:
-            self._closer[container.id] = _Looked(container, limits, at + LONGEST_S, at)
+            self._closer[container.id] = _Sampled(container, limits, at + LONGEST_S, at)
             self._look_at = min(self._look_at, at)
 
     def _leave(self, at: float) -> None:
-        for key, looked in list(self._closer.items()):
-            if at >= looked.until:
+        for key, sampled in list(self._closer.items()):
+            if at >= sampled.until:
                 self._rests[key] = at + REST_S
-            if at >= looked.until or at - looked.hurt_at > CALM_S:
+            if at >= sampled.until or at - sampled.hurt_at > CALM_S:
                 del self._closer[key]
 
 
@@ -208,7 +208,7 @@ class Bursts:
         """Learn from a regular observation which containers there are."""
         if isinstance(seen, FailedObservation):
             return
-        self._lenders = tuple(one.container for one in seen.looks if one.reading and self._lends(one.container))
+        self._lenders = tuple(one.container for one in seen.samples if one.reading and self._lends(one.container))
         runs = {(one.id, one.pid) for one in self._lenders}
         self._seen = {run: known for run, known in self._seen.items() if run in runs}
 

@@ -141,6 +141,7 @@ class Commands:
     # Execution.
 
     def _begin(self) -> list[Output]:
+        """Start the writes that may begin. Each runs in a worker thread, and its result comes to `_done`."""
         if self._settling and not self._all_seen:
             return []  # the names of the unsettled containers are not known yet
         return [

@@ -92,7 +92,7 @@ class MemoryUse:
 
 
 @dataclass(slots=True)
-class _Looks:
+class _Peaks:
     highest: int = 0
     largest: Highest = field(default_factory=Highest)
 
@@ -106,19 +106,19 @@ class RecentPeaks:
     """
 
     def __init__(self) -> None:
-        self._runs: dict[tuple[str, int], _Looks] = {}
+        self._runs: dict[tuple[str, int], _Peaks] = {}
         self._lock = threading.Lock()
 
     def seen(self, run: tuple[str, int], use: MemoryUse, now: float) -> int:
         """Note the usage of a run (container id and pid) at `now`, seconds. Returns the recent peak, bytes."""
         with self._lock:
-            looks = self._runs.pop(run, None) or _Looks()
+            peaks = self._runs.pop(run, None) or _Peaks()
             needed = use.used
-            if use.highest > looks.highest:  # a new peak; how much of it was reclaimable is unknown
+            if use.highest > peaks.highest:  # a new peak; how much of it was reclaimable is unknown
                 needed = max(needed, use.highest - use.reclaimable)
-                looks.highest = use.highest
-            most = looks.largest.add(needed, now)
-            self._runs[run] = looks
+                peaks.highest = use.highest
+            most = peaks.largest.add(needed, now)
+            self._runs[run] = peaks
             if len(self._runs) > CONTAINERS_MAX:
                 del self._runs[next(iter(self._runs))]
             return max(most, use.used + use.unwritten)

@@ -30,7 +30,7 @@ class Observation:
     seq: int
     at: float
     """Monotonic seconds."""
-    looks: tuple[ContainerSample, ...]
+    samples: tuple[ContainerSample, ...]
     total: Amount
     """What the machine has."""
     problem: str | None = None
@@ -41,7 +41,7 @@ class Observation:
     @property
     def containers(self) -> Sequence[Container]:
         """All observed containers."""
-        return [look.container for look in self.looks]
+        return [sample.container for sample in self.samples]
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,8 +79,8 @@ class Observer:
             observation, _ = self._look(self._runtime.containers(fresh=False))
         except ContainerRuntimeError:
             return FailedObservation(Reason.QUERY_FAILED, problem)
-        living = tuple(look for look in observation.looks if look.reading is not None)
-        return replace(observation, looks=living, problem=problem, complete=False)
+        living = tuple(sample for sample in observation.samples if sample.reading is not None)
+        return replace(observation, samples=living, problem=problem, complete=False)
 
     def some(self, containers: Iterable[Container]) -> Observation:
         """These containers, as they were seen last; one that is gone has no reading."""
@@ -100,14 +100,14 @@ class Observer:
     def _look(self, containers: Iterable[Container]) -> tuple[Observation, bool]:
         """Read each live container. Also returns whether any was dead although the runtime listed it as alive."""
         seq, at = self._stamp(), self._clock()
-        looks, stale, problem = [], False, None
+        samples, stale, problem = [], False, None
         for container in containers:
             try:
-                look = ContainerSample(container, self._runtime.read(container) if container.alive else None)
+                sample = ContainerSample(container, self._runtime.read(container) if container.alive else None)
             except NotRunningError:
                 state = ContainerState.RESTARTING if container.restarts else ContainerState.STOPPED
-                stale, look = True, ContainerSample(replace(container, state=state))
+                stale, sample = True, ContainerSample(replace(container, state=state))
             except ContainerRuntimeError as error:
-                problem, look = str(error), ContainerSample(container)
-            looks.append(look)
-        return Observation(seq, at, tuple(looks), self._runtime.host().total, problem), stale
+                problem, sample = str(error), ContainerSample(container)
+            samples.append(sample)
+        return Observation(seq, at, tuple(samples), self._runtime.host().total, problem), stale

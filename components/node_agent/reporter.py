@@ -64,19 +64,19 @@ class Reporter:
         if self._newest is None or self._newest.seq < seen.seq:
             return seen
         running = {one.id for one in self._newest.containers if one.alive or one.restarting}
-        return replace(seen, looks=tuple(look for look in seen.looks if look.container.id in running))
+        return replace(seen, samples=tuple(sample for sample in seen.samples if sample.container.id in running))
 
     def reports(
         self, seen: Observation, asked_at: float, epoch_ms: int
     ) -> tuple[tuple[ContainerReport, ...], bool]:
         """One report a container, living ones first, then by name; and whether all fit into a message."""
-        looks = sorted(seen.looks, key=lambda look: (not look.container.alive, look.container.name))
-        reports = [self._report(look, seen.at, asked_at, epoch_ms) for look in looks]
+        samples = sorted(seen.samples, key=lambda sample: (not sample.container.alive, sample.container.name))
+        reports = [self._report(sample, seen.at, asked_at, epoch_ms) for sample in samples]
         fitting = self._fitting(reports)
         return tuple(fitting), len(fitting) == len(reports)
 
-    def _report(self, look: ContainerSample, at: float, asked_at: float, epoch_ms: int) -> ContainerReport:
-        container, reading = look.container, look.reading
+    def _report(self, sample: ContainerSample, at: float, asked_at: float, epoch_ms: int) -> ContainerReport:
+        container, reading = sample.container, sample.reading
         report = ContainerReport(
             workload_id=container.name,
             runtime_id=container.id,
@@ -103,9 +103,9 @@ class Reporter:
         `deaths` are OOM kills that ended containers, by id. They go with the new sample, else with the last one.
         """
         living = {
-            look.container.id: self._use(look.container, look.reading, seen.at, epoch_ms, deaths)
-            for look in seen.looks
-            if look.reading is not None
+            sample.container.id: self._use(sample.container, sample.reading, seen.at, epoch_ms, deaths)
+            for sample in seen.samples
+            if sample.reading is not None
         }
         self._last |= living
         known = [*(self._newest.containers if self._newest else ()), *seen.containers] if deaths else []

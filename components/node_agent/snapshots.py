@@ -89,9 +89,9 @@ class Snapshots:
         if self.last is None or isinstance(seen, FailedObservation) or seen.seq <= self.last.seq:
             return []
         told = {report.runtime_id: report.actual for report in self.last.containers}
-        for look in seen.looks:
-            limits = None if look.reading is None else look.reading.limits
-            if look.container.id in told and told[look.container.id] != limits:
+        for sample in seen.samples:
+            limits = None if sample.reading is None else sample.reading.limits
+            if sample.container.id in told and told[sample.container.id] != limits:
                 return self.want(SnapshotTrigger.UPDATE, now, fresh=False)
         return []
 
@@ -115,7 +115,7 @@ class Snapshots:
         self.problem = seen.problem
         reports, whole = self._reporter.reports(seen, asked_at, now.epoch_ms)
         if not whole:
-            _log.warning("snapshot cut to %d of %d containers", len(reports), len(seen.looks))
+            _log.warning("snapshot cut to %d of %d containers", len(reports), len(seen.samples))
         self.last = NodeSnapshot(
             **self._here,
             seq=seen.seq,
@@ -173,7 +173,7 @@ class Questions:
         message, status = seen.problem or "", None
         if not whole:
             message = (
-                f"only {len(reports)} of {len(seen.looks)} containers fit into one message; ask for single ones"
+                f"only {len(reports)} of {len(seen.samples)} containers fit into one message; ask for single ones"
             )
         if request.workload_id is not None and reports:
             (report,) = reports

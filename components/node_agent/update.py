@@ -90,7 +90,7 @@ class UpdateProcedure:
         self._clock = clock
         self._writing: dict[str, UpdateOrder] = {}
         """By container id. A last safeguard: the agent already keeps writers of one name apart."""
-        self._untold = set(intents.pending())
+        self._interrupted = set(intents.pending())
         """The ids of containers whose last call broke: the kernel may have limits that the runtime never got."""
 
     def run(self, order: UpdateOrder) -> Updated:
@@ -154,8 +154,8 @@ class UpdateProcedure:
         seq = self._stamp()
         present = self._runtime.read(container)
         seen = replace(seen, actual=present.limits, seq=seq)
-        untold = container.id in self._untold
-        changes = order.target if untold else order.target.only(set(mismatches(order.target, present.limits)))
+        resend = container.id in self._interrupted
+        changes = order.target if resend else order.target.only(set(mismatches(order.target, present.limits)))
         if changes.empty:
             message = f"{container.name} already has {_in_force(order.target, present.limits)}; nothing to do"
             return replace(seen, success=True, message=message)
@@ -192,9 +192,9 @@ class UpdateProcedure:
                 self._runtime.update(container, limits)
         except ContainerRuntimeError as error:
             if isinstance(error, RuntimeTimeoutError):
-                self._untold.add(container.id)
+                self._interrupted.add(container.id)
             return error
-        self._untold.discard(container.id)
+        self._interrupted.discard(container.id)
         return None
 
     def _verify(

@@ -31,7 +31,7 @@ def validate(turn: Turn, request: ValidateRequest) -> None:
     found = find(turn, request.node, request.workload_id)
     record = found if isinstance(found, WorkloadRecord) else None
     available = turn.available(request.node)
-    refusal = _no_reservation(request) or _judge(turn, request, found)
+    refusal = _no_reservation(request) or _grant(turn, request, found)
     turn.say(
         ValidateReply(
             in_reply_to=request.id,
@@ -62,8 +62,8 @@ def _no_reservation(request: ValidateRequest) -> Refusal | None:
     return Refusal(Reason.INVALID_TARGET, text) if text else None
 
 
-def _judge(turn: Turn, request: ValidateRequest, found: WorkloadRecord | Refusal) -> Refusal | Ended | None:
-    """Why limits may not be given; None: they may. With `reserve` that is written down."""
+def _grant(turn: Turn, request: ValidateRequest, found: WorkloadRecord | Refusal) -> Refusal | Ended | None:
+    """Grant the limits, or return why not. With `reserve` the answer is written down, and a grant holds room."""
     wanted = Limits(cpu_limit=request.requested_cpu, memory_limit=request.requested_memory)
     if not request.reserve:
         return found if isinstance(found, Refusal) else _refusal(turn, request, found, wanted)

@@ -80,7 +80,7 @@ class ResourceManager(Component):
         self._next_refresh = now.monotonic + REFRESH_S
         steps: dict[type, Callable[[Turn, Any], None]] = {
             ValidateRequest: admission.validate,
-            DesiredRequest: recording.decide,
+            DesiredRequest: recording.record_or_abandon,
             ActualReport: judgement.report,
             NodeInfo: agents.info,
             NodeSnapshot: containers.snapshot,

@@ -20,7 +20,7 @@ ActionController must first check whether another action on that container comes
 """
 
 
-def decide(turn: Turn, request: DesiredRequest) -> None:
+def record_or_abandon(turn: Turn, request: DesiredRequest) -> None:
     """Record a granted target as desired, or abandon the action."""
     abandons = request.operation is DesiredOperation.ABANDON
     end = _abandon(turn, request) if abandons else _record(turn, request)
@@ -47,8 +47,10 @@ def decide(turn: Turn, request: DesiredRequest) -> None:
 def _record(turn: Turn, request: DesiredRequest) -> Refusal | Ended | None:
     """Record a target. Returns why it was not recorded; None: it was."""
     row = turn.ledger.row(request.action_id)
-    if row is None or row.stage is Stage.CLOSED or row.ended is not None:
-        return row.ended if row and row.ended else _NOT_AHEAD if request.term else _OVER
+    if row is not None and row.ended is not None:
+        return row.ended
+    if row is None or row.stage is Stage.CLOSED:
+        return _NOT_AHEAD if request.term else _OVER
     if row.stage is Stage.RECORDED:
         if request.attempt > row.attempt:
             turn.ledger.keep_row(replace(row, attempt=request.attempt))
@@ -134,10 +136,11 @@ def rollback_of(turn: Turn, record: WorkloadRecord, target: Limits) -> tuple[Lim
     values = {}
     unlimited = set()
     for name in target.asked:
-        was_unlimited = name in record.unlimited if name in settled else name not in present or name in written
-        values[name] = (
-            settled[name] if name in settled else KINDS[name].none(total) if was_unlimited else present[name]
-        )
+        if name in settled:
+            was_unlimited, values[name] = name in record.unlimited, settled[name]
+        else:
+            was_unlimited = name not in present or name in written
+            values[name] = KINDS[name].none(total) if was_unlimited else present[name]
         if was_unlimited and name in ROOMS:
             unlimited.add(name)
     return Limits(**values), frozenset(unlimited)

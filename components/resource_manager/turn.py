@@ -127,7 +127,11 @@ class Live:
     started: float
     """When this process was first connected to the bus."""
     term: int = 0
-    """Grows with each request that was refused without a trace on disk. It begins at the start's epoch µs."""
+    """Keeps a late RECORD from starting an action whose refusal could not be stored.
+
+    A RECORD that does not wait for its grant names the term, and holds only in that one. The term begins at the
+    start's epoch µs, and grows with each such refusal.
+    """
     repeater: Repeater = field(default_factory=Repeater)
     agents: Table[str, Agent] = field(default_factory=Table)
     moved: Table[str, tuple[float, str]] = field(default_factory=Table)

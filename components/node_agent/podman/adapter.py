@@ -88,12 +88,12 @@ class PodmanRuntime(ContainerRuntime):
 
     def update(self, container: Container, changes: Limits) -> None:
         """Raise the CPU limit in the kernel, make one REST call, then write the limits that Podman lacks."""
-        told = changes.only([name for name, kind in CGROUP_KINDS.items() if kind.tell])
-        if not told.empty:
-            self._tell(container, told)
-        self._kernel.write_untold(container, changes)
+        known = changes.only([name for name, kind in CGROUP_KINDS.items() if kind.oci])
+        if not known.empty:
+            self._update_through_podman(container, known)
+        self._kernel.write_directly(container, changes)
 
-    def _tell(self, container: Container, changes: Limits) -> None:
+    def _update_through_podman(self, container: Container, changes: Limits) -> None:
         """Have Podman make the changes. If that fails, undo what was written to the kernel beforehand.
 
         The kernel forbids a burst above the quota, so such a burst is first lowered to the new quota.

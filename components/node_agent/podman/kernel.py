@@ -187,12 +187,12 @@ class Kernel:
 
     # Writing.
 
-    def write_untold(self, container: Container, changes: Limits) -> None:
+    def write_directly(self, container: Container, changes: Limits) -> None:
         """Write what Podman cannot. Raises RuntimeRefusedError, too."""
         placement = self.cgroups.of(container)
         for name, value in changes.asked.items():
             kind = CGROUP_KINDS[name]
-            for file in kind.own_files(placement) if kind.tell is None else ():
+            for file in kind.own_files(placement) if kind.oci is None else ():
                 try:
                     _write({file: kind.write(self._form, str(Path(file).parent), value)})
                 except (OSError, ValueError) as error:
@@ -309,7 +309,7 @@ def _unchangeable(placement: Placement) -> dict[str, str]:
             missing[limit] = no_file(kind)
         elif not files:
             missing[limit] = NO_CGROUP
-        elif not os.access(files[0], os.F_OK if kind.tell else os.W_OK):
+        elif not os.access(files[0], os.F_OK if kind.oci else os.W_OK):
             Path(files[0]).parent.stat()
             missing[limit] = no_file(kind)
     return missing

@@ -71,7 +71,7 @@ class CgroupKind:
     """Which of the values from the container's own cgroup up to the root is in force."""
     inherited: bool = True
     """Whether cgroups above the container's own bind it, too."""
-    tell: Callable[[Any, OwnValues], Resources] | None = None
+    oci: Callable[[Any, OwnValues], Resources] | None = None
     """Builds the OCI resources that change the limit; None: Podman's API does not support it."""
     write: Callable[[Format, str, Any], str] = lambda _form, _directory, value: str(value)
     """Builds the text that the agent itself writes to the file, if Podman cannot set the limit."""
@@ -121,14 +121,14 @@ CGROUP_KINDS: Final[Mapping[str, CgroupKind]] = MappingProxyType(
             value=_cpu_limit,
             binds=least,
             # A quota without its period resets the period with old runc.
-            tell=lambda value, own: {"cpu": {"quota": quota_us(value, own.period_us), "period": own.period_us}},
+            oci=lambda value, own: {"cpu": {"quota": quota_us(value, own.period_us), "period": own.period_us}},
         ),
         "memory_limit": CgroupKind(
             controller="memory",
             files=("memory.limit_in_bytes", "memory.max"),
             value=_memory_limit,
             binds=least,
-            tell=_with_swap,
+            oci=_with_swap,
         ),
         "cpu_shares": CgroupKind(
             controller="cpu",
@@ -136,20 +136,20 @@ CGROUP_KINDS: Final[Mapping[str, CgroupKind]] = MappingProxyType(
             value=lambda form, directory: form.shares(directory),
             binds=nearest,
             inherited=False,
-            tell=lambda value, _: {"cpu": {"shares": value}},
+            oci=lambda value, _: {"cpu": {"shares": value}},
         ),
         "cpuset_cpus": CgroupKind(
             controller="cpuset",
             files=("cpuset.cpus", "cpuset.cpus"),
             value=lambda form, directory: form.cpuset(directory),
             binds=nearest,
-            tell=lambda value, _: {"cpu": {"cpus": value}},
+            oci=lambda value, _: {"cpu": {"cpus": value}},
         ),
         "pids_limit": CgroupKind(
             controller="pids",
             files=("pids.max", "pids.max"),
             binds=least,
-            tell=lambda value, _: {"pids": {"limit": value}},
+            oci=lambda value, _: {"pids": {"limit": value}},
         ),
         "cpu_burst": CgroupKind(
             controller="cpu",
@@ -171,8 +171,8 @@ def resources_for(changes: Limits, own: OwnValues) -> Resources:
     """The body that makes `changes` and keeps the container's CFS period and swap allowance."""
     body: Resources = {}
     for name, value in changes.asked.items():
-        tell = CGROUP_KINDS[name].tell
-        for part, values in tell(value, own).items() if tell else ():
+        oci = CGROUP_KINDS[name].oci
+        for part, values in oci(value, own).items() if oci else ():
             body.setdefault(part, {}).update(values)
     return body
 

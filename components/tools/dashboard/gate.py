@@ -26,7 +26,7 @@ HEADERS: Final = {
 }
 """On every answer: nothing from elsewhere is loaded, and nobody shows our page within theirs."""
 
-Refusal = tuple[HTTPStatus, str]
+Denial = tuple[HTTPStatus, str]
 
 
 class Gate:
@@ -38,7 +38,7 @@ class Gate:
         self._names = {_plain(name) for name in (*LOOPBACK_NAMES, *names) if not _unspecified(name)}
         self._any_address = any(_unspecified(name) for name in names)
 
-    def refusal(self, method: str, path: str, headers: Mapping[str, str]) -> Refusal | None:
+    def refusal(self, method: str, path: str, headers: Mapping[str, str]) -> Denial | None:
         """Why a request is refused; None: it may pass."""
         host = headers.get("host", "")
         if not self._knows(host):
@@ -62,7 +62,7 @@ class Gate:
         return self._any_address and _is_address(name)  # no name, so no foreign name that points here
 
 
-def _refusal_of_post(host: str, headers: Mapping[str, str]) -> Refusal | None:
+def _refusal_of_post(host: str, headers: Mapping[str, str]) -> Denial | None:
     if not _names(headers.get("origin", ""), host):
         return HTTPStatus.FORBIDDEN, "only this page itself may ask that: the Origin header must name it"
     if headers.get("sec-fetch-site", "same-origin") != "same-origin":

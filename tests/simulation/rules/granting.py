@@ -65,21 +65,21 @@ RULES: Final = (
     rule(
         "same-attempt-same-answer",
         "a validation is judged anew each time it comes",
-        _ADMISSION + "_judge",
+        _ADMISSION + "_grant",
         "row is not None and row.reason is not None and request.attempt == row.attempt",
         "False",
     ),
     rule(
         "earlier-attempt-is-over",
         "a late copy of a validation opens its row again",
-        _ADMISSION + "_judge",
+        _ADMISSION + "_grant",
         "row is not None and request.attempt < row.attempt",
         "False",
     ),
     rule(
         "verdict-ends",
         "an action that has its verdict is validated anew",
-        _ADMISSION + "_judge",
+        _ADMISSION + "_grant",
         "row.ended is not None or row.open",
         "row.open",
     ),
@@ -147,7 +147,7 @@ RULES: Final = (
     rule(
         "action-ends-reconcile",
         "ResourceManager keeps a reconcile beside an action",
-        _ADMISSION + "_judge",
+        _ADMISSION + "_grant",
         "record is not None and record.reconcile is not None",
         "False",
     ),
@@ -242,7 +242,7 @@ RULES: Final = (
     rule(
         "refusal-leaves-row",
         "a refused validation leaves no row",
-        _ADMISSION + "_judge",
+        _ADMISSION + "_grant",
         "free(turn, replace(fresh, reason=refusal.reason, message=refusal.message))",
         "pass",
     ),
@@ -256,7 +256,7 @@ RULES: Final = (
     rule(
         "whole-desired-answered",
         "a RECORD is answered with its target alone",
-        _RECORDING + "decide",
+        _RECORDING + "record_or_abandon",
         "record.desired if record else None",
         "request.target if record else None",
     ),

@@ -14,7 +14,7 @@ RULES: Final = (
         "rollback-to-synchronized",
         "a rollback goes to what is in force, not to what was synchronized last",
         _RECORDING + "rollback_of",
-        "settled[name] if name in settled else KINDS[name].none(total) if was_unlimited else present[name]",
+        "settled[name]",
         "present[name] if name in present else KINDS[name].none(total)",
     ),
     rule(
