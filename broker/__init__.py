@@ -1,4 +1,4 @@
-"""How messages are carried: the bus client (the only place that imports paho) and its in-memory twin.
+"""Message transport: the bus client (the only place that imports paho) and its in-memory twin.
 
-Also Mosquitto's configuration and the managed broker. Knows frames and topics, not what they mean.
+Also Mosquitto's configuration and the managed broker. Handles frames and topics, but not their meaning.
 """

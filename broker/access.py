@@ -1,10 +1,10 @@
-"""Who may say and hear what: identities, their rights as the registry gives them, and Mosquitto's files of them.
+"""Access control: identities, their rights from the topic registry, and Mosquitto's access files.
 
-An identity is the common name of a client certificate (or the user name, with passwords), and its name alone says
-what it may do: `resource_manager`, `node_agent/hpc-1`, `application/hpc-1/navigation`, `cli/alice`.
+An identity is the common name of a client certificate (or the user name, with passwords). The name alone decides
+its rights: `resource_manager`, `node_agent/hpc-1`, `application/hpc-1/navigation`, `cli/alice`.
 
-Mosquitto cannot forbid to retain. So ECUs, agents and engineers have no wildcard in what they may say: on finitely
-many topics, of one message each, nobody fills the broker.
+Mosquitto cannot forbid retained messages. So the publish rights of ECUs, agents and `cli` users have no wildcard.
+Each of them can retain one message on each of a fixed set of topics, which cannot fill the broker.
 """
 
 import json
@@ -21,25 +21,25 @@ from schemas.topics import DEBUG_PREFIX, RESERVED, TOPICS, Role, Topic, reserved
 EVERYTHING_OF_DEBUG: Final = f"{DEBUG_PREFIX}#"
 BROKER_STATISTICS: Final = "$SYS/#"
 BROKER_DROPPED: Final = "$SYS/broker/publish/messages/dropped"
-"""How many messages the broker took and then dropped, since it was started."""
+"""The number of messages that the broker has accepted and then dropped since it started."""
 BROKER_MEMORY: Final = "$SYS/broker/heap/current"
-"""Bytes of its heap."""
+"""The broker's heap size in bytes."""
 BROKER_STORED: Final = "$SYS/broker/store/messages/bytes"
-"""Bytes of what is retained or waits."""
+"""The size of all retained and queued messages, in bytes."""
 BROKER_FIGURES: Final = (BROKER_DROPPED, BROKER_MEMORY, BROKER_STORED)
-"""What Mosquitto tells of itself, for metrics."""
+"""The Mosquitto statistics that we export as metrics."""
 MAIN: Final = "main"
-"""Instance of every component that there is once."""
+"""The instance name of every single-instance component."""
 
 
 class Person(StrEnum):
-    """Identities that are no role of the registry."""
+    """Identities that are not a role in the registry."""
 
     ADMIN = "admin"
-    """An engineer who may also delete what is retained: `release`, `forget-node`. MQTT cannot tell a deletion from
-    a forged state, so this is for few."""
+    """An engineer who may also delete retained messages: `release`, `forget-node`. MQTT rights cannot allow a
+    deletion without allowing a forged state, so give this identity to few people."""
     BRIDGE = "bridge"
-    """A vehicle's broker at the fleet's broker; everything below its own name is its."""
+    """A vehicle's broker as a client of the fleet's broker. It may use all topics below its own name."""
 
 
 Kind = Role | Person
@@ -55,26 +55,26 @@ _SCOPES: Final[dict[Kind, tuple[str, ...]]] = {
     Person.ADMIN: ("NAME",),
     Person.BRIDGE: ("VEHICLE",),
 }
-"""What follows the kind in an identity's name. An application may name further workloads."""
+"""The parts that follow the kind in an identity's name. An application may name more workloads."""
 
 GUESTS: Final[frozenset[Kind]] = frozenset({Role.APPLICATION, Person.BRIDGE})
-"""Foreign clients. A listener and an authority of their own keep them from the others' client ids: whoever
-connects with one that is in use ends the other's connection, and no access rule forbids that."""
+"""Third-party clients. They have their own listener and certificate authority, so they cannot use our client ids.
+A client that connects with an id that is in use disconnects the other client. No access rule can prevent that."""
 
 GUEST: Final = "CN="
-"""What goes before a guest's name at a secured broker: there it is the whole subject of the certificate, so the
-guests' authority cannot make one of ours. With passwords, and at brokers of others, names are plain."""
+"""The prefix of a guest's name at a secured broker. There the name is the certificate's whole subject, so the
+guests' authority cannot issue one of our names. With passwords, and at third-party brokers, there is no prefix."""
 
 COMPONENTS: Final[tuple[Role, ...]] = _ONCE
-"""Identities of the components that there are once."""
+"""The identities of the single-instance components."""
 
 OBSERVERS: Final[frozenset[Kind]] = frozenset({Role.DEBUG_TAP, Role.DASHBOARD, Role.CLI, Person.ADMIN})
-"""Who hears everything: the debug tap repeats it, the web page shows it, people look for what is wrong."""
+"""These receive all messages: the debug tap to republish them, the web page to show them, people to debug."""
 
 
 @dataclass(frozen=True)
 class Principal:
-    """One identity. Its text is what the broker knows it by."""
+    """One identity. The broker knows it by its `str()`."""
 
     kind: Kind
     scope: tuple[str, ...] = ()
@@ -97,7 +97,7 @@ class Principal:
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """The identity of that name. Raises ValueError that says which there are."""
+        """Parse the name of an identity. Raises ValueError that explains the valid forms."""
         first, *scope = text.split("/")
         kind = next((kind for kind in _SCOPES if kind == first), None)
         if kind is None:
@@ -106,20 +106,20 @@ class Principal:
 
 
 def component_identity(role: Role, instance: str) -> str:
-    """Name of the identity of a component; agents are told apart by their node."""
+    """The name of a component's identity. An agent's name includes its node."""
     return f"{role}/{instance}" if role is Role.NODE_AGENT else str(role)
 
 
 @dataclass(frozen=True)
 class Rights:
-    """Topic filters, without the configured prefix; those of a bridge are whole."""
+    """Topic filters, without the configured prefix. A bridge's filters are complete and get no prefix."""
 
     publish: tuple[str, ...]
     subscribe: tuple[str, ...]
 
 
 def rights_of(principal: Principal) -> Rights:
-    """What an identity may do. All else is forbidden."""
+    """What an identity may do. Everything else is forbidden."""
     kind, scope = principal.kind, principal.scope
     if kind is Person.BRIDGE:
         return Rights((f"{scope[0]}/#",), (f"{scope[0]}/#",))
@@ -141,26 +141,26 @@ def rights_of(principal: Principal) -> Rights:
 
 
 def _own(topic: Topic, principal: Principal) -> str:
-    """The part of a topic in which an identity speaks for itself only."""
+    """The topic's filter, narrowed so that the identity can publish only under its own name."""
     if principal.kind is Role.NODE_AGENT:
         (node,) = principal.scope
         return topic.filter(node=node, component=principal.kind, instance=node)
     if principal.kind in (Role.CLI, Person.ADMIN):
         return topic.filter(component=principal.kind, instance=principal.scope[0])
-    if principal.kind is Role.MONITORING_SERVER:  # one runs for each part of the nodes, all under this identity
+    if principal.kind is Role.MONITORING_SERVER:  # one instance per group of nodes; all share this identity
         return topic.filter(component=principal.kind)
     return topic.filter(component=principal.kind, instance=MAIN)
 
 
 def _of_node(topic: Topic, principal: Principal) -> str:
-    """A node hears what is meant for it, and who else is there."""
+    """The filter to subscribe to. An agent receives only its own node's messages and all component statuses."""
     return topic.filter(node=principal.scope[0]) if principal.kind is Role.NODE_AGENT else topic.filter()
 
 
 def guests_text(principals: Iterable[Principal], topic_prefixes: Iterable[str] = ("",)) -> str:
-    """What Mosquitto's plugin for dynamic security reads, for these guests. Whoever is not named may do nothing.
+    """The file for Mosquitto's dynamic security plugin, for these guests. Unlisted clients have no rights.
 
-    Unlike an ACL file it also refuses subscriptions. Each takes memory, so an ECU could end the broker with them.
+    Unlike an ACL file, the plugin also refuses subscriptions. Each uses memory, so an ECU could crash the broker.
     """
     prefixes = tuple(map(TopicPrefix, dict.fromkeys(topic_prefixes)))
     clients, roles = [], []
@@ -180,9 +180,9 @@ def guests_text(principals: Iterable[Principal], topic_prefixes: Iterable[str] =
 
 
 def acl_text(principals: Iterable[Principal], topic_prefixes: Iterable[str] = ("",)) -> str:
-    """Mosquitto's `acl_file` for these identities. Whoever is not named may do nothing.
+    """Mosquitto's `acl_file` for these identities. Unlisted clients have no rights.
 
-    Rights are given below each of the prefixes; those of a bridge below its own name, which is a whole prefix.
+    The rights apply below each prefix. A bridge's rights apply only below its own name, which is a full prefix.
     """
     principals = sorted(set(principals), key=str)
     prefixes = tuple(map(TopicPrefix, dict.fromkeys(topic_prefixes)))
@@ -203,7 +203,7 @@ def acl_text(principals: Iterable[Principal], topic_prefixes: Iterable[str] = ("
 
 
 def spelled_out(principal: Principal, known: Iterable[Principal]) -> tuple[str, ...]:
-    """What an identity may say. For an engineer one topic for each node that is known, in place of any node."""
+    """The topics that an identity may publish on. For a `cli` user, each known node replaces the wildcard."""
     said = rights_of(principal).publish
     if principal.kind is not Role.CLI:
         return said

@@ -1,7 +1,6 @@
-"""What a bus is to a component: frames out, events in, acknowledged after the work.
+"""The bus interface: a component publishes frames, receives events, and acknowledges after its work.
 
-Two implementations keep this contract, and one test suite holds both to it: `broker.client` (MQTT) and
-`broker.memory` (in process).
+`broker.client` (MQTT) and `broker.memory` (in process) implement it. One test suite checks both.
 """
 
 from collections.abc import Callable
@@ -14,10 +13,10 @@ from schemas.codec import Frame
 
 @dataclass(frozen=True)
 class Delivery:
-    """A message that came, to be acknowledged with `Bus.ack` after its effect is committed.
+    """A received message. Acknowledge it with `Bus.ack` after its effect is committed.
 
-    `topic` is without the configured prefix. `connection` counts connections: an acknowledgement for an earlier
-    one is dropped, since the packet ids of two connections mean different messages.
+    `topic` is without the configured prefix. `connection` is the number of the connection. An acknowledgement for
+    an earlier connection is dropped, because a packet id is valid only within its connection.
     """
 
     topic: str
@@ -30,9 +29,9 @@ class Delivery:
 
 @dataclass(frozen=True)
 class Connected:
-    """A connection with all subscriptions granted stands. The broker may have forgotten everything before.
+    """The client is connected and all subscriptions are granted. The broker may have lost all earlier state.
 
-    Deliveries of this connection may come shortly before it: what waited in the session, and retained state.
+    Deliveries of this connection may arrive shortly before this event: queued and retained messages.
     """
 
     connection: int
@@ -41,18 +40,18 @@ class Connected:
 
 @dataclass(frozen=True)
 class Disconnected:
-    """The connection is gone, or could not be made; the bus tries again by itself unless `fatal`.
+    """The connection is lost or could not be made. The bus retries by itself unless `fatal`.
 
-    Said once for each reason in a row, not for each try.
+    Consecutive failures with the same reason cause only one event.
 
-    `fatal` is for what a repeat cannot mend: wrong password, refused subscription, a second instance that took
-    over the client id.
+    `fatal` means that a retry cannot help: a wrong password, a refused subscription, or a second instance that
+    took over the client id.
     """
 
     reason: str
     fatal: bool = False
     taken_over: bool = False
-    """Fatal, since a second instance does the work now."""
+    """A second instance does the work now. This is always fatal."""
 
 
 BusEvent = Delivery | Connected | Disconnected
@@ -62,7 +61,7 @@ Deliver = Callable[[BusEvent], None]
 
 @dataclass
 class BusCounts:
-    """What became of frames. The numbers only ever grow."""
+    """Counters of frames and connections. The numbers never decrease."""
 
     published: int = 0
     received: int = 0
@@ -70,9 +69,9 @@ class BusCounts:
     connections: int = 0
     negative_acks: int = 0
     thinned: Thinned = field(default_factory=Thinned)
-    """QoS 0 messages that were left out unread, since more came than can be read."""
+    """QoS 0 messages that were dropped unread, because more arrived than the client can handle."""
     refused: dict[str, str] = field(default_factory=dict)
-    """Topics (at most 100) on which we may not publish, as it seems at present, and what the broker says."""
+    """Topics (at most 100) on which the broker refused our last message, each with the broker's reason."""
 
     @property
     def reconnects(self) -> int:
@@ -90,7 +89,7 @@ class Subscription:
 
 @dataclass(frozen=True)
 class Identity:
-    """Who connects, how its session lives, and what the broker says when it dies."""
+    """Describes a client: its id, its session, and the will that the broker publishes when the client dies."""
 
     client_id: str
     subscriptions: tuple[Subscription, ...] = ()
@@ -99,9 +98,9 @@ class Identity:
     birth: Frame | None = field(default=None)
     """Published first on every connection."""
     looks_first: bool = False
-    """Whether the subscriptions come before the birth, so that what was retained in its place is heard."""
+    """Whether to subscribe before the birth is published, to receive the retained message that it replaces."""
     principal: str = ""
-    """Who this is to the broker's access rules (`broker.access`); "": whoever the options say."""
+    """The client's name in the broker's access rules (`broker.access`). If empty, the options decide."""
 
 
 class Bus(Protocol):
@@ -110,25 +109,24 @@ class Bus(Protocol):
     counts: BusCounts
 
     def start(self) -> None:
-        """Begin to connect, and keep connected, in the background. Returns at once."""
+        """Connect and stay connected, in the background. Returns at once."""
 
     def publish(self, frame: Frame) -> bool:
-        """Send when possible, in order, at most 10 QoS 1 frames in flight; never blocks. From any thread.
+        """Send in order when possible, with at most 10 QoS 1 frames in flight. Thread-safe; never blocks.
 
-        False when a frame was dropped (and counted): the oldest, of QoS 0 if there is one, since the bounded queue
-        was full; or this one, of QoS 0 and without a connection, since such a frame is for now or never; or this
-        one, after the end. Raises ValueError for a frame above the broker's packet limit, or with a topic or QoS
-        that cannot be published.
+        Returns False if a frame was dropped (and counted). A full queue drops its oldest frame, QoS 0 first.
+        This frame is dropped after the bus has ended, or if it has QoS 0 and there is no connection.
+        Raises ValueError for a frame above the broker's packet limit, or with an invalid topic or QoS.
         """
 
     def ack(self, delivery: Delivery) -> None:
-        """Acknowledge a delivery; without effect for one of an earlier connection or of QoS 0."""
+        """Acknowledge a delivery. Does nothing if it has QoS 0 or belongs to an earlier connection."""
 
     def flush(self) -> None:
-        """Write now what was published and acknowledged. Without this it is written when the loop comes round."""
+        """Write pending frames and acknowledgements now. Otherwise the loop writes them in its next iteration."""
 
     def stop(self, last: Frame | None = None, drain_s: float = 2.0) -> None:
         """Send what is queued, then `last`, wait up to `drain_s` for acknowledgements, and disconnect.
 
-        The will is not said, unless an acknowledgement is missing: then `last` may not have come through.
+        The broker publishes the will only if an acknowledgement is missing, because `last` may then be lost.
         """

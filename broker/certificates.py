@@ -1,9 +1,9 @@
-"""A certificate authority for a bench: who is trusted, the broker's certificate, and one for each identity.
+"""A certificate authority for a test bench. It issues the broker's certificate and one for each identity.
 
-Files, below one directory: `ca/` with two authorities, which stay there, and a folder for each identity
-(`broker`, `resource_manager`, `node_agent/hpc-1`) with `ca.pem`, `cert.pem` and `key.pem`, for its owner.
-The common name of a certificate is the identity's name, by which the broker's ACL knows it. Foreign clients, the
-guests, have an authority of their own, so that no listener but theirs lets them in.
+All files are below one directory. `ca/` holds two authorities and is never handed out. Each identity (`broker`,
+`resource_manager`, `node_agent/hpc-1`) has a folder for its owner, with `ca.pem`, `cert.pem` and `key.pem`.
+A certificate's common name is the identity's name in the broker's ACL. Third-party clients (guests) have their
+own authority, so that only their own listener accepts them.
 """
 
 import ipaddress
@@ -30,19 +30,19 @@ from broker.access import GUESTS, Principal
 from broker.files import put
 
 CA_FILE: Final = "ca.pem"
-"""The authority of the broker, of components and of people, which all trust."""
+"""The authority that signs for the broker, components and people. All clients trust it."""
 GUESTS_FILE: Final = "guests.pem"
-"""The authority of foreign clients, which the broker trusts on their listener."""
+"""The authority that signs for guests. The broker trusts it on their listener."""
 BROKER: Final = "broker"
 """Folder of the broker's own certificate."""
 CA_DAYS: Final = 3650
 DAYS: Final = 397
-"""A little over a year, the most that is usual for certificates."""
+"""A little over a year: the longest usual lifetime of a certificate."""
 CLOCK_SKEW: Final = timedelta(days=1)
-"""Certificates are valid from so long ago, since a vehicle's clock may be slow."""
+"""Certificates are backdated by this much, because a vehicle's clock may be slow."""
 _HOST: Final = re.compile(r"[!-~]+")
 NAME_MAX: Final = 64
-"""Characters of a certificate's common name, by X.520."""
+"""The maximum length of a certificate's common name in characters, according to X.520."""
 
 
 class CertificateError(ValueError):
@@ -57,7 +57,7 @@ class Issued:
     folder: Path
     begin: datetime
     until: datetime
-    """From when to when it is valid; UTC."""
+    """The certificate is valid from `begin` to `until`, both in UTC."""
     hosts: tuple[str, ...] = ()
     """Names and addresses under which a broker is reached."""
 
@@ -93,7 +93,7 @@ class _Authority:
         put(self.file, self._certify(self._key, self._name, self._now + timedelta(days=CA_DAYS)), 0o644)
 
     def sign(self, key: EllipticCurvePrivateKey, name: str, until: datetime, hosts: Sequence[str]) -> bytes:
-        """A certificate for `name`: of a server if it has hosts, else of a client."""
+        """Sign a certificate for `name`: a server certificate if there are hosts, else a client certificate."""
         use = ExtendedKeyUsageOID.SERVER_AUTH if hosts else ExtendedKeyUsageOID.CLIENT_AUTH
         issuer = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
         names = [x509.SubjectAlternativeName(map(_general_name, hosts))] if hosts else []
@@ -134,12 +134,12 @@ class BenchAuthority:
         return (self.directory / name / "cert.pem").exists()
 
     def issue(self, principal: Principal, days: int = DAYS, *, force: bool = False) -> Issued:
-        """Make key and certificate of an identity. Raises CertificateError when it has one, unless forced."""
+        """Make an identity's key and certificate. Raises CertificateError if it has one, unless `force`."""
         authority = self._guests if principal.kind in GUESTS else self._ours
         return self._issue(authority, str(principal), days, force=force)
 
     def issue_broker(self, hosts: Sequence[str], days: int = DAYS, *, force: bool = False) -> Issued:
-        """Make those of the broker, for these names and addresses. Raises CertificateError."""
+        """Make the broker's key and certificate for these host names and addresses. Raises CertificateError."""
         issued = self._issue(self._ours, BROKER, days, hosts, force=force)
         put(issued.folder / GUESTS_FILE, self._guests.file.read_bytes(), 0o644)
         return issued
@@ -166,7 +166,7 @@ class BenchAuthority:
             folder.mkdir(parents=True, exist_ok=True)
             put(folder / "key.pem", _private(key), 0o600)
             put(folder / "cert.pem", certificate, 0o644)
-            put(folder / CA_FILE, self._ours.file.read_bytes(), 0o644)  # by which all know the broker
+            put(folder / CA_FILE, self._ours.file.read_bytes(), 0o644)  # to verify the broker
         except OSError as error:
             raise CertificateError(f"cannot write the certificate of {name}: {error}") from error
         return Issued(name, folder, self._now - CLOCK_SKEW, until, tuple(hosts))
@@ -217,7 +217,7 @@ def _load_key(file: Path) -> EllipticCurvePrivateKey:
 
 
 def read_certificate(file: Path) -> Issued:
-    """What a certificate says. Raises CertificateError."""
+    """Read a certificate file. Raises CertificateError."""
     try:
         certificate = x509.load_pem_x509_certificate(file.read_bytes())
         (name,) = certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)

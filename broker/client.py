@@ -1,4 +1,4 @@
-"""The bus on MQTT 5: keeps one client connected, and its frames and deliveries in order and in bounds."""
+"""The bus on MQTT 5. It keeps one client connected, keeps messages in order, and limits the queues."""
 
 import asyncio
 import contextlib
@@ -23,15 +23,15 @@ from schemas.codec import Frame
 _log = logging.getLogger(__name__)
 
 LOOK_S: Final = 0.5
-"""How long to look for a second instance, which may be slow to speak."""
+"""How long to watch for a second instance, which may be slow to publish."""
 DRAINED_S: Final = 0.005
-"""How often an ending client looks whether all was acknowledged."""
+"""How often a stopping client checks whether all frames are acknowledged."""
 
 
 class MqttBus:
-    """A `Bus` on a real broker. See there for what its methods promise.
+    """A `Bus` on a real broker. `Bus` documents the methods.
 
-    The loop of the process serves it, and calls `deliver`. Raises ValueError for TLS files that cannot be used.
+    It runs on the process's event loop, which calls `deliver`. Raises ValueError for unusable TLS files.
     """
 
     def __init__(self, options: BrokerOptions, identity: Identity, deliver: Deliver) -> None:
@@ -51,7 +51,7 @@ class MqttBus:
         self._life: asyncio.Task[None] | None = None
 
     def start(self) -> None:
-        """Begin to connect in the background; once."""
+        """Start to connect in the background. Call this only once."""
 
         def begin() -> None:
             self._life = loop().create_task(self._live())
@@ -73,14 +73,14 @@ class MqttBus:
             on_loop(acknowledge)
 
     def flush(self) -> None:
-        """Write now what was published and acknowledged."""
+        """Write pending frames and acknowledgements now."""
         if (connection := self._connection) is not None:
             on_loop(connection.flush)
 
     def stop(self, last: Frame | None = None, drain_s: float = 2.0) -> None:
-        """Drain, say `last`, and leave; if the broker did not acknowledge all in time, it says the will.
+        """Send the queue and `last`, then disconnect. Do not call this on the event loop.
 
-        Not to be called on the loop.
+        The broker publishes the will if it did not acknowledge everything in time.
         """
         asyncio.run_coroutine_threadsafe(self._leave(last, drain_s), loop()).result()
 
@@ -110,7 +110,7 @@ class MqttBus:
             self._life.cancel()
 
     async def _live(self) -> None:
-        """Stay connected, until the broker refuses us for good."""
+        """Stay connected until a fatal error occurs."""
         while True:
             end, granted_at = await self.connect_once()
             now = time.monotonic()
@@ -132,9 +132,9 @@ class MqttBus:
             await asyncio.sleep(self._backoff.pause(now - granted_at if granted_at is not None else 0.0))
 
     async def connect_once(self) -> tuple[End, float | None]:
-        """Connect once, and serve the connection to its end. Returns why, and when it was granted, if it was.
+        """Connect once and run until the connection ends. Returns why it ended, and when it was granted (or None).
 
-        The members of a cluster are tried in turn, until one grants the connection.
+        Tries the members of a cluster in turn, until one grants the connection or an error is fatal.
         """
         for member in self._options.members:
             end, granted_at = await self._serve(member)
@@ -150,7 +150,7 @@ class MqttBus:
         try:
             await self._open(options, connection)
             end = await connection.ended
-        except Exception as error:  # noqa: BLE001 - of whatever kind, the next try may do
+        except Exception as error:  # noqa: BLE001 - after any error, the next attempt may succeed
             _log.debug("no connection to %s", options, exc_info=True)
             end = refused(options, error) or End(
                 f"cannot reach the broker {options}: {error}", unanswered=isinstance(error, ConnectionError)
@@ -159,21 +159,21 @@ class MqttBus:
             self._connection = None
             connection.finish(End("stopped"))
             self.counts.dropped_out += self._sending.connection_lost()
-        if self._tls is not None and end.unanswered:  # perhaps for our certificate
+        if self._tls is not None and end.unanswered:  # perhaps the broker refused our certificate
             why = await apart(partial(ask_why, options.host, options.port, self._tls, LOOK_S))
             end = refused(options, why) or end
         return end, connection.granted_at
 
     async def _open(self, options: BrokerOptions, connection: Connection) -> None:
-        """Raises OSError. For each connection the files are read anew: a renewed certificate needs no restart."""
-        with contextlib.suppress(ValueError):  # half copied: what was read before may still do
+        """Raises OSError. Rereads the TLS files each time, so a renewed certificate needs no restart."""
+        with contextlib.suppress(ValueError):  # the files may be half copied: keep the previous context
             self._tls = options.tls.context() if options.tls else None
         dialled = asyncio.ensure_future(
             apart(partial(socket.create_connection, (options.host, options.port), options.connect_timeout_s))
         )
         try:
             opened = await asyncio.shield(dialled)
-        except asyncio.CancelledError:  # nobody will use what is opened yet
+        except asyncio.CancelledError:  # the socket may still open, but nobody will use it
             dialled.add_done_callback(_close)
             raise
         await loop().create_connection(
@@ -185,7 +185,7 @@ class MqttBus:
         )
 
     async def _another_speaks_for_us(self) -> bool:
-        """Look under another client id at what we said last; see `broker.takeover`."""
+        """Check under another client id whether a second instance publishes as us; see `broker.takeover`."""
         wanted = self._takeover.subscription
         if wanted is None:
             return False

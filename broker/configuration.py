@@ -1,4 +1,4 @@
-"""Mosquitto's configuration, as text. Its defaults lose messages without a word, so most lines are about that."""
+"""Mosquitto's configuration as text. Its defaults lose messages silently, and most lines here prevent that."""
 
 import ipaddress
 from dataclasses import dataclass
@@ -9,24 +9,24 @@ from broker.options import BrokerOptions
 from schemas.codec import MESSAGE_BYTES_MAX
 
 PACKET_MAX: Final = MESSAGE_BYTES_MAX + 16 * 1024
-"""Bytes of a packet: the largest message, its topic, others' properties. Whoever sends more is disconnected."""
+"""Packet limit in bytes: message, topic and third-party properties. A client that sends more is disconnected."""
 OPEN_PACKET_MAX: Final = 1024 * 1024 + 16 * 1024
-"""The same where everybody may do everything: a MiB of garbage comes through, and is seen in the dead letters."""
+"""The limit without access control. A MiB of garbage passes the broker and appears in the dead letters."""
 QUEUE_BYTES_MAX: Final = 32 * 1024 * 1024
 """Per client."""
 MEMORY_MAX: Final = 256 * 1024 * 1024
-"""Bytes of Mosquitto's heap, with all that is retained or waits, and so of the file that it saves them in. Whoever
-sends what has no room is disconnected. Of QoS 0 for one who reads slowly it bounds nothing else."""
+"""Limit in bytes of Mosquitto's heap, and so of its database file. It includes retained and queued messages.
+A client whose message does not fit is disconnected. Nothing else limits the QoS 0 backlog of a slow subscriber."""
 CONNECTIONS_MAX: Final = 1000
-"""Per listener, silent ones included: guests cannot take those of components."""
+"""Per listener, including idle connections. So guests cannot use up the connections of components."""
 
 
 @dataclass(frozen=True)
 class ServerTls:
-    """Files for TLS at the broker. `require_certificate` makes it mutual; the common name is the user name.
+    """The broker's TLS files. With `require_certificate`, TLS is mutual and the common name is the user name.
 
-    For `guests` the whole subject is, such as `CN=application/hpc-1`: another name than any of ours, whatever
-    their authority signs (`broker.access.GUEST`).
+    For `guests` the user name is the whole subject, such as `CN=application/hpc-1`. So it never equals one of our
+    names, whatever their authority signs (`broker.access.GUEST`).
     """
 
     ca_file: Path
@@ -36,7 +36,7 @@ class ServerTls:
     guests: bool = False
 
     def lines(self) -> list[str]:
-        """What follows the line of a listener."""
+        """The configuration lines that follow a `listener` line."""
         mutual = "true" if self.require_certificate else "false"
         return [
             f"cafile {self.ca_file}",
@@ -49,10 +49,10 @@ class ServerTls:
 
 @dataclass(frozen=True)
 class MosquittoConfiguration:
-    """One listener and its rules; understood by Mosquitto 2.0.11 (Debian 12) and 2.0.21 (Debian 13) alike.
+    """One listener and its rules. Works with Mosquitto 2.0.11 (Debian 12) and 2.0.21 (Debian 13).
 
-    Without a password file or certificates of its clients everybody may do everything, which is allowed on
-    loopback only. Raises ValueError otherwise.
+    Without a password file or client certificates, every client may do everything. That is allowed only on
+    loopback. Raises ValueError for any other address.
     """
 
     port: int = 1883
@@ -61,7 +61,7 @@ class MosquittoConfiguration:
     acl_file: Path | None = None
     tls: ServerTls | None = None
     extra: tuple[str, ...] = ()
-    """Further lines, for what has no field here: a bridge, a plugin."""
+    """More lines, for settings that have no field here, such as a bridge or a plugin."""
 
     def __post_init__(self) -> None:
         if self._anonymous and not is_loopback(self.bind):
@@ -75,7 +75,7 @@ class MosquittoConfiguration:
         return self.password_file is None and not (self.tls and self.tls.require_certificate)
 
     def text(self, data_dir: Path, user: str | None = None) -> str:
-        """The lines of mosquitto.conf. `user` is whom Mosquitto becomes when root starts it."""
+        """The text of mosquitto.conf. Mosquitto switches to `user` when root starts it."""
         given = {
             "persistence_location": f"{data_dir}/",
             "user": user,
@@ -98,19 +98,19 @@ class MosquittoConfiguration:
 
 
 _STORE: Final = (
-    # The default saves every 1800 s, and a killed broker forgets all since.
+    # The default saves every 1800 s, and a killed broker loses everything since the last save.
     "persistence true",
     "autosave_interval 10",
-    # The default drops what is above 1000 messages although it acknowledged them.
+    # By default the broker queues only 1000 messages. It drops the rest, although it acknowledged them.
     "max_queued_messages 100000",
     f"max_queued_bytes {QUEUE_BYTES_MAX}",
     f"max_inflight_messages {BrokerOptions.receive_maximum}",
-    # Later than any session of ours expires by itself; it is for the 3.1.1 clients of others.
+    # This is for third-party MQTT 3.1.1 clients. Our own sessions expire earlier by themselves.
     "persistent_client_expiration 7d",
     f"memory_limit {MEMORY_MAX}",
 )
 _LOG: Final = (
-    # Unbuffered, and without the notice of each save; the parent gives the file.
+    # Unbuffered, and without a line for each save. The parent process redirects stderr to the log file.
     "log_dest stderr",
     "log_type error",
     "log_type warning",

@@ -1,4 +1,4 @@
-"""One connection to the broker, from CONNECT to its end. All that components say and hear goes through here."""
+"""One connection to the broker, from CONNECT to its end. Components publish and receive only through it."""
 
 import asyncio
 import logging
@@ -21,32 +21,32 @@ from broker.window import SUBSCRIPTION_ID, SendQueue
 _log = logging.getLogger(__name__)
 
 READ_BYTES: Final = 64 * 1024
-"""Read at once. If so much waited, more is likely to wait, and not all of it can be handled."""
+"""The size of one read. A full read means that more data is probably waiting, and that we cannot handle it all."""
 GATHER_S: Final = 0.005
 GATHER_AFTER: Final = 100
-"""After so many messages of QoS 0 in a row, each within `GATHER_S`, more gather in the socket for that long.
+"""After this many QoS 0 messages in a row, each within `GATHER_S` of the last, reading pauses for `GATHER_S`.
 
-To wake up for each of them would be a fifth of all the work.
+The next messages are then read together. Waking up for each one would be a fifth of all the work.
 """
 REFUSED_MAX: Final = 100
-"""Topics that are remembered as refused, and told once in the log."""
+"""The maximum number of refused topics that are remembered. Each is logged once."""
 LEAVE_S: Final = 1.0
-"""How long the last words may take to be written."""
+"""How long writing the last packets may take."""
 
 _SESSION_TAKEN_OVER: Final = 0x8E
 _UNSUPPORTED_PROTOCOL: Final = 0x84
 _WITH_WILL: Final = b"\x04"
-# What trying again does not mend: a CONNACK that refuses protocol, client id, password, permission or will.
+# A retry cannot help when a CONNACK refuses the protocol, client id, password, permission or will.
 _FATAL_CONNACKS: Final = frozenset({_UNSUPPORTED_PROTOCOL, 0x85, 0x86, 0x87, 0x8A, 0x8C, 0x90, 0x99, 0x9A, 0x9B})
 _FATAL_DISCONNECTS: Final = frozenset({0x87, _SESSION_TAKEN_OVER})
 
 _buffer: Final = memoryview(bytearray(READ_BYTES))
-"""What is read is taken out at once, so one will do for all connections."""
+"""All connections share one buffer, because the data is copied out right after each read."""
 
 
 @dataclass(frozen=True)
 class End:
-    """Why a connection ended; `silent`: the broker closed it without a word, `unanswered`: even before CONNACK."""
+    """Why a connection ended. If the broker gave no reason, it is `silent` after CONNACK, `unanswered` before."""
 
     reason: str
     fatal: bool = False
@@ -56,13 +56,13 @@ class End:
 
 
 def refused(options: BrokerOptions, error: BaseException | None) -> End | None:
-    """The end for a certificate that the broker does not accept; None when this error is about something else."""
+    """The `End` for a certificate that the broker refuses, or None if the error has another cause."""
     why = tls_trouble(error)
     return End(f"the broker {options} refuses us: {why}") if why else None
 
 
 class Connection(asyncio.BufferedProtocol):
-    """Greets the broker, hands over what comes, and sends what is queued. All happens on the loop."""
+    """Does the MQTT handshake, delivers received messages, and sends queued frames. Runs on the event loop."""
 
     def __init__(
         self,
@@ -75,9 +75,9 @@ class Connection(asyncio.BufferedProtocol):
     ) -> None:
         self.number = number
         self.ended: asyncio.Future[End] = asyncio.get_running_loop().create_future()
-        """Done when it is over, by whichever side; nothing works after that."""
+        """Done when either side ends the connection. The connection is unusable after that."""
         self.granted_at: float | None = None
-        """When the broker had granted all subscriptions, on the monotonic clock; None: it has not."""
+        """When the broker granted all subscriptions, on the monotonic clock. None until then."""
         self._options = options
         self._identity = identity
         self._sending = sending
@@ -98,7 +98,7 @@ class Connection(asyncio.BufferedProtocol):
         self._transport: asyncio.Transport | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Say CONNECT."""
+        """Send CONNECT."""
         self._transport = cast("asyncio.Transport", transport)
         options, identity = self._options, self._identity
         self._say(
@@ -113,12 +113,12 @@ class Connection(asyncio.BufferedProtocol):
         self._timer = self._loop.call_later(options.connect_timeout_s, self._look_after)
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        """Where to read to."""
+        """The buffer to read into."""
         del sizehint
         return _buffer
 
     def buffer_updated(self, nbytes: int) -> None:
-        """Take what was read. Nonsense costs the connection, and no more."""
+        """Handle the bytes that were read. Invalid data ends this connection and has no other effect."""
         self._lives = True
         try:
             for each in self._sieve.sift(bytes(_buffer[:nbytes]), more_waits=nbytes == READ_BYTES):
@@ -151,17 +151,17 @@ class Connection(asyncio.BufferedProtocol):
         self._congested = True
 
     def resume_writing(self) -> None:
-        """It caught up."""
+        """The broker has caught up."""
         self._congested = False
         self.write()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """It broke, or was closed without a word."""
+        """The connection broke, or was closed without a DISCONNECT."""
         text = f"the connection to the broker {self._options} broke: {exc or 'closed'}"
         self.finish(refused(self._options, exc) or End(text, silent=self._answered, unanswered=not self._answered))
 
     def write(self) -> None:
-        """Send from the queue what the window and the socket have room for."""
+        """Send queued frames while the window and the socket have room."""
         while (
             self.granted_at and not self._congested and not self.ended.done() and (taken := self._sending.take())
         ):
@@ -176,13 +176,13 @@ class Connection(asyncio.BufferedProtocol):
             self._say(packets.packet(packets.PUBACK, packets.short(packet_id)))
 
     def leave(self, *, with_will: bool) -> None:
-        """Say DISCONNECT, after which the broker keeps back the will or, if asked, publishes it at once."""
+        """Send DISCONNECT. The broker then discards the will, or publishes it at once if `with_will`."""
         self._say(packets.packet(packets.DISCONNECT, _WITH_WILL if with_will else b""))
         self.flush()
         self.finish(End("left"), LEAVE_S)
 
     def finish(self, end: End, within_s: float = 0.0) -> None:
-        """Close it, if it is open; what was said has so long to go out. Without DISCONNECT the will is said."""
+        """Close if open, with `within_s` to finish writing. Without DISCONNECT the broker publishes the will."""
         if self.ended.done():
             return
         self.ended.set_result(end)
@@ -192,19 +192,19 @@ class Connection(asyncio.BufferedProtocol):
             self._loop.call_later(within_s, self._transport.abort)
 
     def _say(self, packet: bytes) -> None:
-        """Send this, in one piece with what else is said before the loop comes round."""
+        """Buffer a packet. All packets of one loop iteration are written together."""
         if not self._said:
             self._loop.call_soon(self.flush)
         self._said.append(packet)
 
     def flush(self) -> None:
-        """Write what was said so far, in one piece."""
+        """Write all buffered packets together."""
         said, self._said = self._said, []
         if said and self._transport is not None and not self.ended.done():
             self._transport.write(b"".join(said))
 
     def _look_after(self) -> None:
-        """Leave a broker that has been silent since the last time, and ask it for a sign of life."""
+        """Disconnect if the handshake is unfinished or nothing arrived since the last check. Otherwise ping."""
         if self.granted_at is None or not self._lives:
             self.finish(End(f"no answer from the broker {self._options}"))
             return
@@ -217,7 +217,7 @@ class Connection(asyncio.BufferedProtocol):
         if message.packet_id:
             self._unacknowledged.add(message.packet_id)
         topic = self._prefix.strip(message.topic.decode())
-        if topic is None:  # an older prefix, whose subscriptions the session still has
+        if topic is None:  # the session still has subscriptions with an older prefix
             self.ack(message.packet_id)
             return
         self._counts.received += 1
@@ -225,7 +225,7 @@ class Connection(asyncio.BufferedProtocol):
         self._deliver(Delivery(topic, message.payload, retained, qos, self.number, message.packet_id))
 
     def _heed(self, kind: int, body: bytes) -> None:
-        """Take a packet that is no message. Raises ValueError and LookupError for nonsense."""
+        """Handle a packet other than PUBLISH. Raises ValueError or LookupError for an invalid packet."""
         match kind:
             case packets.CONNACK:
                 self._welcomed(body)
@@ -241,7 +241,7 @@ class Connection(asyncio.BufferedProtocol):
                 raise ValueError(f"packet {kind:#x}")
 
     def _welcomed(self, body: bytes) -> None:
-        code = body[1] if len(body) > 2 else _UNSUPPORTED_PROTOCOL  # older ones answer in their own way
+        code = body[1] if len(body) > 2 else _UNSUPPORTED_PROTOCOL  # older brokers send a shorter CONNACK
         if code >= REFUSED_FROM:
             why = reason_text(PacketTypes.CONNACK, code)
             text = f"the broker {self._options} refuses client {self._identity.client_id}: {why}"
@@ -281,7 +281,7 @@ class Connection(asyncio.BufferedProtocol):
         self._begin()
 
     def _begin(self) -> None:
-        """The broker knows us, and has granted all that we asked for."""
+        """Start normal operation: the broker has accepted the client and granted all subscriptions."""
         counts, promises = self._counts, self._promises
         self.granted_at = time.monotonic()
         counts.connections += 1
@@ -313,7 +313,7 @@ class Connection(asyncio.BufferedProtocol):
             _log.error("the broker does not let %s publish on %s: %s", self._identity.client_id, topic, why)
 
     def _refuse_birth(self, why: str) -> None:
-        """The broker does not let us say who we are, so we are not who it knows."""
+        """The broker refused our birth message. End for good: its access rules do not match our identity."""
         who = self._identity.principal or self._identity.client_id
         topic = self._identity.birth.topic if self._identity.birth else ""
         text = (

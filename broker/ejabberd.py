@@ -1,6 +1,6 @@
-"""The access rules for ejabberd, another broker, which uses all processors where Mosquitto uses one.
+"""The access rules for ejabberd, an alternative broker. It uses all processors, while Mosquitto uses one.
 
-Its users are XMPP names: without `/`, and in lower case. So `node_agent/HPC-1` is the user `node_agent+hpc-1`.
+Its user names are XMPP names: lower case and without `/`. So `node_agent/HPC-1` is the user `node_agent+hpc-1`.
 """
 
 import json
@@ -18,9 +18,9 @@ def user_of(identity: str) -> str:
 
 
 def ejabberd_text(principals: Iterable[Principal], topic_prefix: str = "") -> str:
-    """A file for ejabberd's `include_config_file`, with all of `mod_mqtt`. Whoever is not named may do nothing.
+    """A file for ejabberd's `include_config_file`, with all of `mod_mqtt`. Unlisted users have no rights.
 
-    Raises ValueError for two identities that would be one user.
+    Raises ValueError if two identities map to the same user.
     """
     prefix, users = TopicPrefix(topic_prefix), dict[str, Principal]()
     said, heard = defaultdict[str, list[dict[str, str]]](list), defaultdict[str, list[dict[str, str]]](list)
@@ -33,15 +33,15 @@ def ejabberd_text(principals: Iterable[Principal], topic_prefix: str = "") -> st
         for topic in spelled_out(principal, principals):
             said[prefix.add(topic)].append({"allow": user})
         wanted = rights_of(principal).subscribe
-        if principal.kind in OBSERVERS:  # a subscription that takes in more than is allowed is refused
+        if principal.kind in OBSERVERS:  # ejabberd refuses a subscription that is wider than the rights
             wanted = ("#", *(topic for topic in wanted if topic.startswith("$")))
         for topic in wanted:
             heard[prefix.add(topic)].append({"allow": user})
-    # JSON is YAML in which every name is quoted: ejabberd takes no others for topics.
+    # ejabberd accepts only quoted names as topics. JSON is valid YAML and quotes every name.
     module = {
         "access_publish": said,
         "access_subscribe": heard,
-        "match_retained_limit": "infinity",  # else 1,000: a late one would not learn all states
+        "match_retained_limit": "infinity",  # with the default of 1,000, a late subscriber would miss states
         "max_queue": BrokerOptions.queue_frames,
         "session_expiry": "1 day",
     }

@@ -1,4 +1,4 @@
-"""Files of certificates and brokers: each put in place whole, and still for whom it was given to."""
+"""Writes the files of certificates and brokers atomically, and keeps their owners."""
 
 import os
 import pwd
@@ -7,10 +7,10 @@ from pathlib import Path
 
 
 def put(file: Path, content: bytes, mode: int, owner: str | None = None) -> None:
-    """Put the whole file in place at once; nobody else may ever read a secret one.
+    """Replace the file atomically. Other users can never read a secret file, even while it is written.
 
-    Written by root, it stays theirs who had it, such as the user of a container. What was root's, or is new, is
-    given to `owner`. Raises OSError, and KeyError when there is no such user.
+    When root writes, the file keeps its owner, such as a container's user. A file that is new or was root's goes
+    to `owner`. Raises OSError, and KeyError if that user does not exist.
     """
     descriptor, name = tempfile.mkstemp(dir=file.parent, prefix=f".{file.name}-")  # with mode 0600
     new = Path(name)
@@ -22,7 +22,7 @@ def put(file: Path, content: bytes, mode: int, owner: str | None = None) -> None
             os.chown(new, file.stat().st_uid, file.stat().st_gid)
         give(new, owner)
         new.replace(file)
-    except BaseException:  # a full disk: nothing half done, maybe secret, stays
+    except BaseException:  # such as a full disk: leave no partial file, which may hold a secret
         new.unlink(missing_ok=True)
         raise
 

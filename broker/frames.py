@@ -1,4 +1,4 @@
-"""What a frame may be, and which filters it matches."""
+"""Frame validation, topic filter matching, and topic prefixes."""
 
 from dataclasses import dataclass
 from typing import Final
@@ -10,7 +10,7 @@ TOPIC_BYTES_MAX: Final = 65_535
 
 
 def check_frame(frame: Frame, packet_max: int | None) -> None:
-    """Raise ValueError for a frame that no broker takes, or that this one (`packet_max`, bytes) does not."""
+    """Raise ValueError for a frame with an invalid topic or QoS, or above the limit `packet_max` (bytes)."""
     topic = frame.topic
     if not topic or "+" in topic or "#" in topic or "\0" in topic:
         raise ValueError(f"{topic!r} is no topic to publish on")
@@ -23,7 +23,7 @@ def check_frame(frame: Frame, packet_max: int | None) -> None:
 
 
 def matches(pattern: str, topic: str) -> bool:
-    """Whether an MQTT subscription filter takes a topic. Wildcards do not reach topics that start with `$`."""
+    """Whether an MQTT filter matches a topic. A leading wildcard does not match topics that start with `$`."""
     wanted, levels = pattern.split("/"), topic.split("/")
     if topic.startswith("$") and wanted[0] in ("+", "#"):
         return False
@@ -37,7 +37,7 @@ def matches(pattern: str, topic: str) -> bool:
 
 @dataclass(frozen=True)
 class TopicPrefix:
-    """What goes before every topic, so that several vehicles share a broker; "": nothing.
+    """The prefix of every topic, so that several vehicles can share a broker. It may be empty.
 
     The broker's own topics begin with `$`, and have no prefix.
     """
@@ -53,7 +53,7 @@ class TopicPrefix:
         return Frame(self.add(frame.topic), frame.payload, frame.qos, frame.retain) if self.text else frame
 
     def strip(self, topic: str) -> str | None:
-        """A topic as components know it; None when it lies outside of the prefix and is none of ours."""
+        """The topic without the prefix, or None if the topic is not below the prefix."""
         if not self.text or topic.startswith("$"):
             return topic
         start = f"{self.text}/"

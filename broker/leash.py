@@ -1,7 +1,7 @@
-"""Becomes another program that ends with its parent; run as a script, in place of that program.
+"""A script that replaces itself with another program, and makes that program end when its parent ends.
 
-`leash.py PARENT_PID USER_ID GROUP_ID PROGRAM ARGUMENT...`. The kernel forgets the wish to end with the parent when
-a process changes its user, so the user is changed first, here.
+Usage: `leash.py PARENT_PID USER_ID GROUP_ID PROGRAM ARGUMENT...`. The kernel clears the parent-death signal when
+a process changes its user. So this script changes the user first.
 """
 
 import ctypes
@@ -13,7 +13,7 @@ from typing import Final
 
 PR_SET_PDEATHSIG: Final = 1
 FILES: Final = 16_384
-"""Open files that the program may have: usual are 1024, which as many silent connections use up."""
+"""The program's limit of open files. The usual limit is 1024, which 1024 idle connections would use up."""
 
 
 def main(parent: int, user: int, group: int, command: list[str]) -> None:
@@ -27,7 +27,7 @@ def main(parent: int, user: int, group: int, command: list[str]) -> None:
         os.setuid(user)
     ctypes.CDLL(None, use_errno=True).prctl(PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
     if os.getppid() == parent:
-        os.execv(command[0], command)  # noqa: S606 - there is no shell, and none is wanted
+        os.execv(command[0], command)  # noqa: S606 - runs without a shell on purpose
 
 
 if __name__ == "__main__":

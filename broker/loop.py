@@ -1,4 +1,4 @@
-"""The one loop of a process: it serves all connections and components, one thing after the other."""
+"""The single event loop of a process. It runs all connections and components, one task at a time."""
 
 import asyncio
 import contextlib
@@ -20,11 +20,11 @@ IDLE_S: Final = 2.0
 
 _beginning = threading.Lock()
 _idle: list[queue.SimpleQueue[Callable[[], None]]] = []
-"""Where such threads wait."""
+"""The work queues of the idle threads."""
 
 
 def loop() -> asyncio.AbstractEventLoop:
-    """It has a thread of its own, from the first call until the process ends."""
+    """The event loop. It runs in its own thread, from the first call until the process ends."""
     with _beginning:
         return _begun()
 
@@ -41,7 +41,7 @@ def _serve(begun: asyncio.AbstractEventLoop) -> None:
         try:
             begun.run_forever()
         except BaseException:  # noqa: BLE001 - logged
-            # Whatever tried to end this thread: a process that looks alive and does nothing is worse.
+            # Continue after any exception. Otherwise the process would look alive but do nothing.
             _log.exception("the loop failed and goes on")
 
 
@@ -50,7 +50,7 @@ def _is_here() -> bool:
 
 
 def soon(work: Callable[..., object], *given: object) -> None:
-    """Let the loop do this after what it has to do already; from any thread. It must not block."""
+    """Schedule `work` on the loop, after the pending work. Thread-safe. `work` must not block."""
     if _is_here():
         _begun().call_soon(work, *given)
     else:
@@ -58,7 +58,7 @@ def soon(work: Callable[..., object], *given: object) -> None:
 
 
 def on_loop(work: Callable[[], T], within_s: float | None = None) -> T:
-    """What `work` returns, or raises, when the loop does it; from any thread. Raises TimeoutError."""
+    """Run `work` on the loop and pass on its result or exception. Thread-safe. Raises TimeoutError."""
     if _is_here():
         return work()
 
@@ -69,7 +69,7 @@ def on_loop(work: Callable[[], T], within_s: float | None = None) -> T:
 
 
 async def apart(work: Callable[[], T]) -> T:
-    """What blocking work returns, done in another thread."""
+    """Run blocking work in another thread and return its result."""
     done: Future[T] = Future()
     done.set_running_or_notify_cancel()
 
@@ -84,7 +84,7 @@ async def apart(work: Callable[[], T]) -> T:
 
 
 def in_thread(work: Callable[[], None]) -> None:
-    """Begin blocking work at once, in an idle thread or a new one. It does not keep the process from ending."""
+    """Start blocking work at once, in an idle or new thread. The thread does not delay the process's exit."""
     try:
         tray = _idle.pop()
     except IndexError:
@@ -99,6 +99,6 @@ def _work(tray: queue.SimpleQueue[Callable[[], None]]) -> None:
             tray.get(timeout=IDLE_S)()
             _idle.append(tray)
         except queue.Empty:
-            with contextlib.suppress(ValueError):  # it was just taken, so work is about to come
+            with contextlib.suppress(ValueError):  # a caller just took this queue, so work is about to arrive
                 _idle.remove(tray)
                 return

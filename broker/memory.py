@@ -1,7 +1,7 @@
-"""The in-process twin of the client and, from `memory_broker`, of the broker: the same promises, without waiting.
+"""The in-process twin of the client and (from `memory_broker`) of the broker. Same guarantees, but no waiting.
 
-All that a call causes has happened when it returns, in an order that depends on nothing else; so a simulator can
-run components on it, and hold back, lose or reorder what their `deliver` is given.
+All effects of a call happen before it returns, in a deterministic order. So a simulator can run components on
+it, and can delay, drop or reorder the events for their `deliver`.
 """
 
 from broker.bus import BusCounts, Connected, Deliver, Delivery, Disconnected, Identity, Subscription
@@ -15,7 +15,7 @@ __all__ = ["MemoryBroker", "MemoryBus"]
 
 
 class MemoryBus:
-    """A `Bus` on a `MemoryBroker`. See there for what its methods promise."""
+    """A `Bus` on a `MemoryBroker`. `Bus` documents the methods."""
 
     def __init__(
         self,
@@ -74,7 +74,7 @@ class MemoryBus:
         """Nothing waits to be written here."""
 
     def stop(self, last: Frame | None = None, drain_s: float = 2.0) -> None:
-        """Say `last` and leave, without waiting; with frames unacknowledged the broker says the will."""
+        """Publish `last` and disconnect at once. If frames are unacknowledged, the broker publishes the will."""
         with self._broker.turn():
             if self._ended:
                 return
@@ -85,7 +85,7 @@ class MemoryBus:
             self._end()
 
     def accepted(self) -> None:
-        """The broker took the connection; for `MemoryBroker`, like what follows."""
+        """The broker accepted the connection. `MemoryBroker` calls this method and the public ones below."""
         self._connected = True
         self.connection += 1
 
@@ -101,7 +101,7 @@ class MemoryBus:
         self._write()
 
     def receive(self, frame: Frame, packet_id: int = 0) -> None:
-        """A message came; without packet id for QoS 0."""
+        """Receive a message. A QoS 0 message has no packet id."""
         topic = self._prefix.strip(frame.topic)
         if topic is None:
             self._broker.acknowledge(self.identity.client_id, packet_id)

@@ -1,4 +1,4 @@
-"""The in-process twin of a broker: retained messages, sessions, wills, routing, and the faults of all these."""
+"""The in-process twin of a broker: retained messages, sessions, wills, routing, and simulated faults."""
 
 import threading
 from collections import deque
@@ -17,12 +17,12 @@ if TYPE_CHECKING:
 
 RECEIVE_MAXIMUM: Final = 100
 SESSION_MAX: Final = 100_000
-"""Messages that wait for one client; more are lost, as at a real broker."""
+"""The maximum number of queued messages per client. Further ones are lost, as at a real broker."""
 
 
 @dataclass
 class _Session:
-    """What the broker knows of a client: subscriptions, what waits for it, and what it has not acknowledged."""
+    """A client's session: its subscriptions, its queued messages, and its unacknowledged messages."""
 
     client_id: str
     subscriptions: tuple[Subscription, ...] = ()
@@ -31,12 +31,12 @@ class _Session:
     last_packet_id: int = 0
 
     def interrupted(self) -> None:
-        """Put first, to be delivered again, what was delivered and not acknowledged."""
+        """Put the unacknowledged messages at the front of the queue, to deliver them again."""
         self.waiting.extendleft(reversed(self.unacknowledged.values()))
         self.unacknowledged.clear()
 
     def next(self) -> tuple[int, Frame] | None:
-        """What may be delivered now, under a new packet id."""
+        """The next frame with a new packet id, or None if no frame may be delivered now."""
         if not self.waiting or len(self.unacknowledged) >= RECEIVE_MAXIMUM:
             return None
         self.last_packet_id = self.last_packet_id % 65_535 + 1
@@ -78,14 +78,14 @@ class MemoryBroker:
                 self.attach(bus)
 
     def stop(self) -> None:
-        """The broker goes away, and keeps sessions and retained messages for its return."""
+        """Stop the broker. It keeps sessions and retained messages for the next start."""
         with self.turn():
             self.running = False
             for bus in list(self._connected.values()):
                 self._break(bus, "the broker went away", with_will=False)
 
     def start(self) -> None:
-        """The broker is back, and so are all clients that were not dropped."""
+        """Start the broker again. All clients reconnect, except the dropped ones."""
         with self.turn():
             self.running = True
             for bus in [bus for bus in self._known if not bus.kept_away]:
@@ -137,25 +137,25 @@ class MemoryBroker:
         self._todo.append(lambda: bus.granted(number, session_present=present))
 
     def detach(self, bus: "MemoryBus", *, with_will: bool) -> None:
-        """A client leaves for good; for `MemoryBus`."""
+        """A client disconnects permanently; for `MemoryBus`."""
         if bus in self._known:
             self._known.remove(bus)
         if self._connected.get(bus.identity.client_id) is bus:
             self._close(bus, with_will=with_will)
 
     def accept(self, frame: Frame) -> None:
-        """Take a published frame: retain it if asked, and route it to all who subscribed; for `MemoryBus`."""
+        """Take a published frame: retain it if asked, and route it to all subscribers; for `MemoryBus`."""
         self._todo.append(lambda: self._route(frame))
 
     def acknowledge(self, client_id: str, packet_id: int) -> None:
-        """A client has done the work of a delivery; for `MemoryBus`."""
+        """A client acknowledges a delivery; for `MemoryBus`."""
         session = self._sessions[client_id]
         if session.unacknowledged.pop(packet_id, None) is not None:
             self._todo.append(lambda: self._flow(session))
 
     @contextmanager
     def turn(self) -> Iterator[None]:
-        """Do one thing at a time: what a delivery causes comes after the delivery, not inside it."""
+        """Do one thing at a time: the effects of a delivery run after the delivery, not during it."""
         with self._lock:
             yield
             if self._working:

@@ -1,4 +1,4 @@
-"""The managed broker: a Mosquitto that is our child, comes back when it dies, and goes when we go."""
+"""The managed broker: Mosquitto as a child process. It is restarted when it dies, and it ends when we end."""
 
 import errno
 import logging
@@ -28,17 +28,17 @@ _log = logging.getLogger(__name__)
 ANSWER_S: Final = 10.0
 """How long a started Mosquitto may take until its port answers."""
 END_S: Final = 5.0
-"""How long it may take to save its messages and end."""
+"""How long Mosquitto may take to save its messages and exit."""
 ASK_AGAIN_S: Final = 0.5
 LOG_BYTES_MAX: Final = 5 * 1024 * 1024
-"""Then the log file is moved aside, to `mosquitto.log.1`."""
+"""Above this size the log is moved to `mosquitto.log.1`."""
 LOG_CHECK_S: Final = 60.0
 LOG_TAIL_LINES: Final = 5
 
 # CONNECT of MQTT 3.1.1 with a clean session and no client id, and DISCONNECT.
 _HELLO: Final = bytes.fromhex("10 0c 00 04 4d 51 54 54 04 02 00 3c 00 00 e0 00")
 _UNREAD: Final = "Error: Couldn't open database."
-"""Mosquitto's last word when it cannot read what it had saved."""
+"""Mosquitto's last log line when it cannot read its database."""
 _USERS: Final = ("mosquitto", "nobody")
 _PLACES: Final = ("/usr/sbin", "/usr/local/sbin", "/usr/local/bin")
 
@@ -48,7 +48,7 @@ class BrokerError(Exception):
 
 
 def find_mosquitto(path: str | None = None) -> str:
-    """Where the program is, on a search path (default: PATH, and where daemons are). Raises BrokerError."""
+    """Find the program on a search path (default: PATH and the usual daemon folders). Raises BrokerError."""
     usual = os.pathsep.join((os.environ.get("PATH", os.defpath), *_PLACES))
     found = shutil.which("mosquitto", path=usual if path is None else path)
     if found is None:
@@ -62,7 +62,7 @@ def find_mosquitto(path: str | None = None) -> str:
 class ManagedBroker:
     """Runs Mosquitto while used as a context manager. Its files are in `directory`, which is made if needed.
 
-    Started by root, it runs as the user mosquitto if that one can reach the directory.
+    Started by root, it runs as the user mosquitto (if missing: nobody), if that user can reach the directory.
     """
 
     def __init__(self, directory: Path, configuration: MosquittoConfiguration) -> None:
@@ -70,7 +70,7 @@ class ManagedBroker:
         self.port = configuration.port
         self.restarts = 0
         self.problem: str | None = "not started"
-        """What is wrong at present, in words; None when it runs."""
+        """A description of the current problem, or None while the broker runs."""
         self._configuration = configuration
         self._directory = directory.absolute()
         self._command: list[str] = []
@@ -97,7 +97,7 @@ class ManagedBroker:
 
     @property
     def log_file(self) -> Path:
-        """Where Mosquitto's own messages are."""
+        """The path of Mosquitto's log."""
         return self._directory / "mosquitto.log"
 
     def start(self) -> None:
@@ -113,7 +113,7 @@ class ManagedBroker:
             raise BrokerError(f"mosquitto does not start: {problem}")
 
     def stop(self) -> None:
-        """Let it save its messages and end; kill it when it does not. It is not started again."""
+        """Let Mosquitto save its messages and exit. Kill it if it does not exit. It is not restarted."""
         with self._lock:
             self._stopping.set()
             process = self._process
@@ -137,14 +137,14 @@ class ManagedBroker:
         self._command = [sys.executable, "-I", "-S", leash.__file__, *map(str, ids), program, "-c", str(written)]
 
     def _watch(self) -> None:
-        """Start it whenever it ends. This thread must do so: the child ends with the thread that started it."""
+        """Restart Mosquitto whenever it ends. Only this thread starts it: a child ends with its parent thread."""
         backoff = Backoff()
         try:
             while not self._stopping.is_set():
                 began = time.monotonic()
                 try:
                     self._live()
-                except OSError as error:  # of a full disk, for example, which somebody will clear
+                except OSError as error:  # such as a full disk, which somebody may clear later
                     _log.debug("mosquitto could not be started or watched", exc_info=True)
                     self.problem = str(error)
                 if self._stopping.is_set() or not self._settled.is_set():
@@ -156,7 +156,7 @@ class ManagedBroker:
             self._settled.set()
 
     def _live(self) -> None:
-        """One life, from its start to its end; `problem` then says why. Raises OSError, and leaves no process."""
+        """Run Mosquitto once, until it ends. `problem` then says why. Raises OSError. Leaves no process."""
         process = self._spawn()
         if process is None:
             return
@@ -170,7 +170,7 @@ class ManagedBroker:
             _end(process)
         saved = self._directory / "data" / "mosquitto.db"
         if self.problem.endswith(_UNREAD) and saved.exists():
-            # It may have been as much as its memory holds. What matters our components say again.
+            # The database may be too large for the memory limit. Our components republish what matters.
             _log.error("mosquitto begins without what it had saved, which is set aside: %s", self.problem)
             saved.replace(saved.with_suffix(".unusable"))
             self._live()
@@ -186,7 +186,7 @@ class ManagedBroker:
                 stdout=log,
                 stderr=log,
                 cwd="/",
-                start_new_session=True,  # Ctrl-C is for us; we end it after the components
+                start_new_session=True,  # Ctrl-C must not reach it; we stop it after the components
             )
             return self._process
 
@@ -214,13 +214,13 @@ class ManagedBroker:
             os.close(descriptor)
 
     def _trim_log(self) -> None:
-        """Move the log aside when it grew. What cannot be kept for lack of room goes, which makes room."""
+        """Rotate the log when it is too large. If the copy fails on a full disk, still truncate, to free space."""
         try:
             if self.log_file.exists() and self.log_file.stat().st_size > LOG_BYTES_MAX:
                 try:
                     shutil.copy(self.log_file, self.log_file.with_suffix(".log.1"))
                 finally:
-                    os.truncate(self.log_file, 0)  # Mosquitto goes on with the file it was given
+                    os.truncate(self.log_file, 0)  # Mosquitto keeps writing to the same open file
         except OSError as error:
             _log.warning("%s cannot be moved aside: %s", self.log_file, error)
 
@@ -230,7 +230,7 @@ class ManagedBroker:
 
 
 def account_for(directory: Path) -> pwd.struct_passwd | None:
-    """Who shall run the broker in place of root; None: root itself."""
+    """The account that runs the broker instead of root, or None if root must run it."""
     accounts = {each.pw_name: each for each in pwd.getpwall()}
     account = next((accounts[name] for name in _USERS if name in accounts), None)
     if account is None or not all(_may_enter(account, each) for each in (directory, *directory.parents)):
@@ -249,7 +249,7 @@ def _may_enter(account: pwd.struct_passwd, directory: Path) -> bool:
 
 
 def _answers(host: str, port: int) -> bool:
-    """Whether Mosquitto is at work there. That it listens is not enough: it does so long before it reads."""
+    """Whether Mosquitto responds on this port. An open port is not enough: it listens long before it reads."""
     try:
         with socket.create_connection((host, port), timeout=1.0) as probe:
             probe.sendall(_HELLO)
@@ -262,7 +262,7 @@ def _answers(host: str, port: int) -> bool:
 
 
 def _end(process: "subprocess.Popen[bytes]") -> None:
-    """Ask until it ends, since a signal that comes while Mosquitto starts is lost; then kill it."""
+    """Repeat SIGTERM until it exits, because a signal is lost while Mosquitto starts. Kill it after `END_S`."""
     until = time.monotonic() + END_S
     while time.monotonic() < until:
         process.terminate()
@@ -282,7 +282,7 @@ def _check_port(host: str, port: int) -> None:
             text = f"port {port} on {host} cannot be used ({error.strerror}); choose another [broker] port"
             raise BrokerError(text) from error
         who = ""
-        with suppress(psutil.Error, OSError):  # it is hidden from this user
+        with suppress(psutil.Error, OSError):  # this user may not see the process
             who = next((f" ({one.name()}, process id {one.pid})" for one in listeners(port)), "")
         raise BrokerError(
             f"port {port} on {host} is taken by another process{who}. Does `piriscale up` run "

@@ -1,4 +1,4 @@
-"""Where the broker is and how it is spoken to."""
+"""The broker's address and the connection settings."""
 
 import ssl
 from dataclasses import dataclass, field, replace
@@ -7,7 +7,7 @@ from pathlib import Path
 
 @dataclass(frozen=True)
 class TlsFiles:
-    """Files for TLS: who is trusted, and who we are when the broker asks (mutual TLS)."""
+    """TLS files: the trusted authority, and our own certificate and key for mutual TLS."""
 
     ca_file: Path
     cert_file: Path | None = None
@@ -39,13 +39,13 @@ def _check_readable(path: Path) -> None:
 
 
 def _no_password() -> str:
-    """Instead of OpenSSL's own question on the terminal, which nobody answers in a vehicle."""
+    """Replaces OpenSSL's password prompt on the terminal, which nobody answers in a vehicle."""
     raise ValueError("the key_file is encrypted; it must be a plain key that only its user can read")
 
 
 @dataclass(frozen=True)
 class BrokerOptions:
-    """One broker, as a client needs it. Times are in seconds."""
+    """A client's settings for one broker. Times are in seconds."""
 
     host: str = "127.0.0.1"
     port: int = 1883
@@ -53,24 +53,24 @@ class BrokerOptions:
     username: str | None = None
     password: str | None = field(default=None, repr=False)
     topic_prefix: str = ""
-    """Goes before every topic, without a slash at its end; "": none."""
+    """The prefix of every topic, without a trailing slash. It may be empty."""
     keepalive_s: int = 15
     """A dead peer is noticed after at most twice as long."""
     connect_timeout_s: float = 5.0
-    """For TCP and TLS, and again for MQTT's own handshake up to the last granted subscription."""
+    """Applies to TCP and TLS, and again to the MQTT handshake up to the last granted subscription."""
     session_expiry_s: int = 86_400
     """How long the broker keeps a persistent session, and the requests in it, while its client is away."""
     receive_maximum: int = 100
-    """So many QoS 1 messages come unacknowledged; a component's inbox needs room for them."""
+    """The broker sends at most this many unacknowledged QoS 1 messages. A component's inbox must hold them."""
     queue_frames: int = 10_000
     queue_bytes: int = 64 * 1024 * 1024
-    """Frames that may wait to be sent."""
+    """The limits of the send queue, in frames and in payload bytes."""
     others: tuple[tuple[str, int], ...] = ()
     """Host and port of further members of the same cluster."""
 
     @property
     def members(self) -> list["BrokerOptions"]:
-        """Each member of the cluster alone, in the order in which they are tried."""
+        """The options for each single member of the cluster, in the order in which they are tried."""
         addresses = ((self.host, self.port), *self.others)
         return [replace(self, host=host, port=port, others=()) for host, port in addresses]
 

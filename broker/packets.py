@@ -15,7 +15,7 @@ CONNECT, CONNACK, PUBLISH, PUBACK, PUBREC = 0x10, 0x20, 0x30, 0x40, 0x50
 SUBSCRIBE, SUBACK, PINGREQ, PINGRESP, DISCONNECT = 0x82, 0x90, 0xC0, 0xD0, 0xE0
 
 REFUSED_FROM: Final = 0x80
-"""Reason codes from here on are refusals."""
+"""Reason codes from this value upwards are refusals."""
 _CLEAN_START, _HAS_WILL, _HAS_PASSWORD, _HAS_USERNAME = 0x02, 0x04, 0x40, 0x80
 _SESSION_EXPIRY_INTERVAL, _RECEIVE_MAXIMUM = b"\x11", b"\x21"
 
@@ -33,7 +33,7 @@ def publish(frame: Frame, packet_id: int) -> bytes:
 
 
 def publish_size(frame: Frame) -> int:
-    """Bytes of this packet, which the broker's Maximum Packet Size bounds."""
+    """The size of the frame's packet in bytes. The broker's Maximum Packet Size limits this size."""
     body = 2 + len(frame.topic.encode()) + (2 if frame.qos else 0) + 1 + len(frame.payload)
     return 1 + len(_length(body)) + body
 
@@ -46,7 +46,7 @@ def connect(
     clean: bool = True,
     will: Frame | None = None,
 ) -> bytes:
-    """What a client says first. `clean`: without what the broker kept for it."""
+    """The CONNECT packet. With `clean`, the broker discards the client's stored session."""
     flags = _CLEAN_START if clean else 0
     body = text(client_id)
     if will is not None:
@@ -63,28 +63,28 @@ def connect(
 
 
 def subscribe(packet_id: int, filters: list[tuple[str, int]]) -> bytes:
-    """Asks for subscriptions, each with its QoS."""
+    """The SUBSCRIBE packet for these filters, each with its QoS."""
     return packet(SUBSCRIBE, short(packet_id), b"\0", *(text(each) + bytes((qos,)) for each, qos in filters))
 
 
 @dataclass(frozen=True)
 class Promises:
-    """What the broker said at CONNACK. Absent in MQTT 5 means the most; so do the defaults."""
+    """The broker's limits from CONNACK. In MQTT 5 an absent property means the maximum, like the defaults here."""
 
     receive_maximum: int = 65_535
-    """QoS 1 and 2 messages that it takes unacknowledged."""
+    """How many unacknowledged QoS 1 and 2 messages the broker accepts."""
     packet_max: int | None = None
     """Bytes; None: unbounded."""
     qos_max: int = 2
     retains: bool = True
     wildcards: bool = True
     session_expiry_s: int | None = None
-    """How long it keeps a session instead of what was asked; None: as long as asked."""
+    """How long the broker keeps a session, or None if it accepted the requested time."""
 
     @classmethod
     def read(cls, properties: bytes) -> "Promises":
-        """Those in the properties of a CONNACK. Raises ValueError."""
-        told = Properties(PacketTypes.CONNACK)  # type: ignore[no-untyped-call] # paho left it so
+        """Read the limits from the properties of a CONNACK. Raises ValueError."""
+        told = Properties(PacketTypes.CONNACK)  # type: ignore[no-untyped-call] # paho has no types here
         try:
             told.unpack(properties)  # type: ignore[no-untyped-call] # likewise
         except (MQTTException, LookupError) as error:
@@ -134,7 +134,7 @@ def _length(number: int) -> bytes:
 
 
 def read_length(data: bytes, at: int) -> tuple[int, int]:
-    """A length of one to four bytes, and where what it counts begins; 0: it is not whole. Raises ValueError."""
+    """Read a length of 1 to 4 bytes. Returns it and the next offset, or (0, 0) if cut off. Raises ValueError."""
     length, shift = data[at] & 0x7F, 7
     while data[at] > 0x7F:
         at += 1

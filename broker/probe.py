@@ -1,7 +1,7 @@
-"""Asks the broker what it promises and what it permits, and leaves no trace. For `piriscale doctor`.
+"""Asks the broker for its limits and permissions, and leaves no trace. For `piriscale doctor`.
 
-It begins a publication with QoS 2 and never releases it. The broker answers, and forgets it when the connection
-ends. So nobody gets the message. (The standard allows a broker to pass it on at once; Mosquitto does not.)
+The probe publishes with QoS 2 and never releases the message. The broker answers, and discards the message on
+disconnect. So no subscriber receives it. (The standard lets a broker forward it at once; Mosquitto does not.)
 """
 
 import contextlib
@@ -19,14 +19,14 @@ from broker.packets import REFUSED_FROM, Promises, reason_text
 from schemas.codec import Frame
 
 _LEAVE: Final = b"\0\5\x11" + bytes(4)
-"""Of DISCONNECT: normal, and the session ends now."""
+"""The body of DISCONNECT: a normal disconnect that ends the session now."""
 _WINDOW: Final = 10
 
 
 class Probe(contextlib.AbstractContextManager["Probe"]):
     """One MQTT 5 connection under a client id of its own; used as a context manager.
 
-    Making it and all methods raise OSError when the broker cannot be reached, refuses, or stays silent.
+    The constructor and all methods raise OSError when the broker cannot be reached, refuses, or stays silent.
     """
 
     def __init__(
@@ -47,14 +47,14 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
             raise
 
     def __exit__(self, *_: object) -> None:
-        """Disconnect. The session ends, and with it all that was not released."""
+        """Disconnect. The session ends, and the broker discards all unreleased messages."""
         with self._socket, contextlib.suppress(OSError):  # gone already
             self._send(packets.packet(packets.DISCONNECT, _LEAVE))
 
     def may_publish(self, topics: Sequence[str], payload: bytes) -> dict[str, int]:
-        """The reason code to a message of QoS 2 on each topic, which is never released; 0: it would be taken.
+        """The reason code for an unreleased QoS 2 message on each topic. 0 means that the broker accepts it.
 
-        At most `capacity` topics for one connection.
+        One connection can test at most `capacity` topics.
         """
         for number, topic in enumerate(topics, start=1):
             self._send(packets.publish(Frame(self._prefix.add(topic), payload, qos=2), number))
@@ -64,11 +64,11 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
 
     @property
     def capacity(self) -> int:
-        """How many publications one connection can ask about; 0: the broker has no QoS 2."""
+        """How many topics one connection can test. 0 if the broker has no QoS 2."""
         return min(self.promises.receive_maximum, _WINDOW) if self.promises.qos_max == 2 else 0
 
     def may_subscribe(self, filters: Sequence[str]) -> dict[str, int]:
-        """The reason code to a subscription to each filter; below 3: it is granted with that QoS."""
+        """The reason code for a subscription to each filter. A code below 3 is the granted QoS."""
         if not filters:
             return {}
         self._send(packets.subscribe(1, [(self._prefix.add(each), 1) for each in filters]))
@@ -88,7 +88,7 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
             raise ConnectionError(f"the broker {self._options} says {error}") from error
 
     def _await(self, kind: int) -> bytes:
-        """The body of the next packet of a kind; others are passed over."""
+        """The body of the next packet of a kind; other packets are skipped."""
         while True:
             first = self._read(1)[0]
             size, shift = 0, 0
@@ -127,7 +127,7 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
 def ask_to_publish(
     options: BrokerOptions, client_id: str, topics: Sequence[str], payload: bytes, within_s: float
 ) -> dict[str, int]:
-    """The reason code for each topic, over as many connections as that takes; empty: the broker has no QoS 2."""
+    """The reason code for each topic, using as many connections as needed. Empty if the broker has no QoS 2."""
     until, found = time.monotonic() + within_s, dict[str, int]()
     while len(found) < len(topics):
         with Probe(options, client_id, until - time.monotonic()) as probe:

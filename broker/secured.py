@@ -1,7 +1,7 @@
 """The folder of a secured broker: its certificate, its configuration, and the ACL of all identities.
 
-Mutual TLS only: whoever has no certificate of the authority is not let in, and whoever has one may do what its
-name says (`broker.access`). Guests have a listener of their own, which gives each its identity as client id.
+The broker accepts only mutual TLS. A client needs a certificate from the authority, and the name in it decides
+its rights (`broker.access`). Guests have their own listener, which uses each guest's identity as its client id.
 """
 
 import os
@@ -19,11 +19,11 @@ from broker.mosquitto import account_for
 from schemas.topics import RESERVED, reserved_text
 
 PORT: Final = 8883
-"""As registered for MQTT over TLS."""
+"""The registered port for MQTT over TLS."""
 GUESTS_PORT: Final = 8884
 GUESTS_RULES: Final = "guests.json"
 DYNAMIC_SECURITY: Final = "mosquitto_dynamic_security.so"
-"""Comes with Mosquitto, and lies where the linker looks."""
+"""This plugin comes with Mosquitto and is on the linker's search path."""
 _ADDRESS: Final = re.compile(r"[A-Za-z0-9._:%-]+")
 _PREFIX: Final = re.compile(r"([A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*)?")
 _FILES: Final = (CA_FILE, "cert.pem", "key.pem", GUESTS_FILE)
@@ -39,9 +39,9 @@ class SecuredBroker:
     guests_port: int = GUESTS_PORT
     bind: str = "127.0.0.1"
     topic_prefixes: tuple[str, ...] = ("",)
-    """Below which everybody's topics are; several at a fleet's broker."""
+    """The prefixes of all clients' topics. A fleet's broker has several."""
     owner: str | None = None
-    """Who will run it, and so owns its key, unless somebody was given it already; None: whoever writes it."""
+    """The user that runs the broker. It gets the key, unless another non-root user owns it. None: current user."""
 
     def __post_init__(self) -> None:
         if not _ADDRESS.fullmatch(self.bind):
@@ -62,19 +62,19 @@ class SecuredBroker:
 
     @property
     def vehicles(self) -> frozenset[str]:
-        """Who comes over a bridge, each below its own name."""
+        """The vehicles that connect through a bridge. Each uses the topics below its own name."""
         return frozenset(each.scope[0] for each in self.principals if each.kind is Person.BRIDGE)
 
     @property
     def configuration(self) -> MosquittoConfiguration:
-        """Its rules, with paths in its folder."""
+        """The Mosquitto configuration, with paths in the broker's folder."""
         ca_file, cert_file, key_file, guests_file = (self.folder / name for name in _FILES)
         tls = ServerTls(ca_file, cert_file, key_file, require_certificate=True)
         for_guests = (
             "# Foreign clients: one connection for each identity, and nobody else's client id.",
             f"listener {self.guests_port} {self.bind}",
             f"max_connections {CONNECTIONS_MAX}",
-            "max_qos 1",  # of QoS 2 it keeps every message until its sender releases it
+            "max_qos 1",  # the broker would keep each QoS 2 message until its sender releases it
             *replace(tls, ca_file=guests_file, guests=True).lines(),
             "use_username_as_clientid true",
             f"plugin {DYNAMIC_SECURITY}",
@@ -92,7 +92,7 @@ class SecuredBroker:
 
     @property
     def guests(self) -> str:
-        """What the plugin on the listener of guests reads, once, when the broker starts."""
+        """The rules for the plugin on the guests' listener. It reads them only when the broker starts."""
         guests = (each for each in self.principals if each.kind in GUESTS)
         return guests_text(guests, self.topic_prefixes)
 
@@ -102,10 +102,10 @@ class SecuredBroker:
         return f"per_listener_settings true\n{self.configuration.text(self.folder / 'data', self.owner)}"
 
     def write(self, certificates: Path) -> Path:
-        """Write all of it, with the broker's certificate out of an authority's directory. Returns mosquitto.conf.
+        """Write all files, with the broker's certificate from an authority's directory. Returns mosquitto.conf.
 
-        What was given to somebody, such as the user of a container, stays theirs when it is written again.
-        Raises CertificateError when there is none, and OSError.
+        A rewritten file keeps its non-root owner, such as a container's user.
+        Raises CertificateError if the broker's certificate files are missing, and OSError.
         """
         source = certificates / BROKER
         missing = [str(source / name) for name in _FILES if not (source / name).is_file()]
@@ -114,7 +114,7 @@ class SecuredBroker:
         data = self.folder / "data"
         for folder in reversed([each for each in (self.folder, *self.folder.parents) if not each.exists()]):
             folder.mkdir()
-            folder.chmod(0o755)  # whatever the umask is, its owner is to come through
+            folder.chmod(0o755)  # the broker's user must be able to enter it, whatever the umask is
         data.mkdir(mode=0o700, exist_ok=True)
         give(data, self.owner)
         for name in _FILES:
@@ -132,9 +132,9 @@ class SecuredBroker:
 def secured_broker(
     certificates: Path, more: Iterable[Principal] = (), *, into: Path | None = None, **fields: Any
 ) -> SecuredBroker:
-    """The broker for all identities in an authority's directory, and `more`. `fields` are its own, such as `port`.
+    """The broker for all identities in an authority's directory, plus `more`. `fields` go to `SecuredBroker`.
 
-    Raises CertificateError for a certificate that cannot be read or is of no identity.
+    Raises CertificateError for a certificate that is unreadable or does not name an identity.
     """
     principals = set(more)
     for each in issued_in(certificates):
@@ -148,7 +148,7 @@ def secured_broker(
 
 
 def owner_of(folder: Path) -> str | None:
-    """The user who shall run a broker in a folder, when root writes it; None: whoever writes it. Makes nothing."""
+    """The user that should run a broker in this folder, or None if we are not root. Creates nothing."""
     if os.geteuid() != 0:
         return None
     folder = folder.absolute()

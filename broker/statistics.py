@@ -1,7 +1,7 @@
-"""What Mosquitto tells of itself below `$SYS`, for metrics.
+"""The statistics that Mosquitto publishes below `$SYS`, as metrics.
 
-A connection of its own: a component's would end where a broker refuses the subscription. That other brokers tell
-nothing is no trouble.
+The collector has its own connection, because a refused subscription would end a component's connection.
+Other brokers do not publish these statistics, which is not an error.
 """
 
 import contextlib
@@ -22,7 +22,7 @@ class BrokerStatistics:
 
     def __init__(self, options: BrokerOptions, client_id: str) -> None:
         self.figures: dict[str, int] = {}
-        """What the broker told on this connection, by topic."""
+        """The values received on this connection, by topic."""
         wanted = tuple(Subscription(figure, qos=0) for figure in BROKER_FIGURES)
         self._bus = MqttBus(options, Identity(client_id, wanted), self._heed)
 
@@ -36,7 +36,7 @@ class BrokerStatistics:
         self._bus.stop(drain_s=0)
 
     def collect(self) -> "Iterator[Metric]":
-        """Its families; without a sample where the broker does not tell."""
+        """The metric families. A family has no sample if the broker does not publish its value."""
         from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
         yield CounterMetricFamily(
@@ -57,7 +57,7 @@ class BrokerStatistics:
 
     def _heed(self, event: BusEvent) -> None:
         if isinstance(event, Delivery):
-            with contextlib.suppress(ValueError):  # no number
+            with contextlib.suppress(ValueError):  # not a number
                 self.figures[event.topic] = int(event.payload)
         elif isinstance(event, Disconnected):
             self.figures.clear()

@@ -1,8 +1,8 @@
-"""A second instance with our client id, and how to tell it from a broken line.
+"""Detects a second instance with our client id, and distinguishes it from a network failure.
 
-A broker says so when it closes the older of two connections with one client id; but Mosquitto before 2.0.15 closes
-it without a word, and the two instances then throw each other out for ever. So after a silent end we look, under
-another client id, at the retained topic on which we say that we live: does somebody else speak there?
+A broker closes the older of two connections with the same client id, and sends the reason. Mosquitto before
+2.0.15 sends no reason, so the two instances disconnect each other for ever. After such a silent end we subscribe
+to our retained birth topic under another client id. A message that is not ours reveals a second instance.
 """
 
 from collections import deque
@@ -12,20 +12,20 @@ from broker.bus import Delivery, Identity, Subscription
 from schemas.codec import Frame
 
 SETTLED_S: Final = 10.0
-"""From then on a client is no newcomer."""
+"""A client no longer counts as new this long after its first connection."""
 SILENT_ENDS_MAX: Final = 3
 WORDS_MAX: Final = 64
 
 
 def taken_over(client_id: str) -> str:
-    """What to say when another connection with our client id pushed ours out."""
+    """The error text for when another connection with our client id has replaced ours."""
     return f"a second instance with the client id {client_id} took over this one's connection; stop one of the two"
 
 
 class TakeoverWatch:
-    """Says when to look, and knows our own words from another's. Works if the identity has a retained birth.
+    """Decides when to check for a second instance, and recognises our own messages. Needs a retained birth.
 
-    Times are in seconds, of any one clock.
+    Times are in seconds, all from the same clock.
     """
 
     def __init__(self, identity: Identity) -> None:
@@ -37,23 +37,23 @@ class TakeoverWatch:
 
     @property
     def subscription(self) -> Subscription | None:
-        """Where to look; None: nowhere."""
+        """The subscription for the check, or None if there is no retained birth."""
         return Subscription(self._topic, qos=0) if self._topic is not None else None
 
     def said(self, frame: Frame) -> None:
-        """We published this, with a topic as components know it."""
+        """Record a frame that we published. Its topic is without the prefix."""
         if frame.topic == self._topic:
             self._words.append(frame.payload)
 
     def granted(self, now: float) -> None:
-        """A connection stands, and so what we said on it."""
+        """Record that a connection is established, and so our birth is published."""
         if self._granted_first is None:
             self._granted_first = now
 
     def ended_silently(self, now: float) -> bool:
-        """An accepted connection ended without a reason; True: it is time to look.
+        """Record that an accepted connection ended without a reason. Returns True if it is time to check.
 
-        The first instance is to give way. So a newcomer, which may be the second, first insists.
+        The older instance must stop. A new client may be the second instance, so it first keeps reconnecting.
         """
         self._silent_ends += 1
         if self._granted_first is None:
@@ -61,9 +61,9 @@ class TakeoverWatch:
         return now - self._granted_first >= SETTLED_S or self._silent_ends >= SILENT_ENDS_MAX
 
     def explained(self) -> None:
-        """A try ended for a known reason."""
+        """Record that an attempt ended for a known reason."""
         self._silent_ends = 0
 
     def is_foreign(self, delivery: Delivery) -> bool:
-        """Whether neither we, nor the broker for us, nor somebody who cleans up, said this."""
+        """Whether another instance published this: it is not our message, not our will, and not a deletion."""
         return bool(delivery.payload) and delivery.payload not in self._words

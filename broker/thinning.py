@@ -1,7 +1,7 @@
-"""What is left out, of QoS 0, when more comes than can be handled: one sender does not blind us to the others.
+"""Drops QoS 0 messages under overload, so that one sender cannot crowd out the others.
 
-The newest of each topic counts, and each sender gets its share. A sender is taken to be whoever shares the first
-two levels of a topic: `metrics/hpc-1` is one node, with all that runs on it.
+The newest messages of each topic are kept, and each sender gets its share. The first two levels of a topic
+identify the sender: `metrics/hpc-1` is one node, with everything that runs on it.
 """
 
 import time
@@ -12,24 +12,24 @@ from typing import Final, NamedTuple
 from broker.packets import PUBLISH, read_length
 
 PER_TOPIC: Final = 8
-"""Messages of one topic that are kept where some are left out: the newest."""
+"""How many messages of one topic are kept per `SHARE_S` under overload. Each read keeps its newest ones."""
 PER_SENDER: Final = 128
-"""Messages of one sender that are let through in `SHARE_S`, while more waits to be read."""
+"""How many messages of one sender are kept per `SHARE_S` while more data waits to be read."""
 SHARE_S: Final = 0.1
 TOPICS_MAX: Final = 2048
-"""Topics of which is counted what they lost; beyond, the noisiest are kept."""
+"""Drops are counted for at most this many topics. Above that, only the topics with the most drops are kept."""
 TOPICS_KEPT: Final = 256
 
 
 class Thinned:
-    """How much was left out, and from which topics. Of many topics the noisiest are remembered."""
+    """Counts dropped messages, in total and by topic. With too many topics, it keeps those with the most drops."""
 
     def __init__(self) -> None:
         self.total = 0
         self.by_topic: Counter[str] = Counter()
 
     def note(self, topic: str, count: int = 1) -> None:
-        """Count what was left out."""
+        """Count dropped messages."""
         self.total += count
         self.by_topic[topic] += count
         if len(self.by_topic) > TOPICS_MAX:
@@ -37,34 +37,34 @@ class Thinned:
 
 
 class Packet(NamedTuple):
-    """A packet that is no message."""
+    """A packet that is not a message."""
 
     head: int
     body: bytes
 
 
 class Message(NamedTuple):
-    """A message as it came, between other packets."""
+    """A received message, still inside the buffer that it shares with other packets."""
 
     head: int
     """First byte of its packet: QoS and retain flag."""
     topic: bytes
     packet_id: int
     read: bytes
-    """What it was read with,"""
+    """The buffer that holds the message."""
     begin: int
-    """where its payload begins there,"""
+    """The offset of the payload in `read`."""
     end: int
-    """and ends."""
+    """The offset just after the payload."""
 
     @property
     def payload(self) -> bytes:
-        """What it says; most of a flood is never asked for it."""
+        """The payload. It is copied only on demand, because most messages of a flood are dropped."""
         return self.read[self.begin : self.end]
 
 
 class Sieve:
-    """Takes apart what was read, and leaves some of it out when there is too much."""
+    """Splits received bytes into packets, and drops some messages under overload."""
 
     def __init__(self, thinned: Thinned, clock: Callable[[], float] = time.monotonic) -> None:
         self._thinned = thinned
@@ -75,7 +75,7 @@ class Sieve:
         self._per_sender = Counter[bytes]()
 
     def sift(self, data: bytes, *, more_waits: bool) -> list[Message | Packet]:
-        """The whole packets; half a one is kept. If more waits, some live messages of QoS 0 are left out."""
+        """The complete packets; a partial one waits. If `more_waits`, drops some non-retained QoS 0 messages."""
         data = self._rest + data if self._rest else data
         packets, end = _packets(data)
         self._rest = data[end:]
@@ -102,7 +102,7 @@ class Sieve:
 
 
 def _packets(data: bytes) -> tuple[list[Message | Packet], int]:
-    """The whole packets, and where the last one ends. It sees every packet of a flood, so it stays plain."""
+    """The complete packets, and where the last one ends. Keep this simple: it sees every packet of a flood."""
     found: list[Message | Packet] = []
     begin, end = 0, len(data)
     while begin + 2 <= end:
@@ -116,7 +116,7 @@ def _packets(data: bytes) -> tuple[list[Message | Packet], int]:
 
 
 def _message(data: bytes, at: int, stop: int, head: int) -> Message | None:
-    """The message of QoS 0 or 1 in a packet with this body; None: there is none."""
+    """The QoS 0 or 1 message in the packet whose body is `data[at:stop]`, or None if it has none."""
     if head & 0xF4 != PUBLISH or at + 2 > stop:
         return None
     after, packet_id = at + 2 + (data[at] << 8 | data[at + 1]), 0
@@ -133,5 +133,5 @@ def _message(data: bytes, at: int, stop: int, head: int) -> Message | None:
 
 
 def sender_of(topic: str) -> str:
-    """Whose message this is taken to be: `metrics/hpc-1`."""
+    """The assumed sender of a message on this topic, such as `metrics/hpc-1`."""
     return "/".join(topic.split("/", 2)[:2])

@@ -1,4 +1,4 @@
-"""What TLS says when a broker and we do not accept each other, in words."""
+"""Readable explanations of TLS failures between the broker and us."""
 
 import logging
 import socket
@@ -30,10 +30,10 @@ def tls_trouble(error: BaseException | None) -> str | None:
 
 
 def ask_why(host: str, port: int, context: ssl.SSLContext, within_s: float) -> OSError | None:
-    """What ends a connection on which we say nothing: perhaps a broker that does not like our certificate.
+    """The error that ends a connection on which we send nothing. It may show that our certificate is refused.
 
-    With TLS 1.3 it says so after the handshake, when our CONNECT is on its way, and what it
-    said is often lost. So we shake hands once more and say nothing.
+    With TLS 1.3 the broker sends its alert after the handshake, while our CONNECT is on its way. The alert is then
+    often lost. So we repeat the handshake and send nothing.
     """
     try:
         with (
@@ -47,7 +47,7 @@ def ask_why(host: str, port: int, context: ssl.SSLContext, within_s: float) -> O
 
 
 def server_valid_until(host: str, port: int, context: ssl.SSLContext, within_s: float) -> datetime | None:
-    """When (UTC) the certificate of a server ends to be valid; None if it does not answer or is not trusted."""
+    """When (UTC) a server's certificate expires. None if the server does not answer or is not trusted."""
     try:
         with (
             socket.create_connection((host, port), within_s) as plain,

@@ -1,4 +1,4 @@
-"""Frames on their way out: a bounded queue, and behind it at most ten of QoS 1 in flight.
+"""Outgoing frames: a bounded queue, and a window of at most ten QoS 1 frames in flight.
 
 Pure: no clock, no thread, no I/O.
 """
@@ -17,13 +17,13 @@ SUBSCRIPTION_ID: Final = 65_535
 
 
 class SendQueue:
-    """What is to be sent, in order. A QoS 0 frame is for now or never: it does not outlive a lost connection."""
+    """The frames to send, in order. QoS 0 frames are dropped when there is no connection."""
 
     def __init__(
         self, frames_max: int = BrokerOptions.queue_frames, bytes_max: int = BrokerOptions.queue_bytes
     ) -> None:
         self.packet_max: int | None = None
-        """Bytes that the broker takes at once, as it said last; None: it said nothing."""
+        """The maximum packet size in bytes that the broker announced last, or None if it announced none."""
         self._frames_max = frames_max
         self._bytes_max = bytes_max
         self._queue: deque[Frame] = deque()
@@ -48,10 +48,10 @@ class SendQueue:
         return not self._queue and not self._in_flight
 
     def put(self, frame: Frame) -> int:
-        """Queue a frame; returns how many were dropped for it, the frame itself perhaps among them.
+        """Queue a frame. Returns how many frames were dropped, which may include this one.
 
-        Without room the oldest QoS 0 frame goes first, then the oldest at all: newer state replaces older, and an
-        old request is said again by its sender.
+        A full queue drops its oldest QoS 0 frame, or else its oldest frame. That is safe: newer state replaces
+        older state, and the sender repeats an old request.
         """
         if frame.qos == 0 and not self._connected:
             return 1
@@ -63,28 +63,28 @@ class SendQueue:
         return dropped
 
     def take(self) -> tuple[Frame, int] | None:
-        """The frame to be sent now, and its packet id, which is 0 for QoS 0; None: there is none, or no room."""
+        """The next frame and its packet id (0 for QoS 0). None if the queue is empty or the window is full."""
         if not self._queue or (self._queue[0].qos and len(self._in_flight) >= self._window):
             return None
         frame = self._pop()
         return frame, self._sent(frame) if frame.qos else 0
 
     def sent_besides(self) -> int:
-        """The packet id of a QoS 1 frame beside the queue. It takes a place in the window, but is not repeated."""
+        """A packet id for a QoS 1 frame that bypasses the queue. It counts in the window, but is not resent."""
         return self._sent(None)
 
     def acknowledged(self, packet_id: int) -> str | None:
-        """Make room in the window. Returns the topic, "" for what was not queued; None: it is not in flight."""
+        """Free a window slot. Returns the topic, "" if the frame bypassed the queue, or None if not in flight."""
         if packet_id not in self._in_flight:
             return None
         frame = self._in_flight.pop(packet_id)
         return frame.topic if frame is not None else ""
 
     def connected(self, server_window: int, packet_max: int | None = None) -> int:
-        """A connection stands, with the broker's Receive Maximum and Maximum Packet Size.
+        """Record a new connection, with the broker's Receive Maximum and Maximum Packet Size.
 
-        Returns how many frames were dropped: queued while the limit was not known, they would end this connection
-        and each one after it.
+        Returns how many oversized frames were dropped. They were queued before the limit was known, and would end
+        this connection and every later one.
         """
         self._connected = True
         self._window = min(WINDOW, server_window)
@@ -92,18 +92,18 @@ class SendQueue:
         return self._keep([each for each in self._queue if packet_max is None or publish_size(each) <= packet_max])
 
     def connection_lost(self) -> int:
-        """Queue again, first, what was in flight. Returns how many QoS 0 frames were dropped."""
+        """Put the frames in flight back at the front of the queue. Returns how many QoS 0 frames were dropped."""
         self._connected = False
         again = [frame for frame in self._in_flight.values() if frame is not None]
         self._in_flight.clear()
         return len(again) + self._keep(again + [frame for frame in self._queue if frame.qos])
 
     def clear(self) -> int:
-        """Forget what is queued; returns how many frames that were."""
+        """Empty the queue. Returns how many frames were dropped."""
         return self._keep([])
 
     def _keep(self, frames: list[Frame]) -> int:
-        """Let these take the place of what is queued; returns how many there are less."""
+        """Replace the queue's content with these frames. Returns how much shorter the queue became."""
         before = len(self._queue)
         self._queue.clear()
         self._queued_bytes = self._queued_qos0 = 0
@@ -112,7 +112,7 @@ class SendQueue:
         return before - len(frames)
 
     def _sent(self, frame: Frame | None) -> int:
-        """Under a packet id that is not in flight."""
+        """Record a frame as in flight. Returns its packet id, which no other frame in flight has."""
         while True:
             self._last_id = self._last_id % (SUBSCRIPTION_ID - 1) + 1
             if self._last_id not in self._in_flight:

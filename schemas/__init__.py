@@ -1,5 +1,5 @@
-"""What is said on the bus: topics, messages, enums, units and the codec.
+"""The wire format of the bus: topics, messages, enums, units and the codec.
 
-Pure: imports nothing of ours, and does no I/O but to print itself (`documents.py`). Whatever two components must
-agree on about the wire belongs here.
+Imports no other package of ours. Its only I/O is that `documents.py` reads `contract.yaml`. Everything that two
+components must agree on about the wire belongs here.
 """

@@ -1,6 +1,6 @@
-"""Bytes to messages and back: MessagePack out, MessagePack or JSON in, a reason for everything else.
+"""Encodes and decodes messages as MessagePack or JSON. Any other input is rejected with a reason.
 
-Decoding never raises. What comes out is a message, a `Cleared` retained topic, a `BadRequest` (readable enough
+Decoding never raises. It returns a message, a `Cleared` retained topic, a `BadRequest` (readable enough
 to be answered), or a `Malformed` (for the dead letters).
 """
 
@@ -26,10 +26,10 @@ MESSAGE_BYTES_MAX: Final = 128 * 1024
 NESTING_MAX: Final = 16
 HEAD_BYTES: Final = 64
 TEXT_LENGTH_MAX: Final = 1024
-"""Of what a `BadRequest` or `Malformed` quotes, so that it always fits the answer that carries it."""
+"""The maximum length of the text in a `BadRequest` or `Malformed`, so that it always fits into the answer."""
 
 _KINDS: Final = {str, int, float, bool, type(None), dict, list}
-"""What JSON has, too. MessagePack besides has binary values, and time stamps that meet no `ext_hook`."""
+"""The types that JSON has too. MessagePack also has binary values, and timestamps, which bypass `ext_hook`."""
 _JSON_STARTS: Final = b"{ \t\r\n"
 _SURROGATE_ESCAPE: Final = re.compile(r"\\u[dD][89a-fA-F]")
 
@@ -91,11 +91,10 @@ class MessageTooLargeError(ValueError):
 
 
 def encode(message: Message, wire: Wire = Wire.MSGPACK, stamp: Mapping[str, object] | None = None) -> Frame:
-    """Write a message in JSON where its own `wire` says so, as the answer to JSON does; else in the given one.
+    """Encode a message in the format `wire`. If the message's own `wire` is JSON (a reply to JSON), use JSON.
 
-    `stamp` has common fields that its author left to the sender: id, ts, source.
-
-    Raises MessageTooLargeError above 128 KiB, and ValueError where a field cannot stand in the topic.
+    `stamp` holds the common fields that the sender fills in: id, ts, source.
+    Raises MessageTooLargeError above 128 KiB, and ValueError if a field is not a valid topic level.
     """
     topic = topic_of(type(message))
     body = message.model_dump(exclude_none=True)
@@ -125,7 +124,7 @@ def pack(body: Mapping[str, Any], wire: Wire) -> bytes:
 def unpack(payload: bytes) -> tuple[dict[str, Any], Wire]:
     """Read a map from MessagePack, or from JSON when it starts like JSON.
 
-    Raises ValueError, in words, for all that is not a map of text, numbers, booleans, lists and maps with
+    Raises a readable ValueError for anything but a map of text, numbers, booleans, lists and maps with
     bounded nesting and finite numbers.
     """
     wire = Wire.JSON if payload[:1] in _JSON_STARTS and payload else Wire.MSGPACK
@@ -145,7 +144,7 @@ def unpack(payload: bytes) -> tuple[dict[str, Any], Wire]:
 
 
 def decode(address: str, payload: bytes) -> Decoded:
-    """Read what came on a topic (without the configured prefix). Never raises."""
+    """Decode a payload received on a topic (without the configured prefix). Never raises."""
     found = lookup(address)
     if found is None:
         return _malformed(address, payload, RejectReason.UNKNOWN_TOPIC, "no component uses this topic")
@@ -171,13 +170,13 @@ def decode(address: str, payload: bytes) -> Decoded:
 
 
 decode_once: Final = lru_cache(maxsize=48)(decode)
-"""Components of one process hear the same messages, one soon after the other: each is parsed once."""
+"""Components in one process receive the same messages close together. This cache parses each only once."""
 
 
 def _refused(
     topic: Topic, address: str, payload: bytes, body: Mapping[str, Any], error: ValidationError
 ) -> BadRequest | Malformed:
-    """Answerable when the identity is sound; else for the dead letters."""
+    """A `BadRequest` if the identifying fields are valid, else a `Malformed` for the dead letters."""
     text, reason = _explain(error)
     fields = topic.message.identity
     told = ("id", "action_id", "event_id", "node", "workload_id")
@@ -195,7 +194,7 @@ def _identifies(field: str, value: Any) -> bool:
 
 
 def _explain(error: ValidationError) -> tuple[str, Reason]:
-    """Every mistake in words, and the reason that the gravest of them has."""
+    """Describe the first eight validation errors. Also returns the reason for the most serious of them."""
     reason = Reason.INVALID_TARGET
     texts = []
     for mistake in error.errors(include_url=False)[:8]:
@@ -220,7 +219,7 @@ def _malformed(address: str, payload: bytes, reason: RejectReason, text: str) ->
 
 
 def _load_json(text: str) -> Any:
-    """The value of a JSON text. Raises ValueError, also for half a character, which no answer could repeat."""
+    """Parse JSON. Raises ValueError, also for a lone surrogate, which no answer could encode."""
     value = json.loads(text, parse_constant=_refuse_constant)
     if _SURROGATE_ESCAPE.search(text):
         json.dumps(value, ensure_ascii=False).encode()
@@ -230,7 +229,7 @@ def _load_json(text: str) -> Any:
 def _check_values(root: dict[str, Any]) -> None:
     """Raise ValueError for NaN, infinities, kinds of values that JSON lacks, binary keys, deep nesting.
 
-    Level by level and in few steps of Python each, since this meets every value of every message.
+    This runs on every value of every message. So it checks a whole nesting level in a few Python steps.
     """
     members: list[Any] = [root]
     for _ in range(NESTING_MAX):

@@ -1,6 +1,6 @@
 """The contract as documents: AsyncAPI 3.0 for machines, Markdown for people. `piriscale schema` prints them.
 
-They are made from the registry of topics, the message types, and `contract.yaml`, which says what code cannot.
+They are made from the registry of topics, the message types, and `contract.yaml`, which adds the rest.
 """
 
 import json
@@ -33,7 +33,7 @@ messages have besides:
 
 
 def document() -> dict[str, Any]:
-    """The AsyncAPI document, of plain maps, lists, text and numbers."""
+    """The AsyncAPI document, as plain maps, lists, text and numbers."""
     written: dict[str, Any] = yaml.safe_load((files("schemas") / "contract.yaml").read_text("utf-8"))
     meanings, examples, parameters = (written.pop(name) for name in ("meanings", "examples", "parameters"))
     messages = {}
@@ -119,14 +119,14 @@ def _message(topic: Topic, address: str, payload: Mapping[str, Any]) -> dict[str
 
 
 def _schemas(meanings: Mapping[str, str]) -> dict[str, Any]:
-    """The payload of every message and what they share, as JSON Schema (draft 7) describes what is on the wire."""
+    """The JSON Schemas (draft 7) of all payloads and their shared types, as they are on the wire."""
     _, found = models_json_schema(
         [(topic.message, "validation") for topic in TOPICS], ref_template="#/components/schemas/{model}"
     )
     schemas: dict[str, Any] = found["$defs"]
     for topic in TOPICS:
         schema = schemas[_name(topic)]
-        del schema["properties"]["wire"]  # how it came is known from its bytes
+        del schema["properties"]["wire"]  # the receiver detects the format from the bytes
         needed = [field for field in schema.pop("required", []) if field not in topic.fields]
         if needed:
             schema["required"] = needed
@@ -138,7 +138,7 @@ def _schemas(meanings: Mapping[str, str]) -> dict[str, Any]:
 
 
 def _on_the_wire(schema: Any) -> Any:
-    """A schema without null, which is never sent, and without names that only repeat the field's."""
+    """The schema without null, which is never sent, and without titles, which only repeat the names."""
     if isinstance(schema, list):
         return [_on_the_wire(part) for part in schema]
     if not isinstance(schema, dict):
@@ -153,7 +153,7 @@ def _on_the_wire(schema: Any) -> Any:
         kept = {**options[0], **kept}
     elif options:
         kept["anyOf"] = options
-    if "$ref" in kept and len(kept) > 1:  # what stands beside a reference would be ignored
+    if "$ref" in kept and len(kept) > 1:  # keys next to a `$ref` would be ignored
         kept["allOf"] = [{"$ref": kept.pop("$ref")}]
     if isinstance(kept.get("description"), str):
         kept["description"] = " ".join(kept["description"].split())
@@ -161,7 +161,7 @@ def _on_the_wire(schema: Any) -> Any:
 
 
 def as_markdown() -> str:
-    """The contract as a page."""
+    """The contract as a Markdown page."""
     parts = document()["components"]
     schemas = parts["schemas"]
     lines = [_PAGE, *_fields(schemas[_name(TOPICS[0])], _COMMON), ""]
@@ -204,7 +204,7 @@ def _fields(schema: Mapping[str, Any], shown: Iterable[str] | None = None) -> It
 
 
 def _type(field: Mapping[str, Any]) -> str:
-    """The type of a field in a few words, with its default where that says something."""
+    """The type of a field in a few words, with its default if that is informative."""
     default = field.get("default")
     told = f" (`{default}`)" if default and not isinstance(default, dict | list) else ""
     if "$ref" in field:

@@ -11,7 +11,7 @@ class Reason(StrEnum):
     """What it means; what to do is in `reasons.md`."""
 
     def __new__(cls, value: str, short: str) -> Self:
-        """A word with its meaning."""
+        """Create a member with its short description."""
         member = str.__new__(cls, value)
         member._value_, member.short = value, short
         return member

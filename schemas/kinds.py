@@ -1,4 +1,4 @@
-"""What there is to know of a kind of limit. The kinds themselves are in `limits.py`."""
+"""The properties of a kind of limit. The kinds themselves are in `limits.py`."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -49,11 +49,11 @@ class Kind:
     gauge: Gauge | None = None
 
     def room(self, amount: Any) -> int:
-        """Its part of an `Amount`."""
+        """The part of an `Amount` that belongs to this kind, or 0 if it has none."""
         return int(getattr(amount, self.part)) if self.part else 0
 
     def words(self, value: Any) -> str:
-        """A value as people say it: "0.5 CPU"; None: there is no limit."""
+        """Format a value for people, such as "0.5 CPU". A value of None means no limit."""
         return f"unlimited {self.noun}" if value is None else self.phrase.format(self.plain(value))
 
     def same(self, wanted: Any, present: Any) -> bool:

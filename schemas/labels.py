@@ -1,4 +1,4 @@
-"""What is said of scaling beside a container, in its labels."""
+"""The scaling settings in a container's labels."""
 
 from typing import Annotated
 
@@ -32,10 +32,10 @@ class OwnPolicy(BaseModel):
     unreadable: dict[str, Text] | None = Field(None, description="labels that are ignored, and why")
 
     def refusal(self, name: str) -> str:
-        """Why a container of this name is left alone, in words."""
+        """The text that explains why the container with this name is not scaled or corrected."""
         return f"{name} has the label piriscale.enabled=false: nobody scales or corrects it"
 
     @property
     def untouchable(self) -> bool:
-        """Whether nobody may scale or correct the container."""
+        """Whether scaling and correcting the container are forbidden."""
         return self.enabled is False

@@ -1,7 +1,7 @@
-"""Limits of a workload and amounts of a node: the two shapes in which resources travel.
+"""The two forms of resources in messages: the limits of a workload and the amounts of a node.
 
-Each kind of limit is described here once, as a `Kind` beside its field of `Limits`. Whoever compares, shows, asks
-for or takes back limits goes over `KINDS`.
+Each kind of limit is described once, as a `Kind` on its field of `Limits`. Code that compares, shows, requests
+or reverts limits iterates over `KINDS`.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -29,24 +29,24 @@ from schemas.units import (
 CPU_SHARES_MIN: Final = 2
 CPU_SHARES_MAX: Final = 262_144
 CPU_STEP_MILLICORES: Final = 1
-"""As finely as CPU limits are told, and a quota of microseconds is read."""
+"""The resolution of CPU limits, both in messages and when read from a quota in microseconds."""
 CPU_ROUNDING_MAX_MILLICORES: Final = 10
 MEMORY_STEP_MIB: Final = 1
-"""As finely as memory limits are told; the kernel rounds down to pages."""
+"""The resolution of memory limits in messages. The kernel rounds down to pages."""
 CPU_LISTS_REMEMBERED: Final = 1024
-"""The same few come with every observation of every container."""
+"""The cache size. The same few CPU lists occur in every observation of every container."""
 LIMITS_REMEMBERED: Final = 4096
 PIDS_MAX: Final = 2**22
-"""Linux has no more process ids, so as a limit it means none."""
+"""The most process ids that Linux supports. As a limit it means unlimited."""
 BURST_PER_MILLICORE_US: Final = 100
-"""What a CPU limit allows in a period of 100 ms; no more can be saved up."""
+"""The CPU time that one millicore allows in a period of 100 ms. A burst cannot save up more than that."""
 KERNEL_CPU_SHARES: Final = 1024
-"""What a container has when nobody asked for shares."""
+"""The default shares of a container."""
 SHARES_PER_WEIGHT: Final = 32
 """A step of cgroup v2's weight, in shares, rounded up."""
 
 LARGEST_QUANTITY: Final = 2**40
-"""Far above any machine; sums of thousands are safe from absurd numbers, too."""
+"""Far above any real machine, but small enough that a sum of thousands stays in range."""
 
 Millicores = Annotated[int, Field(strict=True, gt=0, le=LARGEST_QUANTITY, description="CPU, millicores")]
 MiB = Annotated[int, Field(strict=True, gt=0, le=LARGEST_QUANTITY, description="memory, MiB")]
@@ -58,7 +58,7 @@ CpuList = Annotated[str, Field(strict=True, max_length=1024)]
 
 @lru_cache(CPU_LISTS_REMEMBERED)
 def parse_cpuset(text: str) -> frozenset[int]:
-    """CPU numbers of a list such as "0-2,4". Raises ValueError when it is none, or empty."""
+    """CPU numbers of a list such as "0-2,4". Raises ValueError for an invalid or empty list."""
     numbers: set[int] = set()
     for part in text.split(","):
         ends = part.strip().split("-")
@@ -73,7 +73,7 @@ def parse_cpuset(text: str) -> frozenset[int]:
 
 @lru_cache(CPU_LISTS_REMEMBERED)
 def format_cpuset(text: str) -> str:
-    """A CPU list in short: "0,1,2,4" is "0-2,4"."""
+    """Shorten a CPU list: "0,1,2,4" becomes "0-2,4"."""
     return ranges(parse_cpuset(text))
 
 
@@ -105,7 +105,7 @@ class Amount(BaseModel):
         return Amount(cpu=max(0, self.cpu - other.cpu), memory=max(0, self.memory - other.memory))
 
     def larger(self, other: "Amount") -> "Amount":
-        """The larger of both, for CPU and memory apart."""
+        """The larger of both, separately for CPU and memory."""
         return Amount(cpu=max(self.cpu, other.cpu), memory=max(self.memory, other.memory))
 
 
@@ -244,15 +244,15 @@ class Limits(BaseModel):
         return type(self)(**{name: value for name, value in self.asked.items() if name in names})
 
     def unlike(self, present: Self) -> Self:
-        """Those that are not the present ones."""
+        """The limits that differ from `present`."""
         return self.only({name for name, value in self.asked.items() if value != getattr(present, name)})
 
     def at_least(self, least: Self) -> Self:
-        """These limits, none below `least`; what is absent on either side stays as it is."""
+        """These limits, raised to at least `least`. A field that is absent on either side is unchanged."""
         return self._bounded(least, max)
 
     def at_most(self, most: Self) -> Self:
-        """These limits, none above `most`; what is absent on either side stays as it is."""
+        """These limits, lowered to at most `most`. A field that is absent on either side is unchanged."""
         return self._bounded(most, min)
 
     def _bounded(self, bound: Self, choose: Callable[[Any, Any], Any]) -> Self:
@@ -273,7 +273,7 @@ def _known(told: Any) -> Any:
 
 
 RepeatedLimits = Annotated[Limits, BeforeValidator(_known)]
-"""Limits that come again with each sample. They are validated once."""
+"""Limits that repeat in each sample. A cache validates them only once."""
 
 KINDS: Final[Mapping[str, Kind]] = MappingProxyType(
     {
@@ -283,23 +283,23 @@ KINDS: Final[Mapping[str, Kind]] = MappingProxyType(
         if isinstance(kind, Kind)
     }
 )
-"""By their names on the wire."""
+"""All kinds of limits, by their names on the wire."""
 ROOMS: Final = MappingProxyType({name: kind for name, kind in KINDS.items() if kind.part})
-"""Those that are shared out on a node."""
+"""The kinds that use up a node's capacity."""
 
 
 def rooms(amount: Amount) -> dict[str, int]:
-    """An amount by the names of the limits that take it."""
+    """Convert an amount to a map from limit name to value."""
     return {name: kind.room(amount) for name, kind in ROOMS.items()}
 
 
 def amount_of(taken: Mapping[str, int]) -> Amount:
-    """What limits take, by their names, as an amount."""
+    """Convert a map from limit name to value to an amount."""
     return Amount(**{ROOMS[name].part: value for name, value in taken.items()})
 
 
 def mismatches(desired: Limits, actual: Limits) -> list[str]:
-    """Names of the limits in `desired` that `actual` does not hold, within the kernel's rounding."""
+    """The names of the limits in `desired` that `actual` does not match, allowing for the kernel's rounding."""
     return [name for name, wanted in desired.asked.items() if not _holds(name, wanted, desired, actual)]
 
 
@@ -311,12 +311,12 @@ def _holds(name: str, wanted: Any, desired: Limits, actual: Limits) -> bool:
 
 
 def read_limits(written: Mapping[str, str]) -> Limits:
-    """Limits as people write them, by name. Raises ValueError."""
+    """Parse limits as people write them, keyed by name. Raises ValueError."""
     return Limits(**{name: KINDS[name].parse(text) for name, text in written.items()})
 
 
 def difference(desired: Limits, actual: Limits, names: Iterable[str]) -> str:
-    """The named limits, wanted against present: "cpu_limit 500m desired, 200m in force"."""
+    """Compare the named limits as text: "cpu_limit 500m desired, 200m in force"."""
     return "; ".join(
         f"{name} {KINDS[name].show(getattr(desired, name))} desired, {shown(name, actual)} in force"
         for name in names

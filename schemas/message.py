@@ -24,7 +24,7 @@ Text = Annotated[str, Field(max_length=4096)]
 
 
 def _whole(value: Any) -> Any:
-    """A finite float as the nearest integer: languages that know only doubles write 1.75e12."""
+    """Round a finite float to the nearest integer. Languages that have only doubles write 1.75e12."""
     return round(value) if isinstance(value, float) and math.isfinite(value) else value
 
 

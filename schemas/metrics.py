@@ -9,7 +9,7 @@ from schemas.message import Count, Message, Name
 
 VALUES_MAX: Final = 64
 MEASURES: Final = ("latency_ms", "throughput", "fps", "values")
-"""Fields in which an application measures itself."""
+"""The fields that hold an application's own measurements."""
 UNREAD_MAX: Final = 8
 _COMMON: Final = frozenset(("v", "id", "ts", "source", "wire", "node", "workload_id"))
 
@@ -83,18 +83,18 @@ class AppMetrics(Message):
 
     @property
     def unread(self) -> tuple[str, ...]:
-        """Fields that mean nothing here, some of them, as it came without any measure."""
+        """The names of some unknown fields, if the message arrived without any measurement."""
         return self._unread
 
     @property
     def measured(self) -> bool:
-        """Whether it has any measure."""
+        """Whether the message has any measurement."""
         return bool(self.values) or any(getattr(self, name) is not None for name in MEASURES[:-1])
 
     @model_validator(mode="wrap")
     @classmethod
     def _read(cls, body: Any, read: ModelWrapValidatorHandler[Self]) -> Self:
-        """Pullpiri's words in ours, where its `process_name` is: nobody else's `latency` is known to be ms."""
+        """Map Pullpiri's fields to ours if `process_name` is present. Only its `latency` is known to be in ms."""
         if not isinstance(body, dict):
             return read(body)
         if isinstance(body.get("process_name"), str):
@@ -103,12 +103,12 @@ class AppMetrics(Message):
         message = read(body)
         if body.keys().isdisjoint(MEASURES):
             strange = [str(name)[:64] for name in body if name not in _COMMON]
-            message._unread = tuple(strange[:UNREAD_MAX])  # noqa: SLF001 - its own
+            message._unread = tuple(strange[:UNREAD_MAX])  # noqa: SLF001 - same class
         return message
 
 
 def _loads_by_core(told: Any) -> dict[str, Any]:
-    """The load of each core, as cpu_load_0 and so on; what is no such list is an unknown field, and ignored."""
+    """The load of each core, as cpu_load_0 and so on. Anything but a list of core loads is ignored."""
     loads = told if isinstance(told, list) else []
     cores = [load for load in loads if isinstance(load, dict) and isinstance(load.get("core_id"), int)]
     return {f"cpu_load_{load['core_id']}": load["load"] for load in cores[:VALUES_MAX] if "load" in load}

@@ -1,4 +1,4 @@
-"""What a NodeAgent is told and says."""
+"""The messages that a NodeAgent receives and publishes."""
 
 from typing import Annotated, ClassVar, Final
 
@@ -131,7 +131,7 @@ class ContainerReport(BaseModel):
 
     @property
     def model(self) -> str:
-        """Pullpiri's model that it belongs to; empty: none."""
+        """The Pullpiri model that the container belongs to. Empty if there is none."""
         return (self.labels or {}).get(MODEL_LABEL, "")
 
 

@@ -1,4 +1,4 @@
-"""What components say of themselves, and of what they could not read."""
+"""The messages in which components report their status and unreadable input."""
 
 from enum import StrEnum
 from typing import Annotated

@@ -1,4 +1,4 @@
-"""Performance events and what came of them."""
+"""Performance events and their outcomes."""
 
 from typing import Annotated, ClassVar, Literal
 

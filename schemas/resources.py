@@ -1,4 +1,4 @@
-"""What ResourceManager is asked and says: validation, desired and actual state, capacity."""
+"""ResourceManager's messages: validation, desired and actual state, capacity."""
 
 from typing import Annotated, ClassVar, Final
 
@@ -16,9 +16,9 @@ Attempt = Annotated[int, Field(strict=True, ge=1, le=ATTEMPT_MAX)]
 
 
 def credible(number: int, now_ms: int) -> bool:
-    """Whether a generation or boot_id that others say can be ours. Ours begin in epoch seconds and grow by one.
+    """Whether a received generation or boot_id can be ours. Ours start at epoch seconds and grow by one.
 
-    The bound moves with the clock, so above the largest that is believed there is room a moment later.
+    The bound grows with the clock. So even the largest accepted number can be incremented a moment later.
     """
     return number <= CREDIBLE_MAX + now_ms
 

@@ -12,13 +12,13 @@ from schemas.message import Count, Id, Message, Name, Text, is_name
 PRIORITY_DEFAULT: Final = 50
 PRIORITY_MAX: Final = 100
 DECIDER: Final = "policy_manager/main"
-"""Whose actions have causes of their own: a performance event, a baseline to return to."""
+"""The only identity whose actions may have internal causes, such as a performance event or a baseline restore."""
 OURS: Final = ("act-", "reconcile:")
-"""How ids of PolicyManager and of reconciles begin: others could foretell them, so they may not use them."""
+"""Id prefixes of PolicyManager's actions and of reconciles. These ids are predictable, so they are reserved."""
 AGEING_S: Final = 5.0
-"""Who has waited for room for so long counts as one priority higher, so that nobody waits for ever."""
+"""Each time this long passes, an action that waits for room gains one priority level. So none waits for ever."""
 LOANS_MAX: Final = 256
-"""On one node at a time."""
+"""The maximum number of loans on one node at a time."""
 
 
 class Cause(BaseModel):
@@ -59,12 +59,12 @@ class ScalingAction(Message):
 
     @property
     def replaced(self) -> Limits:
-        """The limits that it changes, as its sender saw them."""
+        """The previous values of the limits that this action changes, as its sender saw them."""
         return (self.current or Limits()).only(self.target.asked)
 
     @property
     def asked_by(self) -> str | None:
-        """Identity of whoever asked, where the topic names it; None when it is unknown."""
+        """The sender's identity if the topic names it, else None."""
         return None
 
 
@@ -76,7 +76,7 @@ class SignedAction(ScalingAction):
 
     @property
     def asked_by(self) -> str:
-        """`cli/alice`."""
+        """The sender's identity, such as `cli/alice`."""
         return f"{self.component}/{self.instance}"
 
     def unsigned(self) -> ScalingAction:
@@ -85,15 +85,15 @@ class SignedAction(ScalingAction):
 
 
 def read_action(body: str) -> ScalingAction:
-    """An action that was kept as JSON. Raises ValueError."""
+    """Read an action that was stored as JSON. Raises ValueError."""
     kind = SignedAction if "component" in json.loads(body) else ScalingAction
     return kind.model_validate_json(body)
 
 
 def proved(action: ScalingAction) -> ScalingAction | None:
-    """What counts of an action where the broker proves names; None: nothing, since its id is a component's.
+    """The trusted form of an action when the broker verifies senders. None if it misuses a component's id.
 
-    Others than PolicyManager can neither name a cause of its kind, nor keep room, nor say that they are another.
+    Only PolicyManager may name an internal cause, keep room, or set `source` freely.
     """
     if action.asked_by == DECIDER:
         return action
@@ -105,7 +105,7 @@ def proved(action: ScalingAction) -> ScalingAction | None:
 
 
 def signed(action: ScalingAction, identity: str) -> ScalingAction:
-    """The action as this identity says it below its own name; unchanged if the identity is not `KIND/NAME`."""
+    """The action for publishing under this identity's name. Unchanged if the identity is not `KIND/NAME`."""
     component, _, instance = identity.partition("/")
     if not (is_name(component) and is_name(instance)):
         return action

@@ -1,7 +1,7 @@
 """The one registry of topics: template, message type, QoS, retain flag, writers and readers.
 
 Subscriptions, the ACL, the AsyncAPI document and the README's table come from here or are tested against it.
-One message type has one topic, so a message knows its own address.
+Each message type has one topic, so the message determines its address.
 """
 
 from collections.abc import Mapping
@@ -31,7 +31,7 @@ from schemas.resources import (
 from schemas.scaling import NodeLoans, ScalingAction, ScalingControl, ScalingStatus, SignedAction, VehicleMode
 
 DEBUG_PREFIX: Final = "debug/"
-"""debug_tap repeats every message as JSON under this prefix, for people; nobody else writes there."""
+"""debug_tap republishes every message as JSON under this prefix, for people. No other client publishes there."""
 
 
 class Role(StrEnum):
@@ -68,7 +68,7 @@ class Topic:
         return tuple(FIELD_OF_PLACEHOLDER[level] for level in self.template.split("/") if level[0] == "{")
 
     def address(self, values: Mapping[str, str]) -> str:
-        """The concrete topic for these field values. Raises ValueError for what is no topic level."""
+        """The concrete topic for these field values. Raises ValueError for an invalid topic level."""
         levels = []
         for level in self.template.split("/"):
             field = FIELD_OF_PLACEHOLDER.get(level)
@@ -121,7 +121,7 @@ TOPICS: Final[tuple[Topic, ...]] = (
     Topic("scaling/action/{component}/{instance}", SignedAction, {_PM, Role.DASHBOARD, _CLI}, {_AC}),
     Topic("scaling/status", ScalingStatus, {_AC}, {_PM, _CLI, _ANY}),
     Topic("scaling/loans/{node}", NodeLoans, {_PM}, {_MS, _PM, _CLI, _ANY}, retained=True, deleters={_CLI}),
-    Topic("resources/validate", ValidateRequest, {_AC}, {_RM}),  # it may reserve, so nobody else
+    Topic("resources/validate", ValidateRequest, {_AC}, {_RM}),  # it can reserve room: one writer only
     Topic("resources/validate/reply", ValidateReply, {_RM}, {_AC, _CLI}),
     Topic("resources/desired", DesiredRequest, {_AC}, {_RM}),
     Topic("resources/desired/reply", DesiredReply, {_RM}, {_AC}),
@@ -165,14 +165,14 @@ RESERVED: Final[frozenset[str]] = frozenset(
         *Role,
     )
 )
-"""What no node and no vehicle is called: first levels of topics, since a vehicle's rights begin with its name, and
-names of components."""
+"""Names that no node or vehicle may have: the names of components, and the first levels of topics.
+Those levels are reserved because a vehicle has rights to all topics that begin with its name."""
 
 _BY_MESSAGE: Final = {topic.message: topic for topic in TOPICS}
 
 
 def reserved_text() -> str:
-    """What to say about a name that is reserved."""
+    """The error text for a reserved name."""
     return f"reserved words are {', '.join(sorted(RESERVED))}"
 
 
@@ -189,7 +189,7 @@ def address_of(message: Message) -> str:
 
 @lru_cache(maxsize=16_384)
 def lookup(address: str) -> tuple[Topic, Mapping[str, str]] | None:
-    """The registry row of a concrete topic and the field values in it; None when nobody here uses it."""
+    """The registry row of a concrete topic and the field values in it; None for an unknown topic."""
     levels = address.split("/")
     for topic in TOPICS:
         template = topic.template.split("/")

@@ -25,7 +25,7 @@ _BYTES_PER_UNIT: Final = {
 def parse_cpu(text: str) -> int:
     """Millicores of a CPU quantity as Kubernetes writes it: "2" and "2000m" are both 2000.
 
-    Raises ValueError when the text is no quantity or finer than a millicore.
+    Raises ValueError if the text is not a quantity or is finer than a millicore.
     """
     match = _CPU.fullmatch(text.strip())
     if match is None:
@@ -40,7 +40,7 @@ def parse_cpu(text: str) -> int:
 def parse_memory(text: str) -> int:
     """MiB of a memory quantity: "2Gi" is 2048, "512Mi" is 512; a bare number counts bytes, as in Kubernetes.
 
-    Rounded down to the MiB. Raises ValueError when the text is no quantity or less than 1 MiB.
+    Rounded down to the MiB. Raises ValueError if the text is not a quantity or is less than 1 MiB.
     """
     match = _MEMORY.fullmatch(text.strip())
     if match is None:
