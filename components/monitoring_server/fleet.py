@@ -39,8 +39,6 @@ class Node:
         """Aliases from snapshots. They are known before any usage is reported."""
         self.policies: dict[str, OwnPolicy] = {}
         """The policies from container labels, by container name."""
-        self.lenders: set[str] = set()
-        """The workloads that currently lend room to others."""
 
     def unname(self, workload: Workload) -> None:
         """Forget a workload's container id, unless another workload has it now: containers can be renamed."""
@@ -60,6 +58,8 @@ class Fleet:
         """Workloads that fell silent."""
         self._full: set[str] = set()
         """Nodes for which the warning "no room for more workloads" was logged."""
+        self._lenders: dict[str, set[str]] = {}
+        """The workloads that lend room, by node. They outlast a `Node`: loans are not told again."""
         self._configured = self._settings = settings
         self._silent_s = max(SILENT_S, 2 * settings.monitoring.stale_s)
 
@@ -86,7 +86,7 @@ class Fleet:
         self.workloads += 1
         own = node.policies.get(name)
         found = node.workloads[name] = Workload(
-            of, name, *rules_for(self._settings, name, own, name in node.lenders)
+            of, name, *rules_for(self._settings, name, own, name in self._lenders.get(of, ()))
         )
         found.startup = found.starts = policy_for(self._settings, name, own).startup is not None
         return found
@@ -152,10 +152,12 @@ class Fleet:
         before, node.policies = node.policies, node.policies | said if kept else said
         return self._rewatch(node) if before != node.policies else []
 
-    def lend(self, node: Node, lenders: set[str]) -> list[Workload]:
-        """Set the current lenders. Drops and returns the workloads whose rules changed."""
-        node.lenders = lenders
-        return self._rewatch(node)
+    def lend(self, name: str, lenders: set[str]) -> list[Workload]:
+        """Set the current lenders of a node. Drops and returns the workloads whose rules changed."""
+        self._lenders.pop(name, None)
+        if lenders and len(self._lenders) < NODES_MAX:
+            self._lenders[name] = lenders
+        return self._rewatch(self.nodes[name]) if name in self.nodes else []
 
     def in_mode(self, mode: str | None) -> list[Workload]:
         """Set the vehicle mode. Drops and returns the workloads whose rules changed."""
@@ -167,7 +169,8 @@ class Fleet:
         changed = [
             one
             for name, one in node.workloads.items()
-            if one.rules != rules_for(self._settings, name, node.policies.get(name), name in node.lenders)
+            if one.rules
+            != rules_for(self._settings, name, node.policies.get(name), name in self._lenders.get(one.node, ()))
         ]
         for workload in changed:
             self._remove(node, workload)

@@ -289,8 +289,7 @@ class MonitoringServer(Component):
         return said
 
     def _loans(self, message: NodeLoans, now: Instant) -> list[Output]:
-        node = self.fleet.node(message.node)
-        return self._end_all(self.fleet.lend(node, {one.lender for one in message.loans}) if node else (), now)
+        return self._end_all(self.fleet.lend(message.node, {one.lender for one in message.loans}), now)
 
     def _end_all(self, workloads: Iterable[Workload], now: Instant) -> list[Output]:
         return [event for workload in workloads for event in self._end(workload, now)]

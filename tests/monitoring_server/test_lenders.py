@@ -2,6 +2,7 @@
 
 from components.common.settings import ThresholdSettings
 from schemas.codec import Cleared
+from schemas.enums import ConnectionState
 from schemas.limits import Amount, Limits
 from schemas.performance import PerfDegraded, PerfRecovered
 from schemas.scaling import Loan, NodeLoans
@@ -36,3 +37,12 @@ def test_a_new_borrower_changes_nothing_for_the_lender() -> None:
     car.use(99, 100, LENT)
     lend(car)
     assert ("hpc-1", "nav") in car.states, "its episode goes on"
+
+
+def test_a_lender_is_still_watched_after_its_agent_restarted() -> None:
+    car = Car(OTHERS)
+    lend(car)
+    car.agent(ConnectionState.DISCONNECTED)
+    car.agent(ConnectionState.READY, boot_id=2)
+    (event,) = car.use(99, 100, LENT)
+    assert isinstance(event, PerfDegraded)
