@@ -33,6 +33,10 @@ class Temporary(BaseModel):
     """The container start that these limits are for."""
     before: Limits
     """The limits that the workload returns to."""
+    created_with: Limits | None = None
+    """The limits that the container was created with. `before` does not hold for one created with others."""
+    given: Limits = Limits()
+    """The temporary limits, once they are in force."""
     since: int
     for_ms: int
     """`since` and `for_ms` use the wall clock. A clock set back to before `since` ends the period."""
@@ -66,6 +70,8 @@ class History:
     """The progress of the return to the baseline."""
     before_mode: Limits | None = None
     """The earlier values of the limits that a vehicle mode changed; None: it changed none."""
+    by_mode: Limits | None = None
+    """The values that modes gave those limits. A limit that has another value now was scaled since."""
     temporary: Temporary | None = None
     """The workload's temporary limits, if any."""
 
@@ -94,8 +100,7 @@ class History:
             over = replace(self, episode=None, temporary=self.temporary and self.temporary.ended(now))
             if self.returns_after(policy) is None or self.baseline is None:
                 return over.settled()
-            restoring = self.restoring.model_copy(update={"steps": 0})
-            return replace(over, recovered=now, recovered_event=event.event_id, restoring=restoring)
+            return over.well(event.event_id, now)
         blamed = self.taken(policy, now) is not None
         restoring = self.restoring.degraded(event, policy, blamed=blamed)
         return replace(self.settled(), episode=None if episode.empty else episode, restoring=restoring)
@@ -108,11 +113,12 @@ class History:
         if action.cause.type in (CauseType.LEND, CauseType.RETURN):
             return replace(self, last_target=None, episode=None) if action.cause.type is CauseType.RETURN else self
         if action.cause.type is CauseType.MODE:
-            before = _before_mode(action, self.before_mode) if outcome in IN_FORCE else self.before_mode
-            return replace(self, ended=now, last_target=action.target, episode=None, before_mode=before)
+            moded = self._moded(action) if outcome in IN_FORCE else self
+            return replace(moded, ended=now, last_target=action.target, episode=None)
         if action.cause.type is CauseType.STARTUP_BOOST and self.temporary is not None:
             done, back = outcome in IN_FORCE, action.target == self.temporary.before
-            later = self.temporary.ended(now, TRY_AGAIN_MS) if back else self.temporary
+            given = self.temporary.model_copy(update={"given": action.target})
+            later = self.temporary.ended(now, TRY_AGAIN_MS) if back else given
             return replace(self, temporary=None if done is back else later)
         in_force = action.target if outcome in IN_FORCE else None
         ended = replace(
@@ -136,8 +142,40 @@ class History:
             )
         if outcome in IN_FORCE and action.current is not None:
             names = set(ROOMS) | ({"cpu_shares"} & action.target.asked.keys())
-            return replace(ended, baseline=action.current.only(names).merged(self.baseline or Limits()))
+            return replace(ended, baseline=self._own(action.current).only(names).merged(self.baseline or Limits()))
         return ended
+
+    def _moded(self, action: ScalingAction) -> "History":
+        """A mode's action is in force. A limit that has its earlier value again has nothing to return to."""
+        before = self._own(action.replaced).merged(self.before_mode or Limits()).unlike(action.target)
+        if before.empty:
+            return replace(self, before_mode=None, by_mode=None)
+        return replace(self, before_mode=before, by_mode=(self.by_mode or Limits()).merged(action.target))
+
+    def _own(self, limits: Limits) -> Limits:
+        """These limits as they would be without a boost."""
+        return limits.merged(self.temporary.before.only(limits.asked)) if self.temporary else limits
+
+    def in_mode(self, current: Limits, policy: PolicySettings) -> Limits:
+        """The limits that the vehicle's mode calls for: those from before any mode, within this one's bounds.
+
+        A limit that was scaled during a mode keeps its value until the last mode ends.
+        """
+        before = self.before_mode or Limits()
+        if policy.mode is None:
+            return before.at_most(policy.max)
+        unscaled = _unchanged(before, self.by_mode, current)
+        return current.merged(unscaled).at_least(policy.min).at_most(policy.max)
+
+    def by_hand(self, desired: Limits) -> "History":
+        """A person chose limits, and no policy undoes that. A boost or a mode still ends for the other limits."""
+        before_mode = _unchanged(self.before_mode or Limits(), self.by_mode, desired)
+        kept = History(ended=self.ended)
+        if not before_mode.empty:
+            kept = replace(kept, before_mode=before_mode, by_mode=self.by_mode)
+        boost = self.temporary
+        lasts = boost is not None and not _unchanged(boost.before, boost.given, desired).empty
+        return replace(kept, temporary=boost) if lasts else kept
 
     def returns_after(self, policy: PolicySettings) -> float | None:
         """How long the workload must be healthy to return to its baseline; None: never. Weight always returns."""
@@ -150,6 +188,11 @@ class History:
             return False
         return now.monotonic - self.recovered.monotonic >= self.restoring.wait_s(restore_after_s)
 
+    def well(self, event_id: str, now: Instant) -> "History":
+        """A copy that waits from now on for its first step back to the baseline."""
+        restoring = self.restoring.model_copy(update={"steps": 0})
+        return replace(self, recovered=now, recovered_event=event_id, restoring=restoring)
+
     def settled(self) -> "History":
         """A copy without a pending return to the baseline."""
         return replace(self, recovered=None, recovered_event="")
@@ -158,7 +201,8 @@ class History:
         """Whether nothing happened for `keep_s`, and a workload that is still known has nothing to return to."""
         moments = [moment for moment in (self.ended, self.recovered) if moment is not None]
         silent = all(now.monotonic - moment.monotonic >= keep_s for moment in moments)
-        return silent and self.temporary is None and not (known and (self.baseline or self.before_mode))
+        boosted = self.temporary is not None and (known or now.epoch_ms - self.temporary.since < keep_s * 1000)
+        return silent and not boosted and not (known and (self.baseline or self.before_mode))
 
 
 def _shows(sampled: Limits, target: Limits) -> bool:
@@ -166,11 +210,10 @@ def _shows(sampled: Limits, target: Limits) -> bool:
     return all(KINDS[name].same(value, getattr(sampled, name) or value) for name, value in target.asked.items())
 
 
-def _before_mode(action: ScalingAction, before: Limits | None) -> Limits | None:
-    """The limits to restore when the mode ends, once this mode action is in force; None: there are none."""
-    if before is not None and before.unlike(before.merged(action.target)).empty:
-        return None
-    return action.replaced.merged(before or Limits())
+def _unchanged(before: Limits, given: Limits | None, present: Limits) -> Limits:
+    """The part of `before` whose limits still have the value that they were `given`."""
+    values = given.asked if given else {}
+    return before.only({name for name, value in values.items() if value == getattr(present, name)})
 
 
 def within(before: Limits | None, target: Limits, baseline: Limits) -> bool:

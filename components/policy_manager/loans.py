@@ -115,12 +115,16 @@ class Loans:
             return ()
         back = scaling_action(key, event.event_id, CauseType.RETURN, scale, now)
         actions = [back.model_copy(update=MAKES_ROOM)]
+        room = self._state.capacity.get(event.node)
+        # A borrower may have given back some by itself. But room that an open action is about to take is not free.
+        steady = not any(one.action.node == event.node for one in self._state.open.values())
+        free = room.available if room is not None and steady else Amount()
         for name, loans in groupby(sorted(mine, key=lambda one: one.borrower), lambda one: one.borrower):
             borrower = (event.node, name)
             self._swapped[*borrower, event.workload_id] = now.monotonic
             limits, least = self._state.limits(borrower), _LEAST.merged(self._state.policy(borrower).min)
             amount = sum((one.lent for one in loans), Amount())
-            target = lowered(limits or Limits(), amount, least)
+            target, free = lowered(limits or Limits(), amount.less(free), least), free.less(amount)
             if limits is not None and not target.empty:
                 actions.append(self._action(borrower, limits, target, CauseType.RETURN, now))
         return tuple(actions)

@@ -128,7 +128,7 @@ class PolicyManager(Component):
                 said += [*self._starts.end(now), *self._scalings.keep_mode(now)]
             if at >= self._prune_at:
                 self._prune_at = at + PRUNE_S
-                self.state.prune(now, KEEP_S)
+                said += self.state.prune(now, KEEP_S)
         except StorageError as error:
             self._note(error)
         return said
@@ -193,6 +193,7 @@ class PolicyManager(Component):
         told = effect(event, judged, **state.stamp(now)) if judged else None
         then = history.after_event(event, episode, now, policy)
         said = state.commit(replace(change, effect=told, histories={key: then}), now, kind)
+        state.heard_of_episode(key, now, lasts=isinstance(event, PerfDegraded))
         (state.at_maximum.add if kind == Reason.AT_MAXIMUM else state.at_maximum.discard)(key)
         return said if isinstance(decision, Scale) else [*said, *self._scalings.undo(event, now)]
 

@@ -41,14 +41,14 @@ class Restoring(BaseModel):
 
     def degraded(self, event: PerfEvent, policy: PolicySettings, *, blamed: bool) -> "Restoring":
         """A copy after the workload degraded. `blamed`: the last step counts as the cause."""
-        changes: dict[str, object] = {}
+        changes: dict[str, object] = {"took": None}
         strain, limit = event.strain or Strain(), event.limits.cpu_limit if event.limits else None
         if event.usage and limit and (strain.cpu_throttled_percent or 0) >= policy.throttled_percent:
             in_bursts = 100 * event.usage.cpu < policy.cpu_percent * limit
             changes["held_up"] = limit / max(event.usage.cpu, 1) if in_bursts else 0.0
         if self.steps:
             doublings = min(self.doublings + 1, DOUBLINGS_MAX) if blamed else 0
-            changes |= {"steps": 0, "doublings": doublings, "took": None}
+            changes |= {"steps": 0, "doublings": doublings}
         return self.model_copy(update=changes)
 
     def stepped(self, action: ScalingAction) -> "Restoring":

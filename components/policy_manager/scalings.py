@@ -6,12 +6,12 @@ from typing import Final
 from components.common.component import Instant, Output
 from components.common.metrics import durations
 from components.policy_manager.decision import Scale, limits_in_force, raised_to
-from components.policy_manager.history import IN_FORCE, History, within
+from components.policy_manager.history import IN_FORCE, within
 from components.policy_manager.journal import Change, Journal
 from components.policy_manager.loans import Loans, question_of
 from components.policy_manager.messages import Key, key_of, next_to, scaling_action, unasked
 from components.policy_manager.restoring import step_back
-from components.policy_manager.shortage import how_much, is_first, is_rest, part_of, rest_of
+from components.policy_manager.shortage import as_far_as_free, how_much, is_first, is_rest, part_of, rest_of
 from components.policy_manager.state import OpenAction, State
 from schemas.enums import ActionOutcome, CauseType, EventOutcome
 from schemas.limits import Amount, Limits
@@ -140,7 +140,7 @@ class Scalings:
             return []  # an old final status, sent again because its action was repeated
         kept = tuple(one for one in known if one.lender != status.workload_id)
         loans = NodeLoans(node=status.node, loans=kept) if kept != known else None
-        then = History(ended=self._state.history(key).ended)
+        then = self._state.history(key).by_hand(status.desired or Limits())
         return self._state.commit(Change(histories={key: then}, loans=loans), now)
 
     # Actions that no event requested
@@ -174,29 +174,34 @@ class Scalings:
         state, said = self._state, list[Output]()
         if anew:
             self._moded.clear()
-        before_mode = any(one.mode is not None for one in state.settings.policy)
+        has_modes = any(one.mode is not None for one in state.settings.policy)
         for key, known in list(state.workloads.items()):
-            before, current = state.history(key).before_mode, limits_in_force(known)
-            if current is None or not (before_mode or before) or (known.policy and known.policy.untouchable):
+            history, current = state.history(key), limits_in_force(known)
+            untouchable = known.policy is not None and known.policy.untouchable
+            if current is None or not (has_modes or history.before_mode) or untouchable:
                 continue
             again_at, waited_s = self._moded.get(key, (now.monotonic, 0.0))
             if now.monotonic < again_at or state.held_back(key):
                 continue
             policy = state.policy(key)
-            bounded = current.at_least(policy.min).at_most(policy.max) if policy.mode else before or Limits()
-            target = bounded.unlike(current)
+            wanted = history.in_mode(current, policy)
+            target = wanted.unlike(current)
             if target.empty:
                 continue
+            if waited_s:  # it was asked for before, perhaps in vain for lack of room
+                target = as_far_as_free(target, current, state.capacity.get(key[0]))
             wait_s = min(max(2 * waited_s, MODE_AGAIN_S[0]), MODE_AGAIN_S[1])
             self._moded[key] = (now.monotonic + wait_s, wait_s)
             scale = Scale(current, target, known.generation)
             action = unasked(key, CauseType.MODE, scale, state.new_id(), now, policy.priority)
-            said += state.commit(Change(begins=(action,)), now, "MODE")
+            then = history if policy.mode else replace(history, before_mode=wanted)
+            said += state.commit(Change(begins=(action,), histories={key: then}), now, "MODE")
         return said
 
     def restore_due(self, now: Instant) -> list[Output]:
         """Take one step back to the baseline for each workload that has been healthy long enough."""
         said: list[Output] = []
+        self._state.end_silent_episodes(now)
         for key, most in self._state.restorable():
             policy, history = self._state.policy(key), self._state.history(key)
             # Without `restore_after_s` only the weight returns, and usage does not matter for that.
@@ -216,7 +221,7 @@ class Scalings:
         if current is None:
             return []
         target = step_back(
-            baseline,
+            baseline.at_least(policy.min) if policy.mode else baseline,
             current,
             used,
             policy,

@@ -42,6 +42,15 @@ def part_of(action: ScalingAction, status: ScalingStatus, capacity: NodeCapacity
     return _following(action, "part", wanted)
 
 
+def as_far_as_free(target: Limits, current: Limits, capacity: NodeCapacity | None) -> Limits:
+    """The target, with each raise cut to the room that is free. It stays whole if that room is not worth it."""
+    free, before = rooms(capacity.available) if capacity else {}, current.asked
+    reach = {name: before[name] + more for name, more in free.items() if name in before}
+    return target.at_most(
+        Limits(**{name: most for name, most in reach.items() if most >= before[name] * WORTHWHILE})
+    )
+
+
 def lent_for(action: ScalingAction, still: Amount) -> ScalingAction | None:
     """The action that takes the room as soon as lenders have freed it. `still` is missing even then.
 

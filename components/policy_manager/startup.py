@@ -37,14 +37,17 @@ class Starts:
 
     def _boost(self, key: Key, told: ContainerReport, present: int | None, now: Instant) -> list[Output]:
         policy = policy_for(self._state.settings, told.workload_id, told.policy)
-        run = f"start-{told.runtime_id[:12]}-{told.started_at}"
+        container = f"start-{told.runtime_id[:12]}-"
+        run = f"{container}{told.started_at}"
         history, state = self._state.history(key), self._state.workloads.get(key)
         known = history.temporary
         boosted = run in (self._runs.get(key), known.run if known else None)
         if policy.startup is None or present is None or boosted or self._state.held_back(key):
             return []
         desired = state.desired.cpu_limit if state is not None and state.desired is not None else None
-        before = known.before if known is not None else Limits(cpu_limit=desired or present)
+        before, created = Limits(cpu_limit=present if known else desired or present), told.created_with
+        if known is not None and (known.run.startswith(container) or known.created_with == created):
+            before, created = known.before, known.created_with  # the earlier boost has not ended
         most = min(policy.startup.cpu, policy.max.cpu_limit or policy.startup.cpu)
         if most <= (before.cpu_limit or 0):
             return []
@@ -52,7 +55,8 @@ class Starts:
             self._runs.clear()
         self._runs[key] = run
         for_ms = round(policy.startup.for_s * 1000)
-        then = replace(history, temporary=Temporary(run=run, before=before, since=now.epoch_ms, for_ms=for_ms))
+        boost = Temporary(run=run, before=before, created_with=created, since=now.epoch_ms, for_ms=for_ms)
+        then = replace(history, temporary=boost)
         scale = Scale(Limits(cpu_limit=present), Limits(cpu_limit=most), None)
         action = scaling_action(key, run, CauseType.STARTUP_BOOST, scale, now, policy.priority)
         return self._state.commit(Change(begins=(action,), histories={key: then}), now, "STARTUP_BOOST")

@@ -30,6 +30,8 @@ STATES_MAX: Final = 100_000
 NODES_MAX: Final = 10_000
 BORROWED_AFTER_S: Final = 10.0
 """How long a borrower must be well before each step of giving back, if its policy says nothing."""
+SILENT_REPEATS: Final = 3
+"""An episode counts as over when so many of its repeated events have not come."""
 DECISIONS: Final = ("SCALE", "NONE", "PART", "REST", "UNDO", "RESTORE", "LEND", "RETURN", "MODE", "STARTUP_BOOST")
 """Kinds of decisions, besides the reasons why nothing is done."""
 
@@ -82,6 +84,8 @@ class State:
         self._newest: dict[Key, OpenAction] = {}
         self._used: dict[Key, MostUsed] = {}
         """The peak usage of the workloads that wait for a step back to their baseline."""
+        self._degraded_at: dict[Key, float] = {}
+        """When the last event came of each degraded workload that has a history, monotonic seconds."""
 
     def start(self, now: Instant) -> None:
         """Read the journal."""
@@ -89,6 +93,7 @@ class State:
         self.loans = {one.node: one.loans for one in self._journal.loans()}
         for key, history in self._journal.histories(now).items():
             self._remember(key, history)
+            self.heard_of_episode(key, now, lasts=history.recovered is None)
         for action in self._journal.open_actions():
             self._begin(action, now)
 
@@ -187,6 +192,21 @@ class State:
                 most.add(use.usage, now.monotonic)
         return []
 
+    def heard_of_episode(self, key: Key, now: Instant, *, lasts: bool) -> None:
+        """Note whether a workload is degraded now."""
+        self._degraded_at.pop(key, None)
+        if lasts and key in self.histories:
+            self._degraded_at[key] = now.monotonic
+
+    def end_silent_episodes(self, now: Instant) -> None:
+        """Begin the return to the baseline where events ceased: MonitoringServer forgets episodes at restarts."""
+        since = now.monotonic - SILENT_REPEATS * self.settings.monitoring.repeat_s
+        for key in [key for key, at in self._degraded_at.items() if at <= since and not self.newest(key)]:
+            history = self.history(key)
+            if history.baseline and history.returns_after(self.policy(key)) is not None:
+                self.commit(Change(histories={key: history.well(self.new_id(), now)}), now)
+            del self._degraded_at[key]
+
     def restorable(self) -> list[tuple[Key, MostUsed]]:
         """Workloads that wait for a return to their baseline, each with the most that it used meanwhile."""
         return list(self._used.items())
@@ -241,12 +261,18 @@ class State:
         else:
             self._used[key] = MostUsed()
 
-    def prune(self, now: Instant, keep_s: float) -> None:
-        """Forget what is older than `keep_s`, on disk too."""
+    def prune(self, now: Instant, keep_s: float) -> list[Output]:
+        """Forget what is older than `keep_s`, on disk too. Returns the loans that changed by that."""
         old = [
             key
             for key, history in self.histories.items()
             if history.forgettable(now, keep_s, known=key in self.workloads)
         ]
-        self._journal.prune(now.epoch_ms - round(keep_s * 1000))
-        self.commit(Change(forgets=tuple(old)), now)
+        since = now.epoch_ms - round(keep_s * 1000)
+        self._journal.prune(since)
+        said = self.commit(Change(forgets=tuple(old)), now)
+        for node, loans in list(self.loans.items()):
+            kept = tuple(one for one in loans if one.since > since or (node, one.lender) in self.workloads)
+            if kept != loans:
+                said += self.commit(Change(loans=NodeLoans(node=node, loans=kept)), now)
+        return said

@@ -130,7 +130,7 @@ def test_a_lender_that_needs_its_room_gets_it_back_and_the_borrower_makes_it(nod
     node.hear(state(workload="sleeper", actual=Limits(cpu_limit=600, memory_limit=512)))
     node.hear(state(actual=Limits(cpu_limit=2000, memory_limit=512)))
     assert node.restart() != [], "also after a crash"
-    node.hear(FULL)
+    node.hear(FULL.model_copy(update={"available": Amount()}))
     for name, cpu in (("sleeper", 600), ("nav", 2000)):
         node.hear(state(workload=name, actual=Limits(cpu_limit=cpu, memory_limit=512)))
     said = node.hear(degraded("e-2", "sleeper"))

@@ -23,10 +23,13 @@ def desk(tmp_path: Path) -> Desk:
     return desk
 
 
-def starts(desk: Desk, *, age_ms: int = 300, runtime_id: str = "1f", cpu: int = 1000) -> list[Message]:
+def starts(
+    desk: Desk, *, age_ms: int = 300, runtime_id: str = "1f", cpu: int = 1000, created_with: Limits | None = None
+) -> list[Message]:
     told = ContainerReport(
         workload_id="nav",
         runtime_id=runtime_id,
+        created_with=created_with,
         started_at=desk.epoch_ms - age_ms,
         actual=Limits(cpu_limit=cpu, memory_limit=512),
     )

@@ -1,0 +1,209 @@
+"""Modes, boosts, loans and steps back meet: each still leaves the workload with the limits that are its own."""
+
+from pathlib import Path
+
+import pytest
+
+from components.common.settings import PolicySettings, StartupSettings
+from schemas.codec import Cleared
+from schemas.enums import ActionOutcome, Reason
+from schemas.limits import Amount, Limits
+from schemas.message import Message
+from schemas.resources import ResourceState
+from schemas.scaling import ScalingAction, VehicleMode
+from tests.policy_manager.desk import Desk, by_hand, degraded, final, recovered, state
+from tests.policy_manager.test_lending import FULL, Node, of, sleeper
+from tests.policy_manager.test_starts import starts
+
+NO_MODE = Cleared(VehicleMode, {})
+PARKS, DRIVES = VehicleMode(mode="parking"), VehicleMode(mode="driving")
+PARKING = PolicySettings(mode="parking", max=Limits(cpu_limit=200))
+BOOSTS = PolicySettings(startup=StartupSettings(cpu=3000), restore_after_s=20)
+DAYS_S = 3 * 86_400
+
+
+class Chain:
+    """Carries out what a PolicyManager asks for, as the rest of the chain would. `nav` begins with 1000m."""
+
+    def __init__(self, desk: Desk) -> None:
+        self.desk = desk
+        self.most_cpu = 10_000
+        self.given: list[int | None] = []
+        """The CPU limits that `nav` was given."""
+        desk.hear(state())
+
+    def limits(self, name: str = "nav") -> Limits:
+        found = self.desk.manager.state.limits(("hpc-1", name))
+        assert found is not None
+        return found
+
+    @property
+    def cpu(self) -> int | None:
+        return self.limits().cpu_limit
+
+    def do(self, said: list[Message]) -> None:
+        for action in {one.action_id: one for one in of(said, ScalingAction)}.values():
+            if (action.target.cpu_limit or 0) > self.most_cpu:
+                self.do(self.desk.hear(final(action, ActionOutcome.REJECTED, Reason.INSUFFICIENT_CPU)))
+                continue
+            self.given += [action.target.cpu_limit] * (action.workload_id == "nav")
+            self.put(action)
+
+    def put(self, action: ScalingAction) -> None:
+        name = action.workload_id
+        limits = self.limits(name).merged(action.target)
+        self.desk.hear(state(self.desk.manager.state.workloads["hpc-1", name].generation + 1, limits, name))
+        self.hear(final(action).model_copy(update={"desired": limits}))
+
+    def hear(self, *messages: Message | Cleared) -> None:
+        for message in messages:
+            self.do(self.desk.hear(message))
+
+    def overload(self, event_id: str) -> None:
+        self.hear(degraded(event_id, limits=self.limits(), usage=Amount(cpu=self.cpu or 0, memory=100)))
+
+    def run(self, seconds: int) -> None:
+        for _ in range(seconds):
+            self.do(self.desk.wait(1, 1))
+
+    def free(self, cpu: int) -> None:
+        self.hear(FULL.model_copy(update={"available": Amount(cpu=cpu, memory=5120)}))
+
+
+def test_the_next_mode_does_not_keep_the_maximum_of_the_one_before(tmp_path: Path) -> None:
+    chain = Chain(Desk(tmp_path, PARKING, PolicySettings(mode="driving", max=Limits(memory_limit=256))))
+    chain.hear(PARKS, DRIVES)
+    assert chain.limits() == Limits(cpu_limit=1000, memory_limit=256)
+    chain.hear(NO_MODE)
+    assert chain.limits() == Limits(cpu_limit=1000, memory_limit=512)
+
+
+def test_a_scaling_within_a_mode_stays_and_no_step_back_goes_below_its_minimum(tmp_path: Path) -> None:
+    least, baseline = Limits(cpu_limit=2000), Limits(cpu_limit=500)
+    chain = Chain(Desk(tmp_path, PolicySettings(mode="driving", min=least, baseline=baseline, restore_after_s=20)))
+    chain.hear(DRIVES)
+    chain.overload("e-1")
+    chain.run(40)
+    assert chain.cpu == 4000
+    chain.hear(recovered("r-1"))
+    chain.run(200)
+    assert chain.given == [2000, 4000, 2000]
+
+
+def test_after_a_mode_what_is_free_comes_back_first_and_the_rest_later(tmp_path: Path) -> None:
+    chain = Chain(Desk(tmp_path, PARKING))
+    chain.hear(PARKS)
+    chain.most_cpu = 700
+    chain.free(500)
+    chain.hear(NO_MODE)
+    chain.run(3)
+    assert chain.cpu == 700
+    chain.most_cpu = 1000
+    chain.run(40)
+    assert chain.given == [200, 700, 1000]
+
+
+def test_after_a_mode_no_more_is_asked_for_than_the_policy_allows(tmp_path: Path) -> None:
+    chain = Chain(Desk(tmp_path, PolicySettings(max=Limits(cpu_limit=800)), PARKING))
+    chain.hear(PARKS, NO_MODE)
+    assert chain.given == [200, 800]
+    assert chain.desk.manager.state.history(("hpc-1", "nav")).before_mode is None
+
+
+@pytest.mark.parametrize(("chosen", "cpu"), [(Limits(memory_limit=600), 1000), (Limits(cpu_limit=150), 150)])
+@pytest.mark.parametrize("during", ["mode", "boost"])
+def test_a_person_takes_over_only_the_limits_that_they_set(
+    tmp_path: Path, during: str, chosen: Limits, cpu: int
+) -> None:
+    chain = Chain(Desk(tmp_path, BOOSTS, PARKING))
+    chain.do(chain.desk.hear(PARKS) if during == "mode" else starts(chain.desk))
+    chain.put(by_hand(chosen))
+    chain.hear(NO_MODE)
+    chain.run(60)
+    assert chain.limits() == Limits(cpu_limit=cpu, memory_limit=512).merged(chosen)
+
+
+def test_a_mode_that_begins_during_a_boost_does_not_bring_the_boost_back(tmp_path: Path) -> None:
+    chain = Chain(Desk(tmp_path, BOOSTS, PolicySettings(mode="parking", max=Limits(cpu_limit=1500))))
+    chain.do(starts(chain.desk))
+    chain.hear(PARKS)
+    chain.run(60)
+    chain.hear(NO_MODE)
+    chain.run(60)
+    assert chain.cpu == 1000
+
+
+def test_more_memory_during_a_boost_does_not_make_the_boost_the_baseline(tmp_path: Path) -> None:
+    chain = Chain(Desk(tmp_path, BOOSTS))
+    chain.do(starts(chain.desk))
+    chain.hear(degraded("e-1", limits=chain.limits(), usage=Amount(cpu=100, memory=510)))
+    chain.run(40)
+    chain.overload("e-2")
+    chain.hear(recovered("r-1"))
+    chain.run(100)
+    assert chain.given[-2:] == [2000, 1000]
+
+
+def test_a_step_back_before_a_restart_is_not_undone_again_and_again(tmp_path: Path) -> None:
+    chain = Chain(Desk(tmp_path, BOOSTS.model_copy(update={"restore_after_s": 60})))
+    chain.overload("e-1")
+    chain.desk.using = Amount(cpu=1000, memory=100)
+    chain.hear(recovered("r-1"))
+    chain.run(100)
+    chain.hear(recovered("started"))
+    chain.run(100)
+    for number in (2, 3):
+        chain.overload(f"e-{number}")
+        chain.run(30)
+    assert chain.given == [2000, 1376, 2752, 5504]
+
+
+def test_a_container_created_anew_with_other_limits_ends_its_boost_at_those(tmp_path: Path) -> None:
+    chain = Chain(Desk(tmp_path, BOOSTS))
+    chain.do(starts(chain.desk, created_with=Limits(cpu_limit=1000)))
+    chain.do(starts(chain.desk, runtime_id="2f", cpu=2500, created_with=Limits(cpu_limit=2500)))
+    chain.run(40)
+    assert chain.cpu == 2500
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_an_episode_whose_recovery_is_never_told_is_over_when_its_events_cease(
+    tmp_path: Path, restarts: bool
+) -> None:
+    """MonitoringServer forgets an episode when it restarts, or when the agent does."""
+    chain = Chain(Desk(tmp_path, BOOSTS))
+    chain.overload("e-1")
+    for number in range(2, 8):
+        chain.run(30)
+        chain.hear(degraded(f"e-{number}", limits=chain.limits()))
+    assert chain.given == [2000], "it is still degraded"
+    if restarts:
+        chain.desk.restart()
+        chain.hear(state(8, Limits(cpu_limit=2000, memory_limit=512)))
+    chain.run(130)
+    assert chain.given == [2000, 1000]
+
+
+def test_a_borrower_does_not_give_again_what_it_gave_back_by_itself(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    chain = Chain(node)
+    chain.do(node.borrowed(sleeper()))
+    node.hear(state(20, Limits(cpu_limit=1300, memory_limit=512)))
+    chain.free(700)
+    chain.hear(degraded("e-2", "sleeper"))
+    assert (chain.cpu, chain.limits("sleeper").cpu_limit) == (1100, 1500)
+
+
+def test_the_boost_and_the_loan_of_containers_that_vanished_are_forgotten(tmp_path: Path) -> None:
+    node = Node(tmp_path, PolicySettings(workload="sleeper", lend=True), BOOSTS)
+    chain = Chain(node)
+    chain.do(node.borrowed(sleeper()))
+    chain.do(starts(node))
+    for name in ("nav", "sleeper"):
+        node.hear(Cleared(ResourceState, {"node": "hpc-1", "workload_id": name}))
+    node.using, known = None, node.manager.state
+
+    node.wait(86_400, 3600)
+    assert known.loans["hpc-1"] and known.history(("hpc-1", "nav")).temporary, "they may come back"
+    node.wait(DAYS_S, 3600)
+    assert (known.loans["hpc-1"], known.histories) == ((), {})
