@@ -142,34 +142,46 @@ class History:
             )
         if outcome in IN_FORCE and action.current is not None:
             names = set(ROOMS) | ({"cpu_shares"} & action.target.asked.keys())
-            return replace(ended, baseline=self._own(action.current).only(names).merged(self.baseline or Limits()))
+            own = self._own(action.current).merged(self.before_mode or Limits())
+            return replace(ended, baseline=own.only(names).merged(self.baseline or Limits()))
         return ended
 
     def _moded(self, action: ScalingAction) -> "History":
-        """A mode's action is in force. A limit that has its earlier value again has nothing to return to."""
+        """A mode's action is in force. It ends a boost of the same limit, and no earlier step back is undone.
+
+        A limit that has its earlier value again has nothing to return to.
+        """
         before = self._own(action.replaced).merged(self.before_mode or Limits()).unlike(action.target)
-        if before.empty:
-            return replace(self, before_mode=None, by_mode=None)
-        return replace(self, before_mode=before, by_mode=(self.by_mode or Limits()).merged(action.target))
+        lasts = self.temporary is not None and self.temporary.before.only(action.target.asked).empty
+        return replace(
+            self,
+            before_mode=None if before.empty else before,
+            by_mode=None if before.empty else (self.by_mode or Limits()).merged(action.target),
+            temporary=self.temporary if lasts else None,
+            restoring=self.restoring.model_copy(update={"took": None}),
+        )
 
     def _own(self, limits: Limits) -> Limits:
         """These limits as they would be without a boost."""
         return limits.merged(self.temporary.before.only(limits.asked)) if self.temporary else limits
 
     def in_mode(self, current: Limits, policy: PolicySettings) -> Limits:
-        """The limits that the vehicle's mode calls for: those from before any mode, within this one's bounds.
+        """The limits that the vehicle's mode calls for. Without a mode: those from before the first one.
 
-        A limit that was scaled during a mode keeps its value until the last mode ends.
+        What an earlier mode lowered rises again as far as this one allows, unless it was scaled since.
         """
-        before = self.before_mode or Limits()
         if policy.mode is None:
-            return before.at_most(policy.max)
-        unscaled = _unchanged(before, self.by_mode, current)
-        return current.merged(unscaled).at_least(policy.min).at_most(policy.max)
+            return (self.before_mode or Limits()).at_most(policy.max)
+        own = current if current.at_most(policy.max) == current else self._own(current)
+        return own.merged(self.as_moded(own).at_least(own)).at_least(policy.min).at_most(policy.max)
+
+    def as_moded(self, present: Limits) -> Limits:
+        """The part of `before_mode` whose limits still have the value that a mode gave them."""
+        return _unchanged(self.before_mode or Limits(), self.by_mode, present)
 
     def by_hand(self, desired: Limits) -> "History":
         """A person chose limits, and no policy undoes that. A boost or a mode still ends for the other limits."""
-        before_mode = _unchanged(self.before_mode or Limits(), self.by_mode, desired)
+        before_mode = self.as_moded(desired)
         kept = History(ended=self.ended)
         if not before_mode.empty:
             kept = replace(kept, before_mode=before_mode, by_mode=self.by_mode)

@@ -1,5 +1,6 @@
 """PolicyManager: performance events in, scaling actions and outcomes out."""
 
+import math
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Any, Final
@@ -34,7 +35,7 @@ WAITING_MAX: Final = 10_000
 CHORE_S: Final = 1.0
 PRUNE_S: Final = 3600.0
 FIRST_PRUNE_S: Final = 60.0
-"""This long after its start, PolicyManager knows which workloads exist."""
+"""This long after its first connection, PolicyManager knows which workloads exist."""
 KEEP_S: Final = 2 * 86_400.0
 """Longer than ActionController keeps endings, each of which may name an event."""
 
@@ -62,7 +63,8 @@ class PolicyManager(Component):
         self._pauses_unwritten = False
         self._scalings = Scalings(self.state, journal)
         self._starts = Starts(self.state)
-        self._settled_at = self._chore_at = self._prune_at = float("-inf")
+        self._settled_at = self._chore_at = -math.inf
+        self._prune_at = math.inf
         self.handlers = {
             PerfDegraded: self._event,
             PerfRecovered: self._event,
@@ -84,12 +86,13 @@ class PolicyManager(Component):
         """Read the journal. Open actions are published once connected."""
         self.state.settings = self._settings.in_mode(self._journal.mode())
         self.state.start(now)
-        self._prune_at = now.monotonic + FIRST_PRUNE_S
         return []
 
     def connected(self, now: Instant) -> list[Output]:
         """Repeat open actions: they, or their final status, may have been lost with the connection."""
         self._settled_at = now.monotonic + STATE_GRACE_S
+        if self._prune_at == math.inf:
+            self._prune_at = now.monotonic + FIRST_PRUNE_S
         loans = [NodeLoans(node=node, loans=loans) for node, loans in self.state.loans.items() if loans]
         return [*self.state.requests.repeat_all(now.monotonic), *loans]
 

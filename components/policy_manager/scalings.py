@@ -187,6 +187,9 @@ class Scalings:
             wanted = history.in_mode(current, policy)
             target = wanted.unlike(current)
             if target.empty:
+                # A state that does not show the mode's limits yet is late, and proves nothing.
+                if policy.mode is None and history.as_moded(current) == history.before_mode:
+                    state.commit(Change(histories={key: replace(history, before_mode=None, by_mode=None)}), now)
                 continue
             if waited_s:  # it was asked for before, perhaps in vain for lack of room
                 target = as_far_as_free(target, current, state.capacity.get(key[0]))

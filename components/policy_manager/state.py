@@ -85,7 +85,7 @@ class State:
         self._used: dict[Key, MostUsed] = {}
         """The peak usage of the workloads that wait for a step back to their baseline."""
         self._degraded_at: dict[Key, float] = {}
-        """When the last event came of each degraded workload that has a history, monotonic seconds."""
+        """When the last event came of each degraded workload, monotonic seconds."""
 
     def start(self, now: Instant) -> None:
         """Read the journal."""
@@ -93,7 +93,8 @@ class State:
         self.loans = {one.node: one.loans for one in self._journal.loans()}
         for key, history in self._journal.histories(now).items():
             self._remember(key, history)
-            self.heard_of_episode(key, now, lasts=history.recovered is None)
+            if history.recovered is None:
+                self._degraded_at[key] = now.monotonic
         for action in self._journal.open_actions():
             self._begin(action, now)
 
@@ -195,7 +196,7 @@ class State:
     def heard_of_episode(self, key: Key, now: Instant, *, lasts: bool) -> None:
         """Note whether a workload is degraded now."""
         self._degraded_at.pop(key, None)
-        if lasts and key in self.histories:
+        if lasts and (key in self.workloads or key in self.histories):
             self._degraded_at[key] = now.monotonic
 
     def end_silent_episodes(self, now: Instant) -> None:

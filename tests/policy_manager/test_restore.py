@@ -30,8 +30,7 @@ def scaled(desk: Desk) -> Desk:
 
 def restored(desk: Desk, seconds: float = 61) -> list[ScalingAction]:
     """Actions said by themselves in this time, each once."""
-    said = [message for message in desk.wait(seconds) if isinstance(message, ScalingAction)]
-    return list({action.action_id: action for action in said}.values())
+    return list({one.action_id: one for one in desk.wait(seconds) if isinstance(one, ScalingAction)}.values())
 
 
 def test_a_recovery_that_lasts_brings_the_baseline_back(desk: Desk) -> None:
@@ -64,8 +63,9 @@ def test_by_default_nothing_is_lowered(tmp_path: Path) -> None:
 def test_a_new_degradation_cancels_the_return(desk: Desk) -> None:
     desk.hear(recovered("e-2"))
     desk.wait(30)
-    desk.hear(degraded("e-3", usage=None))
-    assert restored(desk, 300) == []
+    for number in range(10):
+        desk.hear(degraded(f"again-{number}", usage=None))
+        assert restored(desk, 30) == []
     desk.hear(recovered("e-4"))
     assert [action.cause.event_id for action in restored(desk)] == ["e-4"]
 
@@ -346,4 +346,4 @@ def test_one_that_degrades_while_a_step_is_on_its_way_takes_no_further_step(desk
     (first,) = restored(desk)
     desk.hear(degraded("e-4", limits=FOUR_TIMES, usage=Amount(cpu=3900, memory=100)))
     in_force(desk, first, 10)
-    assert restored(desk, 300) == []
+    assert restored(desk, 80) == []

@@ -1,6 +1,8 @@
 """Modes, boosts, loans and steps back meet: each still leaves the workload with the limits that are its own."""
 
+from collections.abc import Callable
 from pathlib import Path
+from random import Random
 
 import pytest
 
@@ -123,14 +125,64 @@ def test_a_person_takes_over_only_the_limits_that_they_set(
     assert chain.limits() == Limits(cpu_limit=cpu, memory_limit=512).merged(chosen)
 
 
-def test_a_mode_that_begins_during_a_boost_does_not_bring_the_boost_back(tmp_path: Path) -> None:
-    chain = Chain(Desk(tmp_path, BOOSTS, PolicySettings(mode="parking", max=Limits(cpu_limit=1500))))
+@pytest.mark.parametrize(("most", "given"), [(1500, [3000, 1000]), (200, [3000, 200, 1000])])
+def test_a_mode_that_does_not_allow_a_boost_ends_it(tmp_path: Path, most: int, given: list[int]) -> None:
+    chain = Chain(Desk(tmp_path, BOOSTS, PolicySettings(mode="parking", max=Limits(cpu_limit=most))))
     chain.do(starts(chain.desk))
     chain.hear(PARKS)
     chain.run(60)
     chain.hear(NO_MODE)
     chain.run(60)
-    assert chain.cpu == 1000
+    assert chain.given == given
+
+
+def test_a_boost_does_not_bring_back_the_minimum_of_a_mode_that_has_ended(tmp_path: Path) -> None:
+    chain = Chain(Desk(tmp_path, BOOSTS.model_copy(update={"mode": "driving", "min": Limits(cpu_limit=1500)})))
+    chain.hear(DRIVES)
+    chain.do(starts(chain.desk, cpu=1500))
+    chain.hear(NO_MODE)
+    chain.run(60)
+    assert chain.given == [1500, 3000, 1000]
+
+
+def test_the_next_mode_cuts_a_scaled_limit_no_further_than_to_its_maximum(tmp_path: Path) -> None:
+    driving = PolicySettings(mode="driving", min=Limits(cpu_limit=1500))
+    chain = Chain(Desk(tmp_path, driving, PolicySettings(mode="parking", max=Limits(cpu_limit=2000))))
+    chain.hear(DRIVES)
+    chain.overload("e-1")
+    chain.hear(PARKS)
+    chain.run(40)
+    assert chain.given == [1500, 3000, 2000]
+
+
+def test_a_mode_whose_end_changes_nothing_undoes_no_later_step_back(tmp_path: Path) -> None:
+    plain = PolicySettings(max=Limits(cpu_limit=800), baseline=Limits(cpu_limit=400), restore_after_s=20)
+    chain = Chain(Desk(tmp_path, plain, PolicySettings(mode="parking", max=plain.max)))
+    chain.hear(PARKS, NO_MODE)
+    chain.hear(degraded("e-1", limits=chain.limits(), usage=Amount(cpu=100, memory=510)), recovered("r-1"))
+    chain.run(100)
+    assert chain.cpu == 400
+
+
+def test_the_maximum_of_a_mode_does_not_become_the_baseline(tmp_path: Path) -> None:
+    chain = Chain(Desk(tmp_path, BOOSTS, PARKING))
+    chain.hear(PARKS)
+    chain.hear(degraded("e-1", limits=chain.limits(), usage=Amount(cpu=100, memory=510)))
+    chain.hear(NO_MODE, recovered("r-1"))
+    chain.run(100)
+    assert chain.limits() == Limits(cpu_limit=1000, memory_limit=512)
+
+
+def test_a_step_back_within_a_mode_is_not_undone_after_it(tmp_path: Path) -> None:
+    least = {"mode": "driving", "min": Limits(cpu_limit=2000)}
+    chain = Chain(Desk(tmp_path, BOOSTS, BOOSTS.model_copy(update=least)))
+    chain.hear(DRIVES)
+    chain.overload("e-1")
+    chain.hear(recovered("r-1"))
+    chain.run(25)
+    chain.hear(NO_MODE)
+    chain.overload("e-2")
+    assert chain.given == [2000, 4000, 2000, 1000, 2000]
 
 
 def test_more_memory_during_a_boost_does_not_make_the_boost_the_baseline(tmp_path: Path) -> None:
@@ -166,14 +218,14 @@ def test_a_container_created_anew_with_other_limits_ends_its_boost_at_those(tmp_
     assert chain.cpu == 2500
 
 
-@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize(("repeats", "restarts"), [(0, False), (6, False), (6, True)])
 def test_an_episode_whose_recovery_is_never_told_is_over_when_its_events_cease(
-    tmp_path: Path, restarts: bool
+    tmp_path: Path, repeats: int, restarts: bool
 ) -> None:
     """MonitoringServer forgets an episode when it restarts, or when the agent does."""
     chain = Chain(Desk(tmp_path, BOOSTS))
     chain.overload("e-1")
-    for number in range(2, 8):
+    for number in range(2, 2 + repeats):
         chain.run(30)
         chain.hear(degraded(f"e-{number}", limits=chain.limits()))
     assert chain.given == [2000], "it is still degraded"
@@ -207,3 +259,45 @@ def test_the_boost_and_the_loan_of_containers_that_vanished_are_forgotten(tmp_pa
     assert known.loans["hpc-1"] and known.history(("hpc-1", "nav")).temporary, "they may come back"
     node.wait(DAYS_S, 3600)
     assert (known.loans["hpc-1"], known.histories) == ((), {})
+
+
+def test_nothing_is_forgotten_while_the_broker_has_not_told_what_is_there(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    Chain(node).do(node.borrowed(sleeper()))
+    node.manager.close()
+    node.epoch_ms += DAYS_S * 1000
+    node.manager, node.using = node._new(), None
+    node.wait(600, 10)
+    assert node.manager.state.loans["hpc-1"]
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_whatever_happened_an_idle_workload_comes_to_rest_at_its_own_limit(tmp_path: Path, seed: int) -> None:
+    rng = Random(seed)
+    parking = {"mode": "parking", "max": Limits(cpu_limit=rng.choice([200, 2000]))}
+    driving = {"mode": "driving", "min": Limits(cpu_limit=1500)}
+    chain = Chain(Desk(tmp_path, BOOSTS, *(BOOSTS.model_copy(update=one) for one in (parking, driving))))
+
+    def restart(_: str) -> None:
+        known = chain.desk.manager.state.workloads["hpc-1", "nav"]
+        chain.desk.restart()
+        chain.hear(known)
+
+    steps: list[Callable[[str], None]] = [
+        lambda _: chain.hear(PARKS),
+        lambda _: chain.hear(DRIVES),
+        lambda _: chain.hear(NO_MODE),
+        lambda _: chain.do(starts(chain.desk, cpu=chain.cpu or 0)),
+        lambda name: chain.overload(name) if (chain.cpu or 0) < 4000 else None,
+        lambda name: chain.hear(recovered(name)),
+        lambda _: chain.run(35),
+        restart,
+    ]
+    for number in range(8):
+        rng.choice(steps)(f"e-{number}")
+        chain.run(2)
+    chain.hear(NO_MODE, recovered("last"))
+    chain.run(200)
+    given = list(chain.given)
+    chain.run(60)
+    assert (chain.cpu, chain.given) == (1000, given)
