@@ -159,3 +159,17 @@ def test_without_samples_of_latency_there_is_no_empty_axis(browser: Browser) -> 
             expect(one.page.locator("#chart canvas:visible")).to_have_count(1)
             one.page.get_by_role("radio", name="Memory").check()
             expect(one.page.locator("#chart-legend")).to_contain_text("use 150 MiB")
+
+
+def test_a_limit_that_was_lifted_is_not_shown_as_the_present_one(browser: Browser) -> None:
+    lifted = use("hpc-1", cam=1500)
+    limited = lifted.containers[0].model_copy(update={"limits": Limits(cpu_limit=2000)})
+    with serving() as site:
+        site.say(agent("hpc-1"), state("cam"))
+        with watched(browser, f"http://127.0.0.1:{site.port}/") as one:
+            while not one.page.locator("#chart canvas").count():
+                site.say(lifted.model_copy(update={"containers": (limited,)}))
+                one.page.wait_for_timeout(200)
+            expect(one.page.locator("#chart-legend")).to_contain_text("limit 2 CPU")
+            site.say(lifted)
+            expect(one.page.locator("#chart-legend")).to_contain_text("limit none", timeout=15_000)

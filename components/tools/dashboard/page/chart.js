@@ -131,7 +131,7 @@ function options(at, [, label, unit], kind) {
       { ...axis, size: 60, values: (_plot, values) => values.map((one) => `${one}${at ? (kind === 'cpu' ? ' CPU' : ' GiB') : unit}`) },
     ],
     series: at
-      ? [{}, line('use', 'chart-use'), line('limit', 'chart-limit', stepped)]
+      ? [{}, line('use', 'chart-use'), line('limit', 'chart-limit', { ...stepped, spanGaps: false })]
       : [{}, line(label, 'chart-measure'), line('threshold', 'bad', { width: 1, dash: [5, 5] })],
     hooks: { draw: [(plot) => drawMarks(plot, colour, at === 0)], setCursor: [(plot) => at && hover(plot.cursor.idx)] },
   };
@@ -184,10 +184,11 @@ function tell() {
   const at = moment === null ? undefined : moment;
   const value = (column) => {
     const values = table?.[column] ?? [];
-    return values.slice(0, (at ?? POINTS_MAX * 2) + 1).findLast((one) => one !== null && one !== undefined);
+    return values.slice(0, (at ?? POINTS_MAX * 2) + 1).findLast((one) => one !== undefined && (one !== null || column === 4));
   };
   const amount = (one) => {
     if (one === undefined) return '–';
+    if (one === null) return 'none'; // only a limit can be that
     if (resource() === 'memory' && one < 1) return `${Math.round(one * 1024)} MiB`;
     return `${Number(one.toFixed(2))} ${resource() === 'cpu' ? 'CPU' : 'GiB'}`;
   };

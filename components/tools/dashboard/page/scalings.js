@@ -34,7 +34,7 @@ export function drawPast() {
 }
 
 function makePast(row) {
-  const parts = { text: h('span', { class: 'text' }), since: h('span', { class: 'since', 'data-since': row.began }) };
+  const parts = { text: h('span', { class: 'text' }), since: h('span', { class: 'since', 'data-since': row.began, 'data-suffix': ' ago' }) };
   const name = h('b', { title: `${row.workload} on ${row.node}` }, middle(row.workload, 24));
   const button = h('button', { type: 'button', onclick: () => onChoose(row.key) }, h('span', { class: 'line' }, name, parts.text), parts.since);
   return { ...parts, button, element: h('li', {}, button) };
@@ -46,7 +46,7 @@ function updatePast(made, row) {
   const ended = row.outcome === 'COMPLETED' ? '' : (row.outcome ?? 'under way');
   const said = [row.node, row.dry_run && 'dry run', row.text, ended, row.why, CAUSES[row.cause] ?? row.cause];
   say(made.text, ` · ${said.filter(Boolean).join(' · ')}`);
-  say(made.since, ago(row.began));
+  say(made.since, `${ago(row.began)} ago`);
 }
 
 /** One group for each reason, with its number, that opens. */
@@ -65,14 +65,16 @@ export function drawRefusals() {
 }
 
 function makeRefusal(group) {
-  const parts = { times: h('span', { class: 'muted' }), list: h('ul') };
-  const summary = h('summary', {}, h('span', { class: 'pill' }, group.reason), ` ${group.why} `, parts.times);
+  const parts = { times: h('span', { class: 'muted' }), since: h('span', { class: 'muted', 'data-suffix': ' ago' }), list: h('ul') };
+  const summary = h('summary', {}, h('span', { class: 'pill' }, group.reason), ` ${group.why} `, parts.times, parts.since);
   return { ...parts, element: h('li', {}, h('details', {}, summary, parts.list)) };
 }
 
 function updateRefusal(made, group) {
   set(made.element, 'data-level', group.level);
-  say(made.times, `${group.times} × · last ${ago(group.began)} ago`);
+  say(made.times, `${group.times} × · last `);
+  set(made.since, 'data-since', group.began);
+  say(made.since, `${ago(group.began)} ago`);
   const make = () => ({ element: h('li') });
   keyed(made.list, [...group.about.values()], (one) => one.key, make, (row, one) => say(row.element, one.text));
 }
