@@ -7,7 +7,7 @@ from typing import Annotated, Any, Final
 
 from pydantic import AliasChoices, BaseModel, BeforeValidator, ConfigDict, Field, model_validator
 
-from schemas.limits import Amount, Limits
+from schemas.limits import LARGEST_QUANTITY, Amount, Limits
 from schemas.units import parse_cpu, parse_memory
 
 RESERVED_CPU_MIN: Final = 100
@@ -24,6 +24,8 @@ def read_cpu(written: Any) -> int:
     millicores: int = parse_cpu(written) if isinstance(written, str) else written
     if isinstance(millicores, int) and millicores < CPU_LIMIT_MIN:
         raise ValueError(f'this is {millicores}m, at least {CPU_LIMIT_MIN}m are needed; "2" in quotes is 2 CPUs')
+    if isinstance(millicores, int) and millicores > LARGEST_QUANTITY:
+        raise ValueError(f"this is {millicores}m, at most {LARGEST_QUANTITY}m can be")
     return millicores
 
 
@@ -32,6 +34,8 @@ def read_memory(written: Any) -> int:
     mib: int = parse_memory(written) if isinstance(written, str) else written
     if isinstance(mib, int) and mib > MEMORY_LIMIT_MAX:
         raise ValueError(f"this is {mib} MiB, at most {MEMORY_LIMIT_MAX} can be; bytes are written in quotes")
+    if mib == 0:
+        raise ValueError("this is 0 MiB; a limit is greater than 0")
     return mib
 
 

@@ -67,12 +67,12 @@ class Reporter:
         return replace(seen, samples=tuple(sample for sample in seen.samples if sample.container.id in running))
 
     def reports(
-        self, seen: Observation, asked_at: float, epoch_ms: int
+        self, seen: Observation, asked_at: float, epoch_ms: int, wire: Wire | None = None
     ) -> tuple[tuple[ContainerReport, ...], bool]:
         """One report a container, living ones first, then by name; and whether all fit into a message."""
         samples = sorted(seen.samples, key=lambda sample: (not sample.container.alive, sample.container.name))
         reports = [self._report(sample, seen.at, asked_at, epoch_ms) for sample in samples]
-        fitting = self._fitting(reports)
+        fitting = self._fitting(reports, wire)
         return tuple(fitting), len(fitting) == len(reports)
 
     def _report(self, sample: ContainerSample, at: float, asked_at: float, epoch_ms: int) -> ContainerReport:
@@ -141,11 +141,11 @@ class Reporter:
             **dict(strain),
         )
 
-    def _fitting(self, parts: Sequence[Part]) -> Sequence[Part]:
-        """As many of the first as fit into one message."""
+    def _fitting(self, parts: Sequence[Part], wire: Wire | None = None) -> Sequence[Part]:
+        """As many of the first as fit into one message. JSON needs more room; None: the configured format."""
         room = MESSAGE_BYTES_MAX - ENVELOPE_BYTES
         for number, part in enumerate(parts):
-            room -= len(pack(part.model_dump(exclude_none=True), self._wire)) + 1
+            room -= len(pack(part.model_dump(exclude_none=True), wire or self._wire)) + 1
             if room < 0:
                 return parts[:number]
         return parts

@@ -169,7 +169,7 @@ class Questions:
         self._open.discard(request.id)
         if isinstance(seen, FailedObservation):
             return [self._refusal(request, seen.reason, seen.text)]
-        reports, whole = self._reporter.reports(seen, asked_at, now.epoch_ms)
+        reports, whole = self._reporter.reports(seen, asked_at, now.epoch_ms, request.wire)
         message, status = seen.problem or "", None
         if not whole:
             message = (

@@ -108,3 +108,23 @@ class TestPodman:
 
 def names(update: Updater, *, fresh: bool) -> list[str]:
     return [container.name for container in update.runtime.containers(fresh=fresh)]
+
+
+def test_a_death_that_a_new_stream_tells_again_counts_once(
+    own_podman: PrivatePodman, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Else the container would be blamed for each later OOM kill on the machine."""
+    monkeypatch.setattr(rest, "EVENTS_IDLE_S", 0.5)
+    runtime, deaths = PodmanRuntime(own_podman.url, 10.0), list[int | None]()
+    monkeypatch.setattr(runtime._deaths, "died", lambda _id, code: deaths.append(code))
+    watched = Watched(runtime)
+    watched.until(RuntimeFound)
+    own_podman.run("killed")
+    own_podman.command("kill", "killed")
+    wait_for(lambda: bool(deaths), "its death is told")
+    while not watched.told.empty():
+        watched.next()
+    watched.until(RuntimeFound)
+    watched.until(RuntimeFound)
+    watched.stop()
+    assert deaths == [137]

@@ -1,8 +1,12 @@
 """What is said beside a container: its labels, as its agent tells them."""
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
-from components.node_agent.labels import LABELS_MAX, own_policy
+from components.common.labelled import policy_for, thresholds_for
+from components.common.settings import Settings
+from components.node_agent.labels import _READ, LABELS_MAX, own_policy
 from schemas.enums import Reason
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits
@@ -46,6 +50,7 @@ def test_without_a_label_of_ours_nothing_is_said() -> None:
         ("piriscale.latency-ms", "-1", "no number above 0"),
         ("piriscale.cpu-max", "lots", "no CPU quantity"),
         ("piriscale.cpu-max", "1m", "at least 10m"),
+        ("piriscale.cpu-max", "99999999999999", "at most"),
         ("piriscale.memory-max", "", "no memory quantity"),
         ("piriscale.factor", "1", "no number above 1"),
         ("piriscale.priority", "101", "no whole number from 0 to 100"),
@@ -59,6 +64,13 @@ def test_one_that_cannot_be_read_is_told_and_says_nothing(label: str, text: str,
     assert told is not None
     assert why in (told.unreadable or {})[label]
     assert told.model_copy(update={"unreadable": None}) == OwnPolicy(cpu_min=100)
+
+
+@given(st.dictionaries(st.sampled_from(list(_READ)), st.from_regex(r"\A[0-9]{1,22}(\.[0-9]+)?(m|Mi|Gi)?\Z")))
+def test_no_number_in_a_label_stops_the_agent_or_a_policy(labels: dict[str, str]) -> None:
+    own = own_policy(labels)
+    assert policy_for(Settings(), "app", own).factor > 1
+    assert (thresholds_for(Settings(), "app", own) is None) is (own is None or own.latency_ms is None)
 
 
 def test_a_least_above_the_most_is_ignored() -> None:

@@ -64,6 +64,15 @@ class TestStatus:
         assert (reply.success, len(reply.containers)) == (True, 1)
         assert "cannot tell which containers there are" in reply.message
 
+    def test_an_answer_in_json_fits_into_a_message_though_json_is_longer(self, driver: Driver) -> None:
+        for number in range(1200):
+            driver.runtime.add(f"container-{number}", FIRST)
+        driver.start()
+        said = [*driver.give(StatusRequest(id="s", node="hpc-1", wire=Wire.JSON)), *driver.run()]
+        (reply,) = of_type(said, StatusReply)
+        assert "fit into one message" in reply.message
+        assert MESSAGE_BYTES_MAX / 2 < len(encode(reply).payload) <= MESSAGE_BYTES_MAX
+
     def test_more_than_can_be_answered_at_once_is_overloaded(self, driver: Driver) -> None:
         driver.start()
         said = []

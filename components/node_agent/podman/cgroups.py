@@ -60,10 +60,10 @@ class _Found:
 
 
 def read_text(path: str) -> str:
-    """A small file of the kernel, in one read."""
+    """A small file of the kernel, in one read. Names in it are any bytes, and may be cut within a letter."""
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        return os.read(descriptor, 65_536).decode()
+        return os.read(descriptor, 65_536).decode(errors="replace")
     finally:
         os.close(descriptor)
 
@@ -83,7 +83,7 @@ class Cgroups:
         self._found: dict[tuple[str, int], _Found] = {}
         """By container id and pid."""
         try:
-            lines = Path(f"{self._root}/proc/self/mountinfo").read_text(encoding="utf-8").splitlines()
+            lines = Path(f"{self._root}/proc/self/mountinfo").read_text("utf-8", "replace").splitlines()
         except OSError as error:
             raise QueryFailedError(f"cannot tell where cgroups are mounted: {error}") from error
         for line in lines:

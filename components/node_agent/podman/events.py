@@ -6,12 +6,13 @@ Events can come twice or get lost, so they only trigger an observation.
 import logging
 import threading
 import time
+from collections import deque
 from collections.abc import Callable
 from typing import Final
 
 from components.node_agent.podman.catalog import Catalog
 from components.node_agent.podman.deaths import OomDeaths
-from components.node_agent.podman.rest import PodmanEvents, PodmanRest
+from components.node_agent.podman.rest import PodmanEvent, PodmanEvents, PodmanRest
 from components.node_agent.runtime import (
     ContainerRuntimeError,
     ContainersChanged,
@@ -26,6 +27,8 @@ BACKOFF_FIRST_S: Final = 0.2
 BACKOFF_SLOWEST_S: Final = 15.0
 STEADY_S: Final = 10.0
 """A stream that stayed open this long resets the back-off."""
+DEATHS_REMEMBERED: Final = 256
+"""Each new stream repeats the last events. A death must count once, or it is blamed on a later OOM kill."""
 LIMITS_CHANGED: Final = "update"
 """The action of an event that reports changed limits, ours or others' (since Podman 5.1)."""
 RELEVANT: Final = ("start", "died", "remove", "rename", "pause", "unpause", LIMITS_CHANGED)
@@ -45,6 +48,7 @@ class EventWatcher:
         self._stop = threading.Event()
         self._stream: PodmanEvents | None = None
         self._since: float | None = None
+        self._died: deque[PodmanEvent] = deque(maxlen=DEATHS_REMEMBERED)
         self._thread = threading.Thread(target=self._run, name="container-events", daemon=True)
         self._thread.start()
 
@@ -86,7 +90,8 @@ class EventWatcher:
                 self._since = max(self._since, event.time_nano / 1e9)
                 if event.action != LIMITS_CHANGED:
                     self._catalog.changed(event.container_id)
-                if event.action == "died":
+                if event.action == "died" and event not in self._died:
+                    self._died.append(event)
                     self._deaths.died(event.container_id, event.exit_code)
                 self._tell(ContainersChanged(limits_only=event.action == LIMITS_CHANGED))
         finally:

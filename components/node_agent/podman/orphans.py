@@ -91,7 +91,7 @@ def _runtime_at_work(container_id: str) -> bool:
 
 def _in_exec(process: Path) -> bool:
     """Whether a process without a command line is in the middle of exec: it has closed its sockets already."""
-    state, parent = (process / "stat").read_text(encoding="utf-8").rpartition(")")[2].split()[:2]
+    state, parent = (process / "stat").read_text("utf-8", "replace").rpartition(")")[2].split()[:2]
     return state != "Z" and int(parent) not in (0, _KERNEL_THREADS)
 
 
