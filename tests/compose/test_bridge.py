@@ -185,6 +185,7 @@ def test_what_is_said_during_an_outage_of_the_fleet_arrives_whole_and_in_order(
     with Listener(fleet, f"{VEHICLE}/#") as above:
         road.admit()
         await_bridge(below, above)
+        eventually(lambda: len(above.of(f"{VEHICLE}/scaling/status")) >= len(words), "the backlog has come")
         assert above.of(f"{VEHICLE}/scaling/status") == words
 
 
@@ -201,6 +202,7 @@ def test_what_waits_for_the_fleet_survives_a_restart_of_the_vehicles_broker(
     with Listener(fleet, f"{VEHICLE}/#") as above, Listener(vehicle, "#") as below:
         road.admit()
         await_bridge(below, above)
+        eventually(lambda: len(above.of(f"{VEHICLE}/scaling/status")) >= len(words), "the backlog has come")
         assert above.of(f"{VEHICLE}/scaling/status") == words
 
 
