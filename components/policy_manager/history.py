@@ -147,9 +147,9 @@ class History:
         return ended
 
     def _moded(self, action: ScalingAction) -> "History":
-        """A mode's action is in force. It ends a boost of the same limit, and no earlier step back is undone.
+        """A copy after a mode's action came into force. A boost of the same limit ends.
 
-        A limit that has its earlier value again has nothing to return to.
+        The last step back can no longer be undone. A limit that is back at its earlier value is forgotten.
         """
         before = self._own(action.replaced).merged(self.before_mode or Limits()).unlike(action.target)
         lasts = self.temporary is not None and self.temporary.before.only(action.target.asked).empty
@@ -180,7 +180,7 @@ class History:
         return _unchanged(self.before_mode or Limits(), self.by_mode, present)
 
     def by_hand(self, desired: Limits) -> "History":
-        """A person chose limits, and no policy undoes that. A boost or a mode still ends for the other limits."""
+        """A copy after a person set limits. A boost or a mode still ends for the limits that did not change."""
         before_mode = self.as_moded(desired)
         kept = History(ended=self.ended)
         if not before_mode.empty:

@@ -187,7 +187,7 @@ class Scalings:
             wanted = history.in_mode(current, policy)
             target = wanted.unlike(current)
             if target.empty:
-                # A state that does not show the mode's limits yet is late, and proves nothing.
+                # A late state may still show the limits from before the mode. So wait for the mode's limits.
                 if policy.mode is None and history.as_moded(current) == history.before_mode:
                     state.commit(Change(histories={key: replace(history, before_mode=None, by_mode=None)}), now)
                 continue

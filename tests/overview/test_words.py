@@ -5,6 +5,7 @@ import pytest
 from components.tools.overview.words import (
     describe,
     describe_actual,
+    describe_indicators,
     describe_loans,
     describe_strain,
     for_people,
@@ -94,4 +95,6 @@ def test_quantities_are_rewritten_and_names_that_look_like_them_are_not() -> Non
 
 @pytest.mark.parametrize("metric", ["latency_ms", "throughput"])
 def test_a_value_at_its_threshold_is_not_over_it(metric: str) -> None:
-    assert not is_over(Indicator(metric=metric, value=300, threshold=300))
+    at_it = Indicator(metric=metric, value=300, threshold=300)
+    assert not is_over(at_it)
+    assert describe_indicators([at_it]).startswith("300 = 300")

@@ -301,3 +301,22 @@ def test_whatever_happened_an_idle_workload_comes_to_rest_at_its_own_limit(tmp_p
     given = list(chain.given)
     chain.run(60)
     assert (chain.cpu, chain.given) == (1000, given)
+
+
+def test_room_that_an_open_action_is_about_to_take_does_not_spare_the_borrower(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    chain = Chain(node)
+    chain.do(node.borrowed(sleeper()))
+    chain.free(900)
+    node.hear(state(workload="map"))
+    node.action(degraded("e-2", "map"))
+    chain.hear(degraded("e-3", "sleeper"))
+    assert chain.cpu == 1100
+
+
+def test_a_late_state_does_not_make_the_limit_from_before_a_mode_forgotten(tmp_path: Path) -> None:
+    chain = Chain(Desk(tmp_path, PARKING))
+    (lowered,) = of(chain.desk.hear(PARKS), ScalingAction)
+    chain.hear(final(lowered), NO_MODE, state(8, Limits(cpu_limit=200, memory_limit=512)))
+    chain.run(2)
+    assert chain.cpu == 1000

@@ -57,3 +57,15 @@ def test_a_component_that_is_needed_and_breaks_ends_its_process_and_one_that_is_
     stage.add(Probe(Role.POLICY_MANAGER)).on_start = broken
     with stage.running(all_up=False):
         assert stage.process.wait() == "policy_manager: OSError: no such machine"
+
+
+def test_a_component_that_cannot_be_closed_still_ends_its_process() -> None:
+    class Unclosable(Probe):
+        def close(self) -> None:
+            raise OSError("the disk is gone")
+
+    stage = Stage()
+    stage.add(Unclosable(Role.RESOURCE_MANAGER))
+    with stage.running():
+        usurp(stage, CLIENT_ID)
+        assert CLIENT_ID in str(stage.process.wait())
