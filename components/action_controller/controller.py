@@ -2,7 +2,7 @@
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from prometheus_client.core import Metric
@@ -13,8 +13,8 @@ from components.action_controller.nodes import Node
 from components.action_controller.refusals import OPEN_MAX, REFUSED_MAX, give_back, too_many, unreadable
 from components.action_controller.task import Key, Task, task_of_reconcile, task_resumed
 from components.action_controller.workflow import Step, Workflow
-from components.common.component import Component, Instant, Output
-from components.common.repeater import Repeater
+from components.common.component import Instant, Output
+from components.common.durable import PROBE_S, Durable
 from components.common.settings import ActionControllerSettings
 from components.common.storage import StorageError
 from schemas.codec import BadRequest, Cleared
@@ -25,30 +25,23 @@ from schemas.scaling import OURS, ScalingAction, ScalingStatus, SignedAction, pr
 from schemas.topics import Role
 
 SUPERSEDED: Final = "a newer action for this workload took its place"
-PRUNE_S: Final = 60.0
-PROBE_S: Final = 1.0
-"""How often a journal that could not be written is tried."""
 SAID_AFTER_S: Final = 5.0
 """A final status counts as published after so long on one connection."""
 
 
-class ActionController(Component):
+class ActionController(Durable):
     """Owner of the tasks: orchestrates, retries, reports; decides nothing and touches no container."""
 
     role = Role.ACTION_CONTROLLER
-    persistent = True
-    problem: str | None = None
-    """None, or why no action can be accepted."""
 
     def __init__(
-        self, journal: Journal, settings: ActionControllerSettings, now: Instant, *, names_proved: bool = False
+        self, journal: Journal, settings: ActionControllerSettings, *, names_proved: bool = False
     ) -> None:
         """`names_proved`: whether the broker lets each client publish actions only under its own name."""
+        super().__init__(journal.database)
         self._journal = journal
-        self.database = journal.database
         self._names_proved = names_proved
-        self._repeater = Repeater()
-        self._workflow = Workflow(settings, self._repeater)
+        self._workflow = Workflow(settings, self.requests)
         self._exposition = Exposition()
         self._nodes: defaultdict[str, Node] = defaultdict(Node)
         self._tasks: dict[str, Task] = {}
@@ -63,8 +56,6 @@ class ActionController(Component):
         """When each final status was sent that may not have arrived. The next start sends these again."""
         self._connected = math.inf
         """When the connection was made. Infinite while disconnected: messages may then reach nobody."""
-        self._next_prune = now.monotonic + PRUNE_S
-        self._next_probe = now.monotonic
         self.handlers = {
             ScalingAction: self._asked,
             SignedAction: self._asked,
@@ -101,7 +92,7 @@ class ActionController(Component):
     def connected(self, now: Instant) -> list[Output]:
         """Repeat all unanswered requests at once."""
         self._connected = now.monotonic
-        return list(self._repeater.repeat_all(now.monotonic))
+        return super().connected(now)
 
     def disconnected(self, now: Instant) -> None:
         """Note that messages sent from now on may reach nobody, and may be lost with this process."""
@@ -111,22 +102,25 @@ class ActionController(Component):
         """Refuse an action that could not be stored. Open tasks continue when the journal works again."""
         if not isinstance(error, StorageError):
             return None
-        self.problem = str(error)
         if not isinstance(item, ScalingAction):
             return []  # the request stays open, so its answer comes again
         return [self._refuse(item, Reason.STORAGE_ERROR, str(error), now)]
 
-    def tick(self, now: Instant) -> list[Output]:
-        """Repeat unanswered requests, run due retries, and end tasks that waited too long."""
-        out: list[Output] = list(self._repeater.due(now.monotonic))
+    def due(self, now: Instant) -> Iterator[Output]:
+        """Run due retries, end tasks that waited too long, and note which final statuses were published."""
         self._retry_early(now)
-        try:
-            for task in [t for t in self._tasks.values() if t.due is not None and t.due <= now.monotonic]:
-                out += self._follow(task, task.ending or self._workflow.due(task, now), now)
-            self._keep_house(now)
-        except StorageError as error:
-            self.problem = str(error)
-        return out
+        for task in [t for t in self._tasks.values() if t.due is not None and t.due <= now.monotonic]:
+            yield from self._follow(task, task.ending or self._workflow.due(task, now), now)
+        heard = now.monotonic - SAID_AFTER_S
+        if published := [one for one, at in self._said.items() if max(at, self._connected) <= heard]:
+            self._journal.said(published)
+            for action_id in published:
+                del self._said[action_id]
+
+    def prune(self, now: Instant) -> list[Output]:
+        """Forget old final statuses."""
+        self._journal.prune(now.epoch_ms)
+        return []
 
     def _retry_early(self, now: Instant) -> None:
         """Retry at once when a restarted agent has announced itself. ResourceManager has heard that, too."""
@@ -134,21 +128,6 @@ class ActionController(Component):
             node = self._nodes.get(task.action.node) if task.waits_to_retry else None
             if node and node.boot_id > max(task.boot_id, task.met_boot):
                 task.met_boot, task.due = node.boot_id, now.monotonic
-
-    def _keep_house(self, now: Instant) -> None:
-        heard = now.monotonic - SAID_AFTER_S
-        if published := [one for one, at in self._said.items() if max(at, self._connected) <= heard]:
-            self._journal.said(published)
-            self.problem = None
-            for action_id in published:
-                del self._said[action_id]
-        if now.monotonic >= self._next_prune:
-            self._next_prune = now.monotonic + PRUNE_S
-            self._journal.prune(now.epoch_ms)
-        if self.problem is not None and now.monotonic >= self._next_probe:
-            self._next_probe = now.monotonic + PROBE_S
-            self._journal.probe()
-            self.problem = None
 
     def _asked(self, action: ScalingAction, now: Instant) -> list[Output]:
         """Take an action. Where names are proved, only PolicyManager may use its causes."""
@@ -169,7 +148,6 @@ class ActionController(Component):
             name = self._nodes[action.node].aliases.name_of(action.workload_id)
             action = action.model_copy(update={"workload_id": name})
         self._journal.accept(action, now.epoch_ms)
-        self.problem = None
         task = Task(action, now, entered=now.monotonic)
         return [task.status(), *self._admit(task, now)]
 
@@ -322,11 +300,9 @@ class ActionController(Component):
         final = task.ending or final
         try:
             self._journal.end(task.action, final, task.accepted.epoch_ms, now.epoch_ms)
-        except StorageError as error:
-            self.problem = str(error)
+        except StorageError:
             task.ending, task.due = final, now.monotonic + PROBE_S
             return []
-        self.problem = None
         self._exposition.ended(final)
         self._said[task.id] = now.monotonic
         self._tasks.pop(task.id, None)

@@ -105,11 +105,6 @@ class Journal:
                 (now_ms - KEEP_FINAL_MS, keep - 1),
             )
 
-    def probe(self) -> None:
-        """Write without changing anything; raises StorageError when that is not possible."""
-        with self.database.transaction() as connection:
-            connection.execute(f"PRAGMA user_version = {len(_MIGRATIONS)}")
-
     def close(self) -> None:
         """Close the file."""
         self.database.close()

@@ -49,6 +49,8 @@ class Database:
         self.path = path
         self.fresh = path is None or not path.exists()
         self.set_aside: Path | None = None
+        self.problem: str | None = None
+        """Why the last access failed; None: something was written since."""
         self._broken = ""
         self._files = contextlib.ExitStack()
         weakref.finalize(self, self._files.close)
@@ -134,19 +136,29 @@ class Database:
     def transaction(self) -> Iterator[sqlite3.Connection]:
         """All or nothing. Raises StorageError when it cannot be written."""
         try:
+            changes = self._connection.total_changes
             self._connection.execute("BEGIN IMMEDIATE")
-        except sqlite3.Error as error:
-            raise StorageError(f"{self.path}: {error}; free space, or make it writable") from error
-        try:
             yield self._connection
             self._connection.execute("COMMIT")
-            self.unsynced = True
-        except sqlite3.Error as error:
-            self._roll_back()
-            raise StorageError(f"{self.path}: {error}; free space, or make it writable") from error
-        except BaseException:
-            self._roll_back()
+        except BaseException as error:
+            with contextlib.suppress(sqlite3.Error):  # SQLite may have rolled back by itself already
+                self._connection.execute("ROLLBACK")
+            if isinstance(error, sqlite3.Error):
+                raise self._failed(f"{self.path}: {error}; free space, or make it writable") from error
             raise
+        self.unsynced = True
+        if self._connection.total_changes > changes:  # a transaction without changes succeeds on a full disk, too
+            self.problem = None
+
+    def probe(self) -> None:
+        """Write without changing anything. Raises StorageError when that is not possible."""
+        with self.transaction() as connection:
+            connection.execute(f"PRAGMA user_version = {len(self._migrations)}")
+        self.problem = None
+
+    def _failed(self, problem: str) -> StorageError:
+        self.problem = problem
+        return StorageError(problem)
 
     def sync(self) -> None:
         """Wait until all transactions are on disk.
@@ -162,16 +174,12 @@ class Database:
             raise StorageError(self._broken)
         self.unsynced = False
 
-    def _roll_back(self) -> None:
-        with contextlib.suppress(sqlite3.Error):  # SQLite may have rolled back by itself already
-            self._connection.execute("ROLLBACK")
-
     def query(self, statement: str, *values: object) -> list[tuple[object, ...]]:
         """Rows of a SELECT. Raises StorageError when they cannot be read."""
         try:
             return self._connection.execute(statement, values).fetchall()
         except sqlite3.Error as error:
-            raise StorageError(f"{self.path}: {error}") from error
+            raise self._failed(f"{self.path}: {error}") from error
 
     def close(self) -> None:
         """Close the file, and let another process have it."""

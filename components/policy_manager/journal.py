@@ -153,7 +153,7 @@ class Journal:
         return [NodeLoans.model_validate_json(cast("str", body)) for (body,) in rows]
 
     def write(self, change: Change, now: Instant) -> None:
-        """Store a change. An empty change only tests whether the journal can be written."""
+        """Store a change."""
         with self.database.transaction() as connection:
             if change.event is not None:
                 connection.execute(

@@ -1,13 +1,14 @@
 """PolicyManager: performance events in, scaling actions and outcomes out."""
 
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import Any, Final
 
 from prometheus_client import Metric
 
-from components.common.component import Component, Instant, Output
+from components.common.component import Instant, Output
+from components.common.durable import Durable
 from components.common.pauses import after, pause_of
 from components.common.settings import PolicySettings, Settings
 from components.common.storage import StorageError
@@ -34,28 +35,24 @@ WAITING_MAX: Final = 10_000
 """The bound on events that wait for a state, and on outcomes that are not in the journal yet."""
 CHORE_S: Final = 1.0
 PRUNE_S: Final = 3600.0
-FIRST_PRUNE_S: Final = 60.0
-"""This long after its first connection, PolicyManager knows which workloads exist."""
 KEEP_S: Final = 2 * 86_400.0
 """Longer than ActionController keeps endings, each of which may name an event."""
 
 
-class PolicyManager(Component):
+class PolicyManager(Durable):
     """Decides each event once, journals the decision, then publishes it. A repeated event gets the same answer.
 
     A workload has one open action. It is repeated until its final status arrives and gives the event's outcome.
     """
 
     role = Role.POLICY_MANAGER
-    persistent = True
-    problem: str | None = None
-    """What is wrong with the journal; None: nothing."""
+    prune_s = PRUNE_S
 
     def __init__(self, settings: Settings, journal: Journal, new_id: Callable[[], str]) -> None:
-        self.state = State(settings, journal, new_id)
+        super().__init__(journal.database)
+        self.state = State(settings, journal, new_id, self.requests)
         self._settings = settings
         self._journal = journal
-        self.database = journal.database
         self._held: dict[str, PerfEvent] = {}
         """Events that wait for the state of their workload."""
         self._unwritten: dict[str, PerfOutcome] = {}
@@ -64,7 +61,6 @@ class PolicyManager(Component):
         self._scalings = Scalings(self.state, journal)
         self._starts = Starts(self.state)
         self._settled_at = self._chore_at = -math.inf
-        self._prune_at = math.inf
         self.handlers = {
             PerfDegraded: self._event,
             PerfRecovered: self._event,
@@ -91,18 +87,8 @@ class PolicyManager(Component):
     def connected(self, now: Instant) -> list[Output]:
         """Repeat open actions: they, or their final status, may have been lost with the connection."""
         self._settled_at = now.monotonic + STATE_GRACE_S
-        if self._prune_at == math.inf:
-            self._prune_at = now.monotonic + FIRST_PRUNE_S
         loans = [NodeLoans(node=node, loans=loans) for node, loans in self.state.loans.items() if loans]
-        return [*self.state.requests.repeat_all(now.monotonic), *loans]
-
-    def handle(self, item: Any, now: Instant) -> list[Output]:
-        """Take an event, a status, a state, or the switch. Raises StorageError, and then nothing has changed."""
-        try:
-            return super().handle(item, now)
-        except StorageError as error:
-            self._note(error)
-            raise
+        return [*super().connected(now), *loans]
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
         """Answer an event that cannot be decided. A message that will be repeated anyway needs no answer."""
@@ -116,25 +102,23 @@ class PolicyManager(Component):
             return []
         return [] if isinstance(item, ScalingStatus) else None
 
-    def tick(self, now: Instant) -> list[Output]:
-        """Repeat open actions, decide events that waited, restore baselines, tidy the journal."""
-        at = now.monotonic
-        said: list[Output] = list(self.state.requests.due(at))
-        chores = at >= self._chore_at
-        try:
-            if self._held and (chores or self.problem is None):
-                self._decide_held(said, now)
-            if chores:
-                self._chore_at = at + CHORE_S
-                self._write_late(now)
-                said += [*self._scalings.restore_due(now), *self._scalings.keep_accounts(now)]
-                said += [*self._starts.end(now), *self._scalings.keep_mode(now)]
-            if at >= self._prune_at:
-                self._prune_at = at + PRUNE_S
-                said += self.state.prune(now, KEEP_S)
-        except StorageError as error:
-            self._note(error)
-        return said
+    def due(self, now: Instant) -> Iterator[Output]:
+        """Decide events that waited, store what the disk could not take, and give back what is not needed."""
+        chores = now.monotonic >= self._chore_at
+        if chores:
+            self._chore_at = now.monotonic + CHORE_S
+        if chores or self.problem is None:
+            yield from self._decide_held(now)
+        if chores:
+            self._write_late(now)
+            yield from self._scalings.restore_due(now)
+            yield from self._scalings.keep_accounts(now)
+            yield from self._starts.end(now)
+            yield from self._scalings.keep_mode(now)
+
+    def prune(self, now: Instant) -> list[Output]:
+        """Forget old events, and the workloads that are gone."""
+        return self.state.prune(now, KEEP_S)
 
     def samples(self) -> Iterable[Metric]:
         """Decisions, open actions and pauses."""
@@ -169,10 +153,10 @@ class PolicyManager(Component):
         unknown = isinstance(event, PerfDegraded) and key_of(event) not in self.state.workloads
         return unknown and now.monotonic < self._settled_at and len(self._held) < WAITING_MAX
 
-    def _decide_held(self, said: list[Output], now: Instant) -> None:
+    def _decide_held(self, now: Instant) -> Iterator[Output]:
         for event_id, event in list(self._held.items()):
             if not self._must_wait(event, now):
-                said += self._decide(event, now)
+                yield from self._decide(event, now)
                 del self._held[event_id]
 
     def _decide(self, event: PerfEvent, now: Instant) -> list[Output]:
@@ -278,16 +262,11 @@ class PolicyManager(Component):
             return self._control(ScalingControl(paused=False), now)
         return []
 
-    def _note(self, error: StorageError) -> None:
-        self.problem = f"the journal cannot be used: {error}"
-
     def _write_late(self, now: Instant) -> None:
-        """Store what the journal could not take before. Success clears the problem."""
-        if self.problem is None and not self._unwritten:
-            return
+        """Store what the journal could not take before."""
         if self._pauses_unwritten:
             self._journal.pause(self.state.pauses)
             self._pauses_unwritten = False
-        self._journal.write(Change(outcomes=tuple(self._unwritten.values())), now)
-        self._unwritten.clear()
-        self.problem = None
+        if self._unwritten:
+            self._journal.write(Change(outcomes=tuple(self._unwritten.values())), now)
+            self._unwritten.clear()

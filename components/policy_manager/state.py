@@ -56,7 +56,9 @@ class OpenAction:
 class State:
     """The whole state. A decision is stored before it is published. An action is repeated until it has ended."""
 
-    def __init__(self, settings: Settings, journal: Journal, new_id: Callable[[], str]) -> None:
+    def __init__(
+        self, settings: Settings, journal: Journal, new_id: Callable[[], str], requests: Repeater
+    ) -> None:
         self.settings = settings
         """The settings for the current vehicle mode."""
         self.new_id = new_id
@@ -69,7 +71,7 @@ class State:
         self.histories: dict[Key, History] = {}
         self.open: dict[str, OpenAction] = {}
         """By action_id. A workload has one, and possibly another that waits for room."""
-        self.requests = Repeater()
+        self.requests = requests
         self.at_maximum: set[Key] = set()
         """Workloads whose latest event found them at the maximum of their policy."""
         self.refused = 0

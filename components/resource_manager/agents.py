@@ -40,7 +40,7 @@ def presence(turn: Turn, told: ComponentStatus) -> None:
     turn.live.agents[name] = replace(agent, presence=told, coming_until=until)
     if away(told) and not agent.away:
         lost(turn, name, f"the agent of {name} is {told.state}; what is in force there is not known")
-        turn.live.repeater.answered(("all", name))
+        turn.live.requests.answered(("all", name))
     elif agent.away and not away(told):
         ask(turn, turn.node(name))
 
@@ -62,7 +62,7 @@ def unobserved(turn: Turn, record: WorkloadRecord, text: str) -> None:
 def ask(turn: Turn, node: NodeRecord) -> None:
     """Ask an agent what runs. The request is repeated until the agent answers or is away."""
     question = StatusRequest(id=f"all:{node.node}:{turn.now.epoch_ms}", node=node.node, boot_id=node.boot_id)
-    turn.say(turn.live.repeater.repeat(("all", node.node), question, turn.now.monotonic))
+    turn.say(turn.live.requests.repeat(("all", node.node), question, turn.now.monotonic))
 
 
 def ask_all(turn: Turn) -> None:
@@ -102,7 +102,7 @@ def outdated(turn: Turn, node: NodeRecord, boot_id: int) -> bool:
     """
     if boot_id >= node.boot_id:
         return not credible(boot_id, turn.now.epoch_ms)
-    if ("all", node.node) not in turn.live.repeater and not turn.agent(node.node).away:
+    if ("all", node.node) not in turn.live.requests and not turn.agent(node.node).away:
         ask(turn, node)
     return True
 
@@ -112,7 +112,7 @@ def new_boot(turn: Turn, node: NodeRecord, boot_id: int) -> NodeRecord:
     if boot_id <= node.boot_id:
         return node
     turn.ledger.nodes[node.node] = later = replace(node, boot_id=boot_id)
-    if ("all", node.node) in turn.live.repeater:
+    if ("all", node.node) in turn.live.requests:
         ask(turn, later)  # the request names the boot id that the agent must exceed
     for record in turn.ledger.workloads_of(node.node):
         if record.reconcile is not None and record.reconcile.boot_id < boot_id:
@@ -220,5 +220,5 @@ def forget_node(turn: Turn, name: str, why: str) -> None:
         turn.clear(record.key)
     for about in (turn.ledger.nodes, turn.live.agents, turn.live.capacities, turn.live.moved):
         about.pop(name, None)
-    turn.live.repeater.answered(("all", name))
+    turn.live.requests.answered(("all", name))
     turn.out.append(Cleared(NodeCapacity, {"node": name}))

@@ -64,7 +64,7 @@ def _take_in_answer(turn: Turn, told: StatusReply) -> None:
     if told.boot_id < node.boot_id or not credible(told.boot_id, turn.now.epoch_ms):
         return
     if told.in_reply_to.startswith("all:"):
-        turn.live.repeater.answered(("all", told.node))
+        turn.live.requests.answered(("all", told.node))
     if agents.spoken_for(turn, told):
         later = agents.new_boot(turn, node, node.boot_id + 1)  # above all reports sent in the agent's name
         agents.outdated(turn, later, told.boot_id)

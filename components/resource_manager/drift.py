@@ -178,7 +178,7 @@ def repeat(turn: Turn, record: WorkloadRecord, *, first_s: float = FIRST_REPEAT_
         cause=under_way.cause,
         unlimited=tuple(sorted(record.unlimited & record.restoring)) or None,
     )
-    return turn.live.repeater.repeat(("reconcile", record.key), message, turn.now.monotonic, first_s=first_s)
+    return turn.live.requests.repeat(("reconcile", record.key), message, turn.now.monotonic, first_s=first_s)
 
 
 def try_later(turn: Turn, record: WorkloadRecord, failure: Refusal) -> None:

@@ -132,7 +132,7 @@ def end_reconcile(turn: Turn, record: WorkloadRecord, end: Ended) -> WorkloadRec
     under_way = record.reconcile
     if under_way is None:
         return record
-    turn.live.repeater.answered(("reconcile", record.key))
+    turn.live.requests.answered(("reconcile", record.key))
     turn.live.counts["reconcile", end.verdict] += 1
     row = ActionRow(
         under_way.action_id,
@@ -176,7 +176,7 @@ def _expire(turn: Turn, row: ActionRow) -> None:
     elif not lease.asked:
         turn.live.leases[row.action_id] = Lease(now + ANSWER_WITHIN_S, asked=True)
         question = StatusRequest(id=_question_id(row.action_id), node=row.node, workload_id=row.workload)
-        turn.say(turn.live.repeater.repeat(("lease", row.action_id), question, now))
+        turn.say(turn.live.requests.repeat(("lease", row.action_id), question, now))
     elif (record := turn.ledger.workloads.get(row.key)) is not None:
         text = f"its lease ended and the agent of {row.node} did not say what is in force"
         roll_back(turn, record, row, Reason.QUERY_FAILED, text)

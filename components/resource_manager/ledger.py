@@ -242,19 +242,16 @@ class Ledger:
         rows = (self._active_rows[action_id].node for action_id in self._active_rows.before)
         return {*self.nodes.before, *(node for node, _ in self.workloads.before), *rows}
 
-    def commit(self) -> bool:
-        """Store the changes, all or nothing. Returns whether there were any. Raises StorageError."""
+    def commit(self) -> None:
+        """Store the changes, all or nothing. Raises StorageError."""
         news = [key for key in self.workloads.before if self._is_news(key)]
-        others = (self.meta, self.nodes, self.generations, self._active_rows)
-        written = bool(news) or any(table.before for table in others)
-        if written:
+        if news or any(table.before for table in (self.meta, self.nodes, self.generations, self._active_rows)):
             with self.database.transaction() as connection:
                 self._write(connection, news)
         for action_id in list(self._active_rows.before):
             if not self._active_rows[action_id].counts:
                 del self._active_rows[action_id]
         self._settle()
-        return written
 
     def undo(self) -> None:
         """Restore the state of the last commit."""

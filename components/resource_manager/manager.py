@@ -1,13 +1,14 @@
 """ResourceManager: the component. Each message is one turn over the ledger; the steps are in modules beside."""
 
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
 from prometheus_client.core import Metric
 
-from components.common.component import Component, Instant, Output
+from components.common.component import Instant, Output
+from components.common.durable import Durable
 from components.common.settings import Settings
 from components.common.storage import StorageError
 from components.resource_manager import (
@@ -43,31 +44,25 @@ from schemas.topics import Role, address_of
 
 HOUSEKEEPING_S: Final = 0.25
 """How often leases, holds and withheld workloads are checked."""
-PRUNE_S: Final = 60.0
 REFRESH_S: Final = 30.0
 """How often capacities are republished: somebody may have deleted one."""
 LATER_MAX: Final = 10_000
 """The bound on topics whose last message waits to be stored, because the disk was full."""
-PROBE_S: Final = 5.0
-"""How often a ledger that could not be written is tried."""
 
 Retained = ResourceState | ComponentStatus | Cleared
 """Messages that their senders do not repeat."""
 
 
-class ResourceManager(Component):
+class ResourceManager(Durable):
     """Owner of the desired state and of the room on every node."""
 
     role = Role.RESOURCE_MANAGER
-    persistent = True
-    problem: str | None = None
-    """None, or why nothing can be granted."""
 
     def __init__(self, ledger: Ledger, settings: Settings, now: Instant) -> None:
+        super().__init__(ledger.database)
         self.only = {"component": Role.NODE_AGENT}
         self.ledger = ledger
-        self.database = ledger.database
-        self.live = Live(started=math.inf, term=now.epoch_ms * 1000)
+        self.live = Live(started=math.inf, term=now.epoch_ms * 1000, requests=self.requests)
         ledger.tables += tables_of(self.live)
         self._configured = self._settings = settings
         self._later: dict[str, Retained] = {}
@@ -75,8 +70,6 @@ class ResourceManager(Component):
         self._missed = False
         """Whether reports from agents could not be stored, so that the agents must be asked again."""
         self._next_housekeeping = now.monotonic
-        self._next_prune = now.monotonic + PRUNE_S
-        self._next_probe = now.monotonic
         self._next_refresh = now.monotonic + REFRESH_S
         steps: dict[type, Callable[[Turn, Any], None]] = {
             ValidateRequest: admission.validate,
@@ -104,7 +97,7 @@ class ResourceManager(Component):
     def connected(self, now: Instant) -> list[Output]:
         """Republish all retained topics, repeat open requests, and ask every agent what runs."""
         self.live.started = min(self.live.started, now.monotonic)
-        return self._turn(now, _say_all)
+        return [*self._turn(now, _say_all), *super().connected(now), *self._turn(now, agents.ask_all)]
 
     def _handle(self, step: Callable[[Turn, Any], None], item: object, now: Instant) -> list[Output]:
         """Do one turn. Raises StorageError when its changes could not be written; then nothing changed."""
@@ -118,7 +111,6 @@ class ResourceManager(Component):
         reason, text = Reason.INVALID_TARGET, f"{type(error).__name__}, see the log"
         if isinstance(error, StorageError):
             reason, text = Reason.STORAGE_ERROR, str(error)
-            self.problem = text
         recorded = isinstance(item, DesiredRequest) and item.operation is DesiredOperation.RECORD
         if recorded or isinstance(item, ValidateRequest):
             self.live.term += 1
@@ -133,42 +125,38 @@ class ResourceManager(Component):
             self._later[_address(item)] = item
         return []  # the sender repeats a report until it could be recorded; observations come again
 
-    def tick(self, now: Instant) -> list[Output]:
-        """Repeat unanswered requests; end leases and holds; look for room for whoever waits."""
-        out: list[Output] = list(self.live.repeater.due(now.monotonic))
+    def due(self, now: Instant) -> Iterator[Output]:
+        """End leases and holds, look for room for withheld limits, and store what the disk could not take."""
         if now.monotonic < self._next_housekeeping:
-            return out
+            return
         self._next_housekeeping = now.monotonic + HOUSEKEEPING_S
-        try:
-            out += self._turn(now, self._keep_house)
-            for item in list(self._later.values()):
-                out += self.handle(item, now)
-            if now.monotonic >= self._next_refresh:
-                self._next_refresh = now.monotonic + REFRESH_S
-                out += self.live.capacities.values()
-            if now.monotonic >= self._next_prune:
-                self._next_prune = now.monotonic + PRUNE_S
-                self.ledger.prune(now.epoch_ms)
-        except StorageError as error:
-            self.problem = str(error)
-        return out
+        yield from self._turn(now, self._keep_house)
+        for item in list(self._later.values()):
+            yield from self.handle(item, now)
+        if now.monotonic >= self._next_refresh:
+            self._next_refresh = now.monotonic + REFRESH_S
+            yield from self.live.capacities.values()
+
+    def prune(self, now: Instant) -> list[Output]:
+        """Forget old closed rows."""
+        self.ledger.prune(now.epoch_ms)
+        return []
 
     def _turn(self, now: Instant, step: Callable[[Turn], None]) -> list[Output]:
         """Change ledger and process state together, or neither. Raises StorageError."""
         turn = Turn(self.ledger, self.live, self._settings, now)
-        requests = self.live.repeater.copy()
+        requests = dict(self.requests)
         try:
             step(turn)
             containers.look_back(turn)
             out = turn.finish()
-            written = self.ledger.commit()
-        except BaseException:
+            self.ledger.commit()
+        except BaseException as error:
             self.ledger.undo()
-            self.live.repeater = requests
+            self.requests.clear()
+            self.requests.update(requests)
+            self._missed |= isinstance(error, StorageError)
             raise
-        if written and self.problem is not None:
-            self.problem = None
-            self._missed = True
         return out
 
     def _keep_house(self, turn: Turn) -> None:
@@ -185,9 +173,6 @@ class ResourceManager(Component):
         absence.judge_withheld(turn)
         retained.restate(turn)
         drift.look_again(turn)
-        if self.problem is not None and turn.now.monotonic >= self._next_probe:
-            self._next_probe = turn.now.monotonic + PROBE_S
-            self.ledger.meta["probed_ms"] = str(turn.now.epoch_ms)
 
     def _mode(self, _turn: Turn, message: VehicleMode) -> None:
         self._settings = self._configured.in_mode(message.mode)
@@ -211,8 +196,6 @@ def _say_all(turn: Turn) -> None:
             drift.repeat(turn, record)
     for node in turn.ledger.nodes:
         turn.tell_room(node)
-    turn.out += turn.live.repeater.repeat_all(turn.now.monotonic)
-    agents.ask_all(turn)
 
 
 def _refuse(turn: Turn, bad: BadRequest) -> None:

@@ -132,7 +132,7 @@ class Live:
     A RECORD that does not wait for its grant names the term, and holds only in that one. The term begins at the
     start's epoch µs, and grows with each such refusal.
     """
-    repeater: Repeater = field(default_factory=Repeater)
+    requests: Repeater = field(default_factory=Repeater)
     agents: Table[str, Agent] = field(default_factory=Table)
     moved: Table[str, tuple[float, str]] = field(default_factory=Table)
     """Nodes that changed machine: when, and the notice to show."""
@@ -214,7 +214,7 @@ class Turn:
     def end_lease(self, action_id: str) -> None:
         """Forget an action's lease, and the question sent when it expired."""
         self.live.leases.pop(action_id, None)
-        self.live.repeater.answered(("lease", action_id))
+        self.live.requests.answered(("lease", action_id))
 
     # Room.
 

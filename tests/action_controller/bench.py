@@ -61,7 +61,7 @@ class Bench:
 
     def open(self) -> ActionController:
         journal = Journal(self.path)
-        self.controller = ActionController(journal, self.rules, self.now, names_proved=self.names_proved)
+        self.controller = ActionController(journal, self.rules, names_proved=self.names_proved)
         self.said = self._carried([*self.controller.start(self.now), *self.controller.connected(self.now)])
         return self.controller
 

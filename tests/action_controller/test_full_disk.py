@@ -1,8 +1,6 @@
 """On a disk that cannot be written nothing is accepted, and no ending is said before it is written down."""
 
-import contextlib
-import resource
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -15,6 +13,7 @@ from schemas.message import Wire
 from schemas.resources import ActualReport
 from schemas.scaling import ScalingAction, ScalingStatus
 from tests.action_controller.bench import NODE, Bench
+from tests.fixtures.disk import full_disk
 
 OPEN_PHASES = [Phase.VALIDATING, Phase.RECORDING, Phase.UPDATING, Phase.CONFIRMING]
 
@@ -23,19 +22,6 @@ OPEN_PHASES = [Phase.VALIDATING, Phase.RECORDING, Phase.UPDATING, Phase.CONFIRMI
 def bench(kept: Bench) -> Bench:
     """All of this is about what survives."""
     return kept
-
-
-@contextlib.contextmanager
-def full_disk(bench: Bench) -> Iterator[None]:
-    """No file of this process may grow any more, as on a full disk."""
-    assert bench.path is not None
-    size = bench.path.with_name(bench.path.name + "-wal").stat().st_size
-    soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
-    resource.setrlimit(resource.RLIMIT_FSIZE, (size, hard))
-    try:
-        yield
-    finally:
-        resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
 
 
 def offer(bench: Bench, action_id: str = "a-1") -> ScalingStatus:
@@ -53,7 +39,7 @@ def offer(bench: Bench, action_id: str = "a-1") -> ScalingStatus:
 
 
 def test_an_action_that_cannot_be_written_down_is_refused_and_not_begun(bench: Bench) -> None:
-    with full_disk(bench):
+    with full_disk(bench.path):
         status = offer(bench)
         assert (status.state, status.outcome, status.reason) == (
             TaskState.FAILED,
@@ -73,7 +59,7 @@ def test_an_action_that_cannot_be_written_down_is_refused_and_not_begun(bench: B
 
 
 def test_a_disk_that_can_be_written_again_is_noticed_without_an_action(bench: Bench) -> None:
-    with full_disk(bench):
+    with full_disk(bench.path):
         offer(bench)
         bench.after(10)
         assert bench.controller.problem is not None
@@ -93,7 +79,7 @@ ENDINGS: dict[str, Callable[[Bench], object]] = {
 def test_an_ending_is_said_only_when_it_is_written_down(bench: Bench, ending: str) -> None:
     bench.act()
     bench.act("a-2")
-    with full_disk(bench):
+    with full_disk(bench.path):
         ENDINGS[ending](bench)
         assert bench.said == []
         assert bench.controller.problem is not None
@@ -107,7 +93,7 @@ def test_an_ending_is_said_only_when_it_is_written_down(bench: Bench, ending: st
 
 def test_the_end_of_a_wait_that_cannot_be_written_is_written_later(bench: Bench) -> None:
     bench.waits(wait_s=4)
-    with full_disk(bench):
+    with full_disk(bench.path):
         bench.after(10)
         assert bench.said == []
         assert bench.capacity(7000) == [], "it is over"
@@ -120,7 +106,7 @@ def test_one_that_was_superseded_while_nothing_can_be_written_ends_later(bench: 
     bench.act("a-2")
     bench.act("a-3", workload="nav")
     size = None
-    with full_disk(bench):
+    with full_disk(bench.path):
         with pytest.raises(StorageError):
             bench.act("a-4")
         bench.updated("a-1")
@@ -134,7 +120,7 @@ def test_one_that_was_superseded_while_nothing_can_be_written_ends_later(bench: 
 def test_a_reconcile_whose_end_cannot_be_written_does_not_give_way_twice(bench: Bench) -> None:
     bench.reconcile()
     bench.updated("r-1")
-    with full_disk(bench):
+    with full_disk(bench.path):
         assert bench.judged(Verdict.SYNCHRONIZED, "r-1") == []
     bench.act("a-1")
     assert bench.heard(ActualReport) == []
@@ -183,7 +169,7 @@ def test_no_trouble_of_the_disk_is_nobodys_answer(bench: Bench) -> None:
 
 def test_the_memory_for_refusals_is_bounded(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("components.action_controller.controller.REFUSED_MAX", 3)
-    with full_disk(bench):
+    with full_disk(bench.path):
         for number in range(5):
             offer(bench, f"a-{number}")
     assert list(bench.controller._refused) == ["a-2", "a-3", "a-4"]

@@ -19,6 +19,7 @@ from schemas.limits import Limits
 from schemas.message import Message, Wire
 from schemas.performance import PerfOutcome
 from schemas.scaling import ScalingAction, ScalingControl
+from tests.fixtures.disk import full_disk
 from tests.policy_manager.desk import Desk, degraded, final, recovered, state
 
 DAY_MS = 86_400_000
@@ -102,6 +103,16 @@ def test_an_event_that_cannot_be_journaled_fails_and_stays_failed(desk: Desk) ->
     assert desk.manager.problem is None
     desk.restart()
     assert desk.outcome(degraded("e-1"), Wire.JSON) == said, "it is in the journal now"
+
+
+def test_a_full_disk_is_reported_for_as_long_as_it_is_full(desk: Desk) -> None:
+    action = desk.action(degraded("e-1"))
+    with full_disk(desk.path):
+        assert refused(desk, final(action)) == []
+        desk.wait(5)
+        assert "free space" in (desk.manager.problem or "")
+    desk.wait(2)
+    assert desk.manager.problem is None
 
 
 def test_an_event_decided_before_the_journal_broke_keeps_its_outcome(desk: Desk) -> None:

@@ -1,6 +1,7 @@
 """What PolicyManager knows of its open actions."""
 
 from components.common.component import Instant
+from components.common.repeater import Repeater
 from components.common.settings import Settings
 from components.policy_manager.decision import Scale
 from components.policy_manager.journal import Change, Journal
@@ -11,7 +12,7 @@ from schemas.limits import Limits
 
 
 def test_a_workload_stays_held_back_when_a_return_ends_before_its_older_action() -> None:
-    state, key, now = State(Settings(), Journal(None), str), ("n1", "w1"), Instant(0.0, 0)
+    state, key, now = State(Settings(), Journal(None), str, Repeater()), ("n1", "w1"), Instant(0.0, 0)
     scale = Scale(Limits(cpu_limit=1000), Limits(cpu_limit=500), None)
     older, back = (unasked(key, cause, scale, "1", now) for cause in (CauseType.RESTORE, CauseType.RETURN))
     state.commit(Change(begins=(older, back)), now)

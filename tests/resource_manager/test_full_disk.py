@@ -1,9 +1,7 @@
 """A ledger that cannot be written grants nothing, and says so."""
 
 import contextlib
-import resource
 import sqlite3
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -25,6 +23,7 @@ from schemas.resources import (
     ValidateReply,
     ValidateRequest,
 )
+from tests.fixtures.disk import full_disk
 from tests.resource_manager.bench import EPOCH_S, NODE, Bench, container
 
 CAM, NAV = container("cam"), container("nav", 3000, 2048)
@@ -34,19 +33,6 @@ CAM, NAV = container("cam"), container("nav", 3000, 2048)
 def bench(kept: Bench) -> Bench:
     """All of this is about what survives."""
     return kept
-
-
-@contextlib.contextmanager
-def full_disk(bench: Bench) -> Iterator[None]:
-    """No file of this process may grow any more, as on a full disk."""
-    assert bench.path is not None
-    size = bench.path.with_name(bench.path.name + "-wal").stat().st_size
-    soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
-    resource.setrlimit(resource.RLIMIT_FSIZE, (size, hard))
-    try:
-        yield
-    finally:
-        resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
 
 
 VALIDATE = ValidateRequest(
@@ -69,7 +55,7 @@ def tried(bench: Bench, item: object) -> StorageError:
 
 
 def test_a_disk_that_cannot_be_written_grants_nothing_and_says_so(bench: Bench) -> None:
-    with full_disk(bench):
+    with full_disk(bench.path):
         error = tried(bench, VALIDATE)
         answered = bench.manager.failed(VALIDATE, error, bench.now)
         assert answered is not None
@@ -88,7 +74,7 @@ def test_a_disk_that_cannot_be_written_grants_nothing_and_says_so(bench: Bench) 
 def test_an_agent_is_not_blamed_for_what_could_not_be_written_down_and_is_asked_at_once(bench: Bench) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2500)
-    with full_disk(bench):
+    with full_disk(bench.path):
         for _ in range(5):
             bench.after(30)
             bench.seq += 1
@@ -112,7 +98,7 @@ def test_an_agent_is_not_blamed_for_what_could_not_be_written_down_and_is_asked_
 
 def test_a_target_that_cannot_be_written_is_not_recorded_but_still_reserved(bench: Bench) -> None:
     bench.validate(cpu=2500)
-    with full_disk(bench):
+    with full_disk(bench.path):
         answered = bench.manager.failed(RECORD, tried(bench, RECORD), bench.now)
     assert answered is not None
     (reply,) = answered
@@ -141,7 +127,7 @@ def test_what_cannot_be_answered_truly_is_not_answered_since_it_is_repeated(
     )
     abandon = RECORD.model_copy(update={"operation": DesiredOperation.ABANDON})
     item = report if request_kind == "report" else abandon
-    with full_disk(bench):
+    with full_disk(bench.path):
         assert bench.manager.failed(item, tried(bench, item), bench.now) == []
     assert bench.state().sync_state is SyncState.APPLYING
     bench.hear(item)
@@ -157,7 +143,7 @@ def test_a_bug_is_an_answer_to_who_asked_since_its_action_would_never_end(bench:
 
 def test_a_reconcile_that_could_not_be_written_down_is_not_sent(bench: Bench) -> None:
     bench.scaled(cpu_limit=2500)
-    with full_disk(bench):
+    with full_disk(bench.path):
         with pytest.raises(StorageError):
             bench.snapshot(container("cam", 700, 1024), NAV)
         bench.after(5)
@@ -169,7 +155,7 @@ def test_a_reconcile_that_could_not_be_written_down_is_not_sent(bench: Bench) ->
 
 def test_a_snapshot_that_could_not_be_written_down_does_not_count(bench: Bench) -> None:
     bench.scaled(cpu_limit=2500)
-    with full_disk(bench):
+    with full_disk(bench.path):
         for _ in range(4):  # as the shell tries again
             with pytest.raises(StorageError):
                 bench.snapshot(container("nav", 2900, 2048), seq=70)
@@ -180,7 +166,7 @@ def test_a_snapshot_that_could_not_be_written_down_does_not_count(bench: Bench) 
 
 def test_leases_that_end_while_nothing_can_be_written_end_afterwards(bench: Bench) -> None:
     bench.validate(cpu=4000)
-    with full_disk(bench):
+    with full_disk(bench.path):
         bench.after(61)
         assert bench.manager.problem is not None
         assert bench.capacity().allocated.cpu == 7000
@@ -190,14 +176,14 @@ def test_leases_that_end_while_nothing_can_be_written_end_afterwards(bench: Benc
 
 
 def test_a_message_that_needs_no_write_does_not_make_a_full_disk_look_healthy(bench: Bench) -> None:
-    with full_disk(bench):
+    with full_disk(bench.path):
         bench.manager.failed(VALIDATE, tried(bench, VALIDATE), bench.now)
         bench.snapshot(CAM, NAV)
         assert bench.manager.problem is not None
 
 
 def test_a_disk_that_can_be_written_again_is_noticed_without_a_request(bench: Bench) -> None:
-    with full_disk(bench):
+    with full_disk(bench.path):
         bench.manager.failed(VALIDATE, tried(bench, VALIDATE), bench.now)
         bench.after(30)
         assert bench.manager.problem is not None
@@ -219,7 +205,7 @@ def test_a_file_that_became_read_only_grants_nothing(bench: Bench) -> None:
 
 
 def test_the_refusal_says_what_is_available(bench: Bench) -> None:
-    with full_disk(bench):
+    with full_disk(bench.path):
         answered = bench.manager.failed(VALIDATE, tried(bench, VALIDATE), bench.now)
     assert answered is not None
     (reply,) = answered
@@ -239,7 +225,7 @@ def test_what_a_lost_ledger_had_said_is_taken_over_when_the_disk_has_room_again(
     remembered = bench.state()
     lost = Bench(tmp_path / "new.sqlite3")
     lost.info()
-    with full_disk(lost):
+    with full_disk(lost.path):
         refused(lost, remembered)
         lost.after(1)
 
@@ -257,7 +243,7 @@ def lost_agent(bench: Bench) -> ComponentStatus:
 def test_an_agent_that_went_away_while_the_disk_was_full_is_known_to_be_away_afterwards(bench: Bench) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2500)
-    with full_disk(bench):
+    with full_disk(bench.path):
         refused(bench, lost_agent(bench))
 
     bench.after(1)
@@ -269,7 +255,7 @@ def test_no_hold_ends_before_an_agent_is_known_to_be_away(bench: Bench) -> None:
     bench.scaled(cpu_limit=2500)
     bench.snapshot(NAV, trigger=SnapshotTrigger.CONTAINER)
     held = bench.capacity().allocated
-    with full_disk(bench):
+    with full_disk(bench.path):
         refused(bench, lost_agent(bench))
         bench.after(bench.rules.resource_manager.absent_hold_s + 1)
 
@@ -280,7 +266,7 @@ def test_no_hold_ends_before_an_agent_is_known_to_be_away(bench: Bench) -> None:
 def test_an_agent_is_not_away_when_it_has_come_back_since(bench: Bench) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2500)
-    with full_disk(bench):
+    with full_disk(bench.path):
         refused(bench, lost_agent(bench))
         bench.agent_is(ConnectionState.READY)
 
@@ -290,7 +276,7 @@ def test_an_agent_is_not_away_when_it_has_come_back_since(bench: Bench) -> None:
 
 def test_a_release_that_came_while_the_disk_was_full_is_done_afterwards(bench: Bench) -> None:
     bench.scaled(cpu_limit=2500)
-    with full_disk(bench):
+    with full_disk(bench.path):
         refused(bench, Cleared(ResourceState, {"node": NODE, "workload_id": "cam"}))
 
     bench.after(1)

@@ -56,7 +56,7 @@ class Vehicle:
         agent: dict[str, Any] = {"node_use": self.runtime.node_use, "clock": lambda: self.seconds}
         self.components: tuple[Component, ...] = (
             ResourceManager(Ledger(None, EPOCH_S), settings, self.now),
-            ActionController(Inbox(None), settings.action_controller, self.now),
+            ActionController(Inbox(None), settings.action_controller),
             PolicyManager(settings, Journal(None), new_id=lambda: next(self._ids)),
             MonitoringServer(settings, new_id=lambda: next(self._ids)),
             NodeAgent(settings, self.runtime, MemoryStore(), BOOT, **agent),

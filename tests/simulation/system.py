@@ -16,7 +16,7 @@ from components.common.settings import (
     Settings,
 )
 from components.common.shell.identity import client_id_of
-from components.common.storage import Database, StorageError
+from components.common.storage import Database
 from components.node_agent.agent import NodeAgent
 from components.node_agent.runtime import ContainersChanged
 from components.policy_manager.journal import Journal as PolicyJournal
@@ -228,7 +228,7 @@ class System:
 
         def guarded() -> Any:
             if self.storage_broken:
-                raise StorageError("no space left on device")
+                raise database._failed("no space left on device")
             return transaction()
 
         vars(database)["transaction"] = guarded
@@ -298,7 +298,7 @@ class System:
     def _build_action_controller(self, process: Process) -> Component:
         journal = Journal(self.path("action_controller"))
         self._guard(journal.database)
-        return ActionController(journal, self.settings.action_controller, process.now())
+        return ActionController(journal, self.settings.action_controller)
 
     def _build_policy_manager(self, process: Process) -> Component:
         journal = PolicyJournal(self.path("policy_manager"))
