@@ -1,7 +1,7 @@
 """A foreign ECU publishes metrics; the whole chain runs, or says why not. Every branch ends with one outcome."""
 
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from threading import Event, Thread
 
@@ -14,13 +14,14 @@ LATENCY_PERIOD_S = 0.1
 
 
 @contextmanager
-def reporting(client: ForeignClient, workload: str, latency_ms: float) -> Iterator[None]:
-    """An ECU that reports the same latency ten times a second."""
+def reporting(client: ForeignClient, workload: str, latency_ms: float | Callable[[], float]) -> Iterator[None]:
+    """An ECU that reports a latency ten times a second."""
     stopped = Event()
 
     def report() -> None:
         while not stopped.wait(LATENCY_PERIOD_S):
-            client.say(f"metrics/{NODE}/app/{workload}", {"latency_ms": latency_ms}, qos=0)
+            measured = latency_ms() if callable(latency_ms) else latency_ms
+            client.say(f"metrics/{NODE}/app/{workload}", {"latency_ms": measured}, qos=0)
 
     thread = Thread(target=report)
     thread.start()
@@ -29,6 +30,12 @@ def reporting(client: ForeignClient, workload: str, latency_ms: float) -> Iterat
     finally:
         stopped.set()
         thread.join()
+
+
+def slow_until_changed(limit: Callable[[], object]) -> Callable[[], float]:
+    """The latency of an application that one scaling cures. If it stayed slow, it would be scaled again."""
+    before = limit()
+    return lambda: 450 if limit() == before else 20
 
 
 def outcome(bench: Bench, workload: str, wanted: str, since: int) -> Body:
@@ -55,7 +62,8 @@ def test_on_a_busy_node_a_container_without_a_cpu_limit_gets_more_weight(bench: 
     since = bench.client.mark()
     bench.client.state(NODE, container.name, lambda b: "actual" in b)
     assert container.value("cpu", "cpu.shares") == "1024"
-    with bench.another_client(packed=True, mqtt5=True) as ecu, reporting(ecu, container.name, 450):
+    latency_ms = slow_until_changed(lambda: container.value("cpu", "cpu.shares"))
+    with bench.another_client(packed=True, mqtt5=True) as ecu, reporting(ecu, container.name, latency_ms):
         outcome(bench, container.name, "COMPLETED", since)
     assert container.value("cpu", "cpu.shares") == "2048"
     assert container.quota_and_period[0] == -1, "and no limit"
@@ -65,8 +73,10 @@ def test_a_slow_busy_application_gets_twice_the_cpu_and_nothing_else(bench: Benc
     container = box("ecu-busy-1", *BUSY, cpus=0.2, memory_mib=64)
     since = bench.client.mark()
     bench.client.state(NODE, container.name, lambda b: "actual" in b)
-    with bench.another_client(packed=True, mqtt5=True) as ecu, reporting(ecu, container.name, 450):
+    latency_ms = slow_until_changed(lambda: container.quota_and_period)
+    with bench.another_client(packed=True, mqtt5=True) as ecu, reporting(ecu, container.name, latency_ms):
         told = outcome(bench, container.name, "COMPLETED", since)
+        bench.client.await_message("perf/recovered", lambda b: b["workload_id"] == container.name, since=since)
     assert container.quota_and_period == (40_000, 100_000)
     assert container.memory == 64 * 1024 * 1024
     event = bench.client.await_message("perf/degraded", lambda b: b["event_id"] == told["event_id"], since=since)
