@@ -1,6 +1,6 @@
 """Performance events and their outcomes."""
 
-from typing import Annotated, ClassVar, Literal
+from typing import Annotated, ClassVar, Final, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
@@ -8,6 +8,9 @@ from schemas.enums import EventOutcome, PerfStatus, Reason
 from schemas.limits import Amount, Limits
 from schemas.message import Count, Id, Message, Name, Text
 from schemas.metrics import Measure, Strain
+
+LOWER_IS_WORSE: Final = frozenset({"throughput"})
+"""For all other metrics, higher is worse."""
 
 
 class Indicator(BaseModel):
@@ -18,6 +21,11 @@ class Indicator(BaseModel):
     metric: Annotated[str, Field(min_length=1, max_length=128)]
     value: Annotated[float, Field(allow_inf_nan=False)]
     threshold: Annotated[float, Field(allow_inf_nan=False)]
+
+    @property
+    def over(self) -> bool:
+        """Whether the value is on the wrong side of its threshold."""
+        return self.value < self.threshold if self.metric in LOWER_IS_WORSE else self.value > self.threshold
 
 
 class PerfEvent(Message):
@@ -59,6 +67,20 @@ class PerfState(Message):
     since: Count = Field(description="when the first sign came, UTC epoch ms")
     indicators: Annotated[tuple[Indicator, ...], Field(max_length=64)] = ()
     message: Text = ""
+
+    @staticmethod
+    def message_of(indicators: tuple[Indicator, ...], outcome: "PerfOutcome | None") -> str:
+        """What is measured, then the last outcome: "latency_ms 450, threshold 300; AT_MAXIMUM: …"."""
+        text = ", ".join(f"{one.metric} {one.value:g}, threshold {one.threshold:g}" for one in indicators)
+        text = text or "no new samples"
+        if outcome is not None:
+            text += f"; {outcome.reason or outcome.outcome}" + f": {outcome.message}" * bool(outcome.message)
+        return text[:1024]
+
+    @property
+    def last_reason(self) -> Reason | None:
+        """The reason of the last outcome. The wire has it only in the text that `message_of` writes."""
+        return Reason.__members__.get(self.message.partition("; ")[2].partition(":")[0])
 
 
 class PerfEffect(Message):

@@ -60,11 +60,11 @@ class Recent:
 
 def _strain(samples: Sequence[Sample]) -> Strain:
     """Average the shares over time and add up the counts. A field that no sample reports stays absent."""
-    told: dict[str, float] = {}
+    found: dict[str, float] = {}
     for index, name in enumerate((*_SHARES, *_COUNTS)):
         known = [(span, value) for _, span, _, strain in samples if (value := strain[index]) is not None]
         if known and name in _COUNTS:
-            told[name] = sum(value for _, value in known)
+            found[name] = sum(value for _, value in known)
         elif known:
-            told[name] = round(sum(span * value for span, value in known) / sum(span for span, _ in known), 3)
-    return Strain.model_validate(told)
+            found[name] = round(sum(span * value for span, value in known) / sum(span for span, _ in known), 3)
+    return Strain.model_validate(found)

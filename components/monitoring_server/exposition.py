@@ -9,7 +9,7 @@ from typing import Final
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
-from components.common.metrics import counter, from_zero, gauges
+from components.common.metrics import counter, from_zero, gauges, totals
 from components.monitoring_server.fleet import Fleet
 from components.monitoring_server.workload import Workload
 from schemas.enums import EventOutcome, PerfStatus
@@ -18,21 +18,13 @@ from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 WORKLOADS_SHOWN_MAX: Final = 5_000
 """A scrape must not hold up the samples; the metrics topics show them all."""
 _MS_PER_S: Final = 1000
-
-_GAUGES: Final = {
-    "piriscale_usage_cpu_cores": "CPU that the container uses, cores",
-    "piriscale_usage_memory_bytes": "Memory that the container uses, bytes",
-    "piriscale_app_latency_seconds": "Response time that the application tells, seconds",
-    "piriscale_app_throughput": "Work done that the application tells, units of its own per second",
-    "piriscale_app_fps": "Frames that the application tells, per second",
-    "piriscale_workload_degraded": "1 while the workload is in an episode of degradation, 0 while it is well; "
-    "absent: it has no thresholds",
-}
-_COUNTERS: Final = {
-    "piriscale_cpu_throttled_seconds": "Seconds in which the CPU limit held it up",
-    "piriscale_memory_limit_hits": "Times that the container came to its memory limit",
-    "piriscale_oom_kills": "Processes of the container killed for want of memory",
-}
+_LABELS: Final = ("node", "workload")
+_OF_APP: Final = (
+    ("latency_ms", "latency_seconds", _MS_PER_S, "Response time that the application tells, seconds"),
+    ("throughput", "throughput", 1, "Work done that the application tells, units of its own per second"),
+    ("fps", "fps", 1, "Frames that the application tells, per second"),
+)
+"""Of each measure of an application: its name in messages, its name here, the divisor, the help text."""
 _SIGNS: Final = ("cpu_throttled", "cpu_pressure", "memory_pressure")
 
 
@@ -65,7 +57,9 @@ def families(fleet: Fleet, events: EventCounters, unread: int, outstanding: int)
     ):
         yield GaugeMetricFamily(f"piriscale_{name}", text, number)
     yield from _nodes(fleet)
-    yield from _workloads(fleet)
+    shown = {(workload.node, workload.name): workload for workload in islice(fleet, WORKLOADS_SHOWN_MAX)}
+    yield from _workloads(shown)
+    yield from _containers(shown)
 
 
 def _nodes(fleet: Fleet) -> Iterator[Metric]:
@@ -76,42 +70,28 @@ def _nodes(fleet: Fleet) -> Iterator[Metric]:
     yield gauges("piriscale_node_memory_used_bytes", "Memory in use on the node, bytes", ["node"], memory)
 
 
-def _workloads(fleet: Fleet) -> Iterator[Metric]:
-    labels = ("node", "workload")
-    families: dict[str, GaugeMetricFamily | CounterMetricFamily] = {}
-    for name, text in _GAUGES.items():
-        families[name] = GaugeMetricFamily(name, text, labels=labels)
-    for name, text in _COUNTERS.items():
-        families[name] = CounterMetricFamily(name, text, labels=labels)
-    strain = GaugeMetricFamily(
-        "piriscale_strain_ratio",
-        "Newest share of CPU periods throttled, of time some waited for CPU, for memory; absent: not known",
-        labels=(*labels, "sign"),
-    )
-    for workload in islice(fleet, WORKLOADS_SHOWN_MAX):
-        key = [workload.node, workload.name]
-        for name, value in _measures(workload).items():
-            families[name].add_metric(key, value)
-        for sign in _SIGNS:
-            share = getattr(workload.shown_use, f"{sign}_percent", None)
-            if share is not None:
-                strain.add_metric([*key, sign], share / 100)
-    yield from (*families.values(), strain)
+def _workloads(shown: dict[tuple[str, str], Workload]) -> Iterator[Metric]:
+    for measure, name, divisor, text in _OF_APP:
+        values = ((key, one.app[measure][0] / divisor) for key, one in shown.items() if measure in one.app)
+        yield gauges(f"piriscale_app_{name}", text, _LABELS, values)
+    text = "1 while the workload is in an episode of degradation, 0 while it is well; absent: it has no thresholds"
+    degraded = ((key, int(one.episode is not None)) for key, one in shown.items() if one.windows and one.measured)
+    yield gauges("piriscale_workload_degraded", text, _LABELS, degraded)
 
 
-def _measures(workload: Workload) -> dict[str, float]:
-    """The known values of a workload, by metric family name."""
-    found = {f"piriscale_app_{name}": value for name, (value, _) in workload.app.items()}
-    if "latency_ms" in workload.app:
-        found["piriscale_app_latency_seconds"] = found.pop("piriscale_app_latency_ms") / _MS_PER_S
-    if workload.windows and workload.measured:
-        found["piriscale_workload_degraded"] = int(workload.episode is not None)
-    if (use := workload.shown_use) is not None:
-        found |= {
-            "piriscale_usage_cpu_cores": use.usage.cpu / MILLICORES_PER_CPU,
-            "piriscale_usage_memory_bytes": use.usage.memory * BYTES_PER_MIB,
-            "piriscale_cpu_throttled_seconds": workload.throttled_ms / _MS_PER_S,
-            "piriscale_memory_limit_hits": workload.limit_hits,
-            "piriscale_oom_kills": workload.oom_kills,
-        }
-    return found
+def _containers(shown: dict[tuple[str, str], Workload]) -> Iterator[Metric]:
+    uses = {key: use for key, one in shown.items() if (use := one.shown_use) is not None}
+    cpu = ((key, use.usage.cpu / MILLICORES_PER_CPU) for key, use in uses.items())
+    yield gauges("piriscale_usage_cpu_cores", "CPU that the container uses, cores", _LABELS, cpu)
+    memory = ((key, use.usage.memory * BYTES_PER_MIB) for key, use in uses.items())
+    yield gauges("piriscale_usage_memory_bytes", "Memory that the container uses, bytes", _LABELS, memory)
+    held = ((key, shown[key].throttled_ms / _MS_PER_S) for key in uses)
+    yield totals("piriscale_cpu_throttled_seconds", "Seconds in which the CPU limit held it up", _LABELS, held)
+    hits = ((key, shown[key].limit_hits) for key in uses)
+    yield totals("piriscale_memory_limit_hits", "Times that the container came to its memory limit", _LABELS, hits)
+    kills = ((key, shown[key].oom_kills) for key in uses)
+    yield totals("piriscale_oom_kills", "Processes of the container killed for want of memory", _LABELS, kills)
+    percents = (((*key, sign), getattr(use, f"{sign}_percent")) for key, use in uses.items() for sign in _SIGNS)
+    shares = ((labels, percent / 100) for labels, percent in percents if percent is not None)
+    text = "Newest share of CPU periods throttled, of time some waited for CPU, for memory; absent: not known"
+    yield gauges("piriscale_strain_ratio", text, (*_LABELS, "sign"), shares)

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from typing import Final
 
 from components.common.aliases import Aliases
-from components.common.labelled import policy_for
+from components.common.labelled import policy_for, thresholds_for, thresholds_of_lender
 from components.common.settings import Settings
 from components.monitoring_server.window import NEVER
-from components.monitoring_server.workload import Workload, rules_for
+from components.monitoring_server.workload import Rules, Workload
 from schemas.labels import OwnPolicy
 from schemas.metrics import NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
@@ -28,19 +28,24 @@ SILENT_S: Final = 300.0
 class Node:
     """One node and its workloads by name."""
 
-    def __init__(self) -> None:
+    def __init__(self, name: str) -> None:
+        self.name = name
         self.metrics: NodeMetrics | None = None
         self.metrics_at = NEVER
         self.info: NodeInfo | None = None
         self.workloads: dict[str, Workload] = {}
-        self.names: dict[str, str] = {}
-        """Names by full container id, as measured: an application may know itself by either."""
         self.aliases = Aliases()
-        """Aliases from snapshots. They are known before any usage is reported."""
+        """Full ids and models, as snapshots report them."""
+        self.names: dict[str, str] = {}
+        """Names by full id, as samples report them. A snapshot may come later, or be truncated."""
         self.policies: dict[str, OwnPolicy] = {}
         """The policies from container labels, by container name."""
 
-    def unname(self, workload: Workload) -> None:
+    def name_of(self, given: str) -> str:
+        """The container's name if `given` is its full id or its model; else `given` itself."""
+        return self.names.get(given) or self.aliases.name_of(given)
+
+    def forget_id(self, workload: Workload) -> None:
         """Forget a workload's container id, unless another workload has it now: containers can be renamed."""
         if self.names.get(workload.runtime_id) == workload.name:
             del self.names[workload.runtime_id]
@@ -59,7 +64,7 @@ class Fleet:
         self._full: set[str] = set()
         """Nodes for which the warning "no room for more workloads" was logged."""
         self._lenders: dict[str, set[str]] = {}
-        """The workloads that lend room, by node. They outlast a `Node`: loans are not told again."""
+        """The workloads that lend room, by node. They outlast a `Node`: loans are not published again."""
         self._configured = self._settings = settings
         self._silent_s = max(SILENT_S, 2 * settings.monitoring.stale_s)
 
@@ -74,22 +79,29 @@ class Fleet:
             if len(self.nodes) >= NODES_MAX:
                 self.refused += 1
                 return None
-            found = self.nodes[name] = Node()
+            found = self.nodes[name] = Node(name)
         return found
 
-    def admit(self, node: Node, of: str, name: str) -> Workload | None:
-        """A new workload on a node called `of`; None when there are too many."""
+    def admit(self, node: Node, name: str) -> Workload | None:
+        """A new workload; None when there are too many."""
         if self.workloads >= WORKLOADS_MAX or len(node.workloads) >= WORKLOADS_OF_NODE_MAX:
             self.refused += 1
-            self._tell_full(of, len(node.workloads))
+            if node.name not in self._full and len(self._full) < NODES_MAX:
+                self._full.add(node.name)
+                text = "no room for more workloads of %s, which has %d; the others are not watched"
+                _log.warning(text, node.name, len(node.workloads))
             return None
         self.workloads += 1
-        own = node.policies.get(name)
-        found = node.workloads[name] = Workload(
-            of, name, *rules_for(self._settings, name, own, name in self._lenders.get(of, ()))
-        )
-        found.startup = found.starts = policy_for(self._settings, name, own).startup is not None
+        found = node.workloads[name] = Workload(node.name, name, self._rules(node, name))
+        found.startup = found.starts = bool(policy_for(self._settings, name, node.policies.get(name)).startup)
         return found
+
+    def _rules(self, node: Node, name: str) -> Rules:
+        """The settings and thresholds that apply to a workload. One bad sample degrades a lender."""
+        settings, own = self._settings, node.policies.get(name)
+        if name in self._lenders.get(node.name, ()):
+            return settings.monitoring.model_copy(update={"needed": 1}), thresholds_of_lender(settings, name, own)
+        return settings.monitoring, thresholds_for(settings, name, own)
 
     @property
     def problem(self) -> str | None:
@@ -103,19 +115,12 @@ class Fleet:
         named = ", ".join(sorted(self._full)[:NODES_NAMED])
         return f"{WORKLOADS_OF_NODE_MAX} workloads are measured for {named}{_NO_MORE}"
 
-    def _tell_full(self, node: str, workloads: int) -> None:
-        if node not in self._full and len(self._full) < NODES_MAX:
-            self._full.add(node)
-            _log.warning(
-                "no room for more workloads of %s, which has %d; the others are not watched", node, workloads
-            )
-
     def identify(self, node: Node, workload: Workload, runtime_id: str) -> Workload | None:
         """Note that a workload now is another container.
 
         Drops and returns the workload that was watched under this id while its name was unknown, if any.
         """
-        node.unname(workload)
+        node.forget_id(workload)
         workload.runtime_id = runtime_id
         node.names.pop(workload.name, None)  # a name wins over another container's id
         if not runtime_id or runtime_id == workload.name:
@@ -132,24 +137,24 @@ class Fleet:
         found = self.nodes.get(node)
         return found.workloads.get(name) if found else None
 
-    def compare(self, node: Node, told: NodeSnapshot) -> None:
+    def compare(self, node: Node, snapshot: NodeSnapshot) -> None:
         """Compare the workloads with a snapshot, and forget those whose container is gone.
 
         A stopped container loses only its measurements; if it starts again, its episode continues. A workload that
         was never measured as a container, such as one on an ECU, is in no snapshot, and stays.
         """
-        there = {container.workload_id: container for container in told.containers}
+        there = {container.workload_id: container for container in snapshot.containers}
         for workload in list(node.workloads.values()):
             if (found := there.get(workload.name)) is not None:
                 workload.found(running=found.running, started_at=found.started_at)
-            elif (workload.use or workload.runtime_id) and not told.truncated:
+            elif (workload.use or workload.runtime_id) and not snapshot.truncated:
                 self._remove(node, workload)
 
-    def relabelled(self, node: Node, told: NodeSnapshot) -> list[Workload]:
+    def relabelled(self, node: Node, snapshot: NodeSnapshot) -> list[Workload]:
         """Apply the current labels. Drops and returns the workloads whose rules changed."""
-        said = {container.workload_id: container.policy for container in told.containers if container.policy}
-        kept = told.truncated and len(node.policies) <= WORKLOADS_OF_NODE_MAX
-        before, node.policies = node.policies, node.policies | said if kept else said
+        labels = {one.workload_id: one.policy for one in snapshot.containers if one.policy}
+        kept = snapshot.truncated and len(node.policies) <= WORKLOADS_OF_NODE_MAX
+        before, node.policies = node.policies, node.policies | labels if kept else labels
         return self._rewatch(node) if before != node.policies else []
 
     def lend(self, name: str, lenders: set[str]) -> list[Workload]:
@@ -166,19 +171,14 @@ class Fleet:
 
     def _rewatch(self, node: Node) -> list[Workload]:
         """Drop the workloads whose rules changed. Their next sample creates them again."""
-        changed = [
-            one
-            for name, one in node.workloads.items()
-            if one.rules
-            != rules_for(self._settings, name, node.policies.get(name), name in self._lenders.get(one.node, ()))
-        ]
+        changed = [one for name, one in node.workloads.items() if one.rules != self._rules(node, name)]
         for workload in changed:
             self._remove(node, workload)
         return changed
 
     def _remove(self, node: Node, workload: Workload) -> None:
         del node.workloads[workload.name]
-        node.unname(workload)
+        node.forget_id(workload)
         self.workloads -= 1
 
     def drop(self, name: str) -> None:

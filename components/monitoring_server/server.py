@@ -138,7 +138,7 @@ class MonitoringServer(Component):
         workloads = node.workloads
         said: list[Output] = []
         for use in message.containers:
-            workload = workloads.get(use.workload_id) or self.fleet.admit(node, message.node, use.workload_id)
+            workload = workloads.get(use.workload_id) or self.fleet.admit(node, use.workload_id)
             if workload is None:
                 continue
             if workload.runtime_id != use.runtime_id:
@@ -154,14 +154,15 @@ class MonitoringServer(Component):
         node = self.fleet.node(message.node)
         if node is None:
             return []
-        given = message.workload_id
-        name = node.names.get(given) or node.aliases.name_of(given)
-        workload = node.workloads.get(name) or self.fleet.admit(node, message.node, name)
+        name = node.name_of(message.workload_id)  # only applications use aliases; from here on there are names
+        workload = node.workloads.get(name) or self.fleet.admit(node, name)
         if workload is None:
             return []
         workload.take_app(message, now.monotonic)
-        started = workload.has_started(self._new_id, now.monotonic)  # then its start-up boost can end
-        return self._end(workload, now) if started else self._judge(workload, now)
+        if not workload.has_started(now.monotonic):
+            return self._judge(workload, now)
+        workload.episode = workload.episode or Episode(self._new_id(), now.monotonic)
+        return self._end(workload, now)  # the recovery ends its start-up boost
 
     def _node(self, message: NodeMetrics, now: Instant) -> list[Output]:
         if (node := self.fleet.node(message.node)) is not None:
@@ -184,31 +185,32 @@ class MonitoringServer(Component):
     def _begin(self, workload: Workload, now: Instant) -> list[Output]:
         if self._no_room(workload) or not workload.may_begin(now.monotonic):
             return []
-        known = self._open.inherited(workload, now)
-        workload.episode = episode = Episode(*(known or (self._new_id(), workload.sign_at)))
+        workload.episode = episode = self._open.inherited(workload, now) or Episode(
+            self._new_id(), workload.sign_at
+        )
         workload.new_status(now.monotonic)  # notes which metrics it began with
         return self._degraded(workload, episode, now)
 
     def _degraded(self, workload: Workload, episode: Episode, now: Instant) -> list[Output]:
         self._schedule(workload, episode, now.monotonic + self._repeat_s)
-        event = self._event(PerfDegraded, workload, episode, now)
+        event = self._raise(PerfDegraded, workload, episode, now)
         episode.event_id, episode.raised_at = event.event_id, now.monotonic
-        episode.early = not workload.looked_at(episode)
-        episode.told_kill, workload.untold_kills = bool(event.strain and event.strain.oom_kills), 0
-        return [self._raise(event, workload, now), self._open.lasts(workload, episode, now)]
+        episode.early = not workload.has_evidence(episode)
+        episode.had_kill, workload.pending_kills = bool(event.strain and event.strain.oom_kills), 0
+        return [event, self._open.update(workload, episode, now)]
 
     def _end(self, workload: Workload, now: Instant) -> list[Output]:
         episode = workload.episode
         if episode is None:
             return []
-        took = {"lasted_ms": now.monotonic, "relief_ms": max(episode.sign_at, min(episode.good_at, now.monotonic))}
-        since = {name: round((moment - episode.sign_at) * 1000) for name, moment in took.items()}
-        event = self._event(PerfRecovered, workload, episode, now).model_copy(update=since)
+        lasted_ms = round((now.monotonic - episode.sign_at) * 1000)
+        relief_ms = round(max(0, min(episode.good_at, now.monotonic) - episode.sign_at) * 1000)
+        event = self._raise(PerfRecovered, workload, episode, now, lasted_ms=lasted_ms, relief_ms=relief_ms)
         workload.episode = None
-        return [self._raise(event, workload, now), *self._open.ended((workload.node, workload.name))]
+        return [event, *self._open.ended((workload.node, workload.name))]
 
     def _follow_up(self, workload: Workload, episode: Episode, now: Instant) -> list[Output]:
-        if not workload.known(now.monotonic) or self._no_room(workload):
+        if not workload.can_judge(episode, now.monotonic) or self._no_room(workload):
             self._schedule(workload, episode, now.monotonic + HOLD_S)
             return []
         return self._degraded(workload, episode, now)
@@ -223,14 +225,16 @@ class MonitoringServer(Component):
         episode.due_at = due
         heapq.heappush(self._follow_ups, (due, self._pushed, workload, episode))
 
-    def _event(self, kind: type[PerfEvent], workload: Workload, episode: Episode, now: Instant) -> PerfEvent:
-        at = now.monotonic
-        event_id = self._new_id()
+    def _raise(
+        self, kind: type[PerfEvent], workload: Workload, episode: Episode, now: Instant, **more: int
+    ) -> PerfEvent:
+        """A new event. It is repeated until its outcome comes."""
+        at, event_id = now.monotonic, self._new_id()
         use = workload.use if at - workload.used_at <= self._stale_s else None
         usage, strain = workload.evidence(at, self._stale_s) or (use.usage if use else None, None)
         node = self.fleet.nodes.get(workload.node)
         busy = node.metrics if node is not None and at - node.metrics_at <= self._stale_s else None
-        return kind(
+        event = kind(
             id=event_id,
             ts=now.epoch_ms,
             event_id=event_id,
@@ -242,15 +246,11 @@ class MonitoringServer(Component):
             limits=use.limits if use else None,
             strain=strain,
             node_cpu_percent=busy.cpu_usage if busy else None,
-        )
-
-    def _raise(self, event: PerfEvent, workload: Workload, now: Instant) -> PerfEvent:
-        """An event to be repeated until its outcome comes."""
-        kind = PerfStatus.DEGRADED if isinstance(event, PerfDegraded) else PerfStatus.RECOVERED
-        self._counters.raised.labels(kind).inc()
-        self._events[event.event_id] = workload
+        ).model_copy(update=more)
+        self._counters.raised.labels(PerfStatus.DEGRADED if kind is PerfDegraded else PerfStatus.RECOVERED).inc()
+        self._events[event_id] = workload
         workload.outstanding += 1
-        self._repeater.repeat(event.event_id, event, now.monotonic)
+        self._repeater.repeat(event_id, event, at)
         return event
 
     def _outcome(self, message: PerfOutcome, now: Instant) -> list[Output]:
@@ -263,7 +263,8 @@ class MonitoringServer(Component):
         if episode is None or episode.event_id != message.event_id:
             return []
         episode.early = episode.early and message.reason in _WITHOUT_CAUSE
-        state = self._open.lasts(workload, episode, now, message)
+        episode.outcome = message
+        state = self._open.update(workload, episode, now)
         in_force = message.outcome in (EventOutcome.COMPLETED, EventOutcome.INCONSISTENT)
         if in_force and workload.changed_at < episode.raised_at:
             workload.begin_anew(now.monotonic)  # no sample showed the change yet; older ones no longer count
@@ -314,7 +315,7 @@ class MonitoringServer(Component):
         if item.message is PerfState:
             self._open.forget((item.values["node"], item.values["workload_id"]))
         elif item.message is NodeLoans:
-            return self._loans(NodeLoans(node=item.values["node"], loans=()), now)
+            return self._end_all(self.fleet.lend(item.values["node"], set()), now)
         elif item.message is NodeInfo:
             return self._gone(item.values["node"], now)
         elif item.message is ComponentStatus and item.values["component"] == Role.NODE_AGENT:

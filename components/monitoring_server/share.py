@@ -1,4 +1,4 @@
-"""Which nodes one of several MonitoringServers watches, so that a bench that outgrows one core takes two."""
+"""Which nodes belong to this MonitoringServer. Several can share a fleet that is too large for one core."""
 
 from dataclasses import dataclass
 from functools import lru_cache

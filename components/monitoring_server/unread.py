@@ -17,7 +17,7 @@ SENDERS_MAX: Final = 32
 """Senders remembered; those beyond are counted."""
 SILENT_S: Final = 60.0
 """A sender that is silent for this long is forgotten."""
-TOLD_MAX: Final = 3
+LISTED_MAX: Final = 3
 COMPARED_MAX: Final = 100
 """At most this many names on each side are compared for similarity."""
 UNMATCHED_S: Final = 60.0
@@ -31,10 +31,10 @@ class Unread:
         self.total = 0
         """Messages that measure nothing or name an unknown node."""
         self._senders: dict[tuple[str, str], tuple[str, float]] = {}
-        self._strangers: dict[str, list[str]] = {}
+        self._misnamed: dict[str, list[str]] = {}
         self._unmatched = [("monitoring.thresholds", one.workload) for one in settings.monitoring.thresholds]
         self._unmatched += [("policy", one.workload) for one in settings.policy]
-        self._unmatched_told = False
+        self._unmatched_logged = False
 
     def heard(self, message: AppMetrics, now: float, agents: Collection[str] | None = None) -> None:
         """Check a message. `now` is in monotonic seconds. `agents` lists all nodes; None: not known yet."""
@@ -53,53 +53,53 @@ class Unread:
                 _log.warning("%s", text)
             self._senders[key] = (text, now)
 
-    def compare(self, told: NodeSnapshot, measured: Mapping[str, Workload]) -> None:
+    def compare(self, snapshot: NodeSnapshot, measured: Mapping[str, Workload]) -> None:
         """Compare the names of a node's containers, stopped ones too, with the names measured there."""
-        containers = {container.workload_id for container in told.containers}
+        containers = {container.workload_id for container in snapshot.containers}
         self._unmatched = [
             one for one in self._unmatched if not any(fnmatchcase(name, one[1]) for name in containers)
         ]
-        strange = [name for name, one in measured.items() if one.app and name not in containers]
+        unknown = [name for name, one in measured.items() if one.app and name not in containers]
         silent = [name for name in containers if name not in measured or not measured[name].app]
         texts = [
-            f"metrics/{told.node}/app/{name} is of no container: is it {near[0]}?"
-            for name in (strange[:COMPARED_MAX] if not told.truncated else [])
+            f"metrics/{snapshot.node}/app/{name} is of no container: is it {near[0]}?"
+            for name in (unknown[:COMPARED_MAX] if not snapshot.truncated else [])
             if (near := get_close_matches(name, silent[:COMPARED_MAX], 1, 0.8))
         ]
-        for text in set(texts).difference(self._strangers.get(told.node, ())):
+        for text in set(texts).difference(self._misnamed.get(snapshot.node, ())):
             _log.warning("%s", text)
-        self._strangers[told.node] = texts
+        self._misnamed[snapshot.node] = texts
 
     def forget(self, node: str) -> None:
         """A node went away."""
-        self._strangers.pop(node, None)
+        self._misnamed.pop(node, None)
 
     def words(self, now: float, watching_s: float = 0.0) -> str | None:
         """Describe the current problems; None: there are none. `watching_s`: how long containers were known."""
-        self._senders = {key: told for key, told in self._senders.items() if now - told[1] < SILENT_S}
+        self._senders = {key: last for key, last in self._senders.items() if now - last[1] < SILENT_S}
         texts = [text for text, _ in self._senders.values()]
-        texts += [text for strangers in self._strangers.values() for text in strangers]
-        if watching_s >= UNMATCHED_S and self._strangers:
+        texts += [text for of_node in self._misnamed.values() for text in of_node]
+        if watching_s >= UNMATCHED_S and self._misnamed:
             unmatched = [f"[[{part}]] workload = {name!r} matches no container" for part, name in self._unmatched]
-            if unmatched and not self._unmatched_told:
-                self._unmatched_told = True
+            if unmatched and not self._unmatched_logged:
+                self._unmatched_logged = True
                 _log.warning("%s", "; ".join(unmatched))
             texts += unmatched
-        more = [f"and {len(texts) - TOLD_MAX} more like these"] if len(texts) > TOLD_MAX else []
-        return "; ".join([*texts[:TOLD_MAX], *more]) or None
+        more = [f"and {len(texts) - LISTED_MAX} more like these"] if len(texts) > LISTED_MAX else []
+        return "; ".join([*texts[:LISTED_MAX], *more]) or None
 
 
 def _near(node: str, agents: Collection[str]) -> str:
     """The node that may be meant."""
     near = get_close_matches(node, agents, 1, 0.5)
-    return f"is it {near[0]}?" if near else f"there are {', '.join(sorted(agents)[:TOLD_MAX]) or 'none yet'}"
+    return f"is it {near[0]}?" if near else f"there are {', '.join(sorted(agents)[:LISTED_MAX]) or 'none yet'}"
 
 
 def _fields(names: Iterable[str]) -> str:
     """List a message's fields, each with the most similar known name."""
     known = f"known are {', '.join(MEASURES)}"
-    told = []
+    fields = []
     for name in names:
         near = get_close_matches(name.lower(), MEASURES, 1, 0.5)
-        told.append(f"{name} ({near[0]}?)" if near else name)
-    return f"it has {', '.join(told)}; {known}" if told else f"it has no field; {known}"
+        fields.append(f"{name} ({near[0]}?)" if near else name)
+    return f"it has {', '.join(fields)}; {known}" if fields else f"it has no field; {known}"

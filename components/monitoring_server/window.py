@@ -1,6 +1,6 @@
 """One metric of one workload: its last samples, compared with its threshold.
 
-Judged by bit masks instead of the samples themselves, since this runs for every sample of the fleet.
+This code runs for every sample of the fleet. So it judges by bit masks, not by the samples themselves.
 """
 
 from collections import deque
@@ -9,7 +9,7 @@ from statistics import median_high, median_low
 from typing import Final
 
 from components.common.settings import MonitoringSettings, ThresholdSettings
-from schemas.performance import Indicator
+from schemas.performance import LOWER_IS_WORSE, Indicator
 
 LATENCY: Final = "latency_ms"
 THROUGHPUT: Final = "throughput"
@@ -38,7 +38,7 @@ def thresholds_of(found: ThresholdSettings) -> list[Threshold]:
         (THROTTLED, found.throttled_percent),
         (MEMORY, found.memory_percent),
     )
-    return [Threshold(metric, value, metric == THROUGHPUT) for metric, value in given if isinstance(value, float)]
+    return [Threshold(name, value, name in LOWER_IS_WORSE) for name, value in given if isinstance(value, float)]
 
 
 class Window:
@@ -113,7 +113,7 @@ class Window:
         return not self._over_bits
 
     @property
-    def telling(self) -> bool:
+    def enough(self) -> bool:
         """Whether there are enough samples to judge by."""
         return self._taken >= self._needed
 
@@ -125,7 +125,7 @@ class Window:
     @property
     def clear(self) -> bool:
         """Whether there are enough samples, and all of them are under the threshold by the hysteresis."""
-        return self.telling and not self._unclear_bits
+        return self.enough and not self._unclear_bits
 
     @property
     def indicator(self) -> Indicator:

@@ -1,11 +1,9 @@
 """One workload as MonitoringServer sees it: what was last measured, and whether it is in an episode."""
 
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final
 
-from components.common.labelled import thresholds_for, thresholds_of_lender
-from components.common.settings import MonitoringSettings, Settings, ThresholdSettings
+from components.common.settings import MonitoringSettings, ThresholdSettings
 from components.monitoring_server.evidence import SHORTEST_SPAN_S, Recent
 from components.monitoring_server.window import (
     CPU,
@@ -18,10 +16,9 @@ from components.monitoring_server.window import (
     thresholds_of,
 )
 from schemas.enums import PerfStatus
-from schemas.labels import OwnPolicy
 from schemas.limits import Amount
 from schemas.metrics import AppMetrics, ContainerUse, Strain
-from schemas.performance import Indicator
+from schemas.performance import Indicator, PerfOutcome
 
 EPISODES_SOON: Final = 10
 """This many episodes may begin in a burst; after that, one per second."""
@@ -34,18 +31,22 @@ class Episode:
     episode_id: str
     sign_at: float
     """When the first sign came, monotonic seconds."""
+    since_ms: int = 0
+    """The same moment in UTC epoch ms, as it was first published."""
     windows: set[Window] = field(default_factory=set)
     """The metrics that crossed their threshold during the episode."""
     event_id: str = ""
     """The id of the newest event."""
+    outcome: PerfOutcome | None = None
+    """The newest outcome of its events."""
     raised_at: float = NEVER
     """When the newest event was raised."""
     due_at: float = NEVER
     """When the next event is due, if nothing changes."""
     early: bool = False
     """Whether the newest event was raised before there were enough container samples to find a cause."""
-    told_kill: bool = False
-    """Whether the newest event told of an OOM kill. Further kills then wait for the next regular event."""
+    had_kill: bool = False
+    """Whether the newest event reported an OOM kill. Further kills then wait for the next regular event."""
 
     @property
     def good_at(self) -> float:
@@ -53,15 +54,17 @@ class Episode:
         return max((window.good_at for window in self.windows), default=NEVER)
 
 
+Rules = tuple[MonitoringSettings, ThresholdSettings | None]
+"""How a workload is judged."""
+
+
 class Workload:
     """One workload. Without thresholds it is shown, but raises no events."""
 
-    def __init__(
-        self, node: str, name: str, settings: MonitoringSettings, thresholds: ThresholdSettings | None
-    ) -> None:
+    def __init__(self, node: str, name: str, rules: Rules) -> None:
         self.node = node
         self.name = name
-        self.rules = settings, thresholds
+        self.rules = settings, thresholds = rules
         self.runtime_id = ""
         self.runs = True
         """Whether its container runs, as far as is known."""
@@ -73,8 +76,8 @@ class Workload:
         self.throttled_ms = 0.0
         self.limit_hits = self.oom_kills = 0
         """Totals of all reports so far, like `throttled_ms`."""
-        self.untold_kills = 0
-        """OOM kills under the present memory limit. They stay proof until an event tells of them."""
+        self.pending_kills = 0
+        """OOM kills under the present memory limit. They stay proof until an event reports them."""
         self.app: dict[str, tuple[float, float]] = {}
         """The application's newest measures by name, each with when it came, monotonic seconds."""
         self.app_at = NEVER
@@ -107,9 +110,9 @@ class Workload:
             return False
         memory = self._by_metric.get(MEMORY)
         if before is not None and before.limits.memory_limit != use.limits.memory_limit:
-            self.untold_kills = 0
-        elif use.oom_kills and memory and use.limits.memory_limit and self.episode and not self.episode.told_kill:
-            self.untold_kills += use.oom_kills
+            self.pending_kills = 0
+        elif use.oom_kills and memory and use.limits.memory_limit and self.episode and not self.episode.had_kill:
+            self.pending_kills += use.oom_kills
         if before is not None and before.limits is not use.limits and _other_limits(before, use):
             self.begin_anew(now)  # this sample spans the change, so it is skipped too
             return False
@@ -120,7 +123,7 @@ class Workload:
         if throttled is not None and use.cpu_throttled_percent is not None:
             throttled.add(use.cpu_throttled_percent, now)
         if memory is not None and (limit := use.limits.memory_limit):
-            killed = use.oom_kills or self.untold_kills
+            killed = use.oom_kills or self.pending_kills
             share = max(100 * use.usage.memory / limit, 100.0 if killed else 0.0)
             if killed or (share > memory.threshold.value and _fills(before, use, span, limit)):
                 memory.prove(share, now)
@@ -140,10 +143,9 @@ class Workload:
         """The workload's usage and strain during the judged period; None: not known."""
         if self._recent is None or now - self.used_at > stale_s:
             return None
-        told = [window.since for window in self._telling(now)]
-        found = self._recent.since(min(told, default=now))
-        if found and self.untold_kills:
-            return found[0], found[1].model_copy(update={"oom_kills": self.untold_kills})
+        found = self._recent.since(min((window.since for window in self._indicating(now)), default=now))
+        if found and self.pending_kills:
+            return found[0], found[1].model_copy(update={"oom_kills": self.pending_kills})
         return found
 
     def take_app(self, measured: AppMetrics, now: float) -> None:
@@ -156,13 +158,13 @@ class Workload:
                 if name in self._by_metric:
                     self._by_metric[name].add(value, now)
 
-    def has_started(self, new_id: Callable[[], str], now: float) -> bool:
-        """Whether the application does well for the first time since its start. If so, an episode must end now."""
-        told = [one for one in self.windows if one.threshold.metric in (LATENCY, THROUGHPUT) and one.fresh(now)]
-        well = self.starts and bool(told) and all(window.good for window in told)
-        if well:
-            self.starts, self.episode = False, self.episode or Episode(new_id(), now)
-        return well
+    def has_started(self, now: float) -> bool:
+        """Whether the application does well for the first time since its start. Then its boost can end."""
+        if not self.starts:
+            return False
+        own = [one for one in self.windows if one.threshold.metric in (LATENCY, THROUGHPUT) and one.fresh(now)]
+        self.starts = not own or not all(window.good for window in own)
+        return not self.starts
 
     def may_begin(self, now: float) -> bool:
         """Whether an episode may begin now. Episodes are logged and stored, so a flapping workload must wait."""
@@ -206,18 +208,10 @@ class Workload:
             return None
         return PerfStatus.RECOVERED if self._recovered(self.episode, now) else None
 
-    def known(self, now: float) -> bool:
-        """Whether any metric of the current episode can be judged now. If not, its state is unknown.
-
-        After a change of limits, a full window is needed.
-        """
-        episode = self.episode
-        if episode is None:
-            return False
+    def can_judge(self, episode: Episode, now: float) -> bool:
+        """Whether any metric of the episode has enough fresh samples. A change of limits needs a full window."""
         changed = self.changed_at > episode.raised_at
-        return any(
-            window.fresh(now) and (window.full if changed else window.telling) for window in episode.windows
-        )
+        return any(window.fresh(now) and (window.full if changed else window.enough) for window in episode.windows)
 
     @property
     def sign_at(self) -> float:
@@ -228,22 +222,22 @@ class Workload:
         """Whether the degradation continues after a change of limits, or after an event that came too early.
 
         The first case needs a full window after the change. The second needs enough container samples.
-        An OOM kill that was not told yet is a reason, too.
+        An OOM kill that was not reported yet is a reason, too.
         """
         changed = self.changed_at > episode.raised_at
-        if not changed and not self.untold_kills and not (episode.early and self.looked_at(episode)):
+        if not changed and not self.pending_kills and not (episode.early and self.has_evidence(episode)):
             return False
         return any(window.over and (window.full or not changed) and window.fresh(now) for window in self.windows)
 
-    def looked_at(self, episode: Episode) -> bool:
+    def has_evidence(self, episode: Episode) -> bool:
         """Whether enough container samples have arrived since the first sign to judge."""
         return self._recent is not None and self._recent.seen(episode.sign_at) >= self._needed
 
     def indicators(self, now: float) -> tuple[Indicator, ...]:
         """The metrics now over their threshold; if there are none, the fresh metrics of the episode."""
-        return tuple(window.indicator for window in self._telling(now))
+        return tuple(window.indicator for window in self._indicating(now))
 
-    def _telling(self, now: float) -> list[Window]:
+    def _indicating(self, now: float) -> list[Window]:
         fresh = [window for window in self.windows if window.fresh(now)]
         over = [window for window in fresh if window.over]
         of_episode = self.episode.windows if self.episode else set()
@@ -257,15 +251,6 @@ class Workload:
             else window.calm or not window.fresh(now)
             for window in self.windows
         )
-
-
-def rules_for(
-    settings: Settings, name: str, own: OwnPolicy | None, lends: bool
-) -> tuple[MonitoringSettings, ThresholdSettings | None]:
-    """The settings and thresholds that apply to a workload. One bad sample degrades a lender."""
-    if lends:
-        return settings.monitoring.model_copy(update={"needed": 1}), thresholds_of_lender(settings, name, own)
-    return settings.monitoring, thresholds_for(settings, name, own)
 
 
 def _fills(before: ContainerUse | None, after: ContainerUse, span_s: float, limit: int) -> bool:
