@@ -31,6 +31,8 @@ class Kind:
     """A value with its unit, exact and ready for `parse`."""
     plain: Callable[[Any], str] = str
     """A value for people, where the rest of a line says what it is."""
+    in_unit_of: Callable[[int, int], str] | None = None
+    """A value as a bare number in the unit of a second one. Needed if `plain` chooses between units."""
     noun: str
     phrase: str = "{}"
     """What people read around the plain value."""
@@ -55,6 +57,10 @@ class Kind:
     def words(self, value: Any) -> str:
         """Format a value for people, such as "0.5 CPU". A value of None means no limit."""
         return f"unlimited {self.noun}" if value is None else self.phrase.format(self.plain(value))
+
+    def portion(self, part: int, whole: int) -> str:
+        """A part of a whole, for people: "0.91 of 2", "0.3 of 2 GiB"."""
+        return f"{self.in_unit_of(part, whole) if self.in_unit_of else self.plain(part)} of {self.plain(whole)}"
 
     def same(self, wanted: Any, present: Any) -> bool:
         """Whether a limit in force is the one that was asked for."""

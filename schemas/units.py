@@ -75,4 +75,9 @@ def cpus(millicores: int) -> str:
 
 def memory(mib: int) -> str:
     """Memory: "512 MiB", "1.5 GiB"."""
-    return f"{mib} MiB" if mib < MIB_PER_GIB else f"{f'{mib / MIB_PER_GIB:.1f}'.removesuffix('.0')} GiB"
+    return f"{memory_in_unit_of(mib, mib)} {'MiB' if mib < MIB_PER_GIB else 'GiB'}"
+
+
+def memory_in_unit_of(mib: int, whole: int) -> str:
+    """A bare number, in the unit in which `memory` writes the whole: "0.3" of 2 GiB."""
+    return f"{mib}" if whole < MIB_PER_GIB else f"{mib / MIB_PER_GIB:.1f}".removesuffix(".0")

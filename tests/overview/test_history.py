@@ -54,7 +54,7 @@ def test_an_application_that_measures_itself_under_its_container_id_has_its_poin
 
     series = kept(seen.history, "cam")
     assert series is not None
-    assert (len(series.measured), len(series.used), len(seen.history)) == (1, 1, 1)
+    assert (len(series.measured), len(series.used), len(seen.history._series)) == (1, 1, 1)
 
 
 def test_nodes_that_went_away_during_an_outage_give_room_for_the_names_on_others() -> None:
@@ -95,7 +95,7 @@ def test_what_is_scaled_or_followed_takes_the_place_of_what_nobody_cared_for_lon
     assert kept(history, "second") is None
     assert kept(history, "first") is not None
     assert kept(history, "third") is not None
-    assert len(history) == 2
+    assert len(history._series) == 2
 
 
 def test_old_points_give_way_and_what_is_gone_is_forgotten() -> None:

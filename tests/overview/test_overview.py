@@ -300,4 +300,4 @@ def test_events_and_marks_of_repeats_are_bounded() -> None:
 
     assert len(seen.events) == module.EVENTS_MAX
     assert seen.events[-1].at_ms == 19_999
-    assert len(seen._said) == module._SAID_MAX
+    assert len(seen._ids) == module._IDS_MAX

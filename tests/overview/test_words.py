@@ -9,7 +9,6 @@ from components.tools.overview.words import (
     describe_loans,
     describe_strain,
     for_people,
-    is_over,
     joined,
     lasting,
     listed,
@@ -96,5 +95,5 @@ def test_quantities_are_rewritten_and_names_that_look_like_them_are_not() -> Non
 @pytest.mark.parametrize("metric", ["latency_ms", "throughput"])
 def test_a_value_at_its_threshold_is_not_over_it(metric: str) -> None:
     at_it = Indicator(metric=metric, value=300, threshold=300)
-    assert not is_over(at_it)
+    assert not at_it.over
     assert describe_indicators([at_it]).startswith("300 = 300")

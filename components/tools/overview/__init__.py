@@ -1,4 +1,4 @@
-"""The picture of the whole system, folded from messages: what there is, what runs, and what needs attention.
+"""The picture of the whole system, made from messages: what exists, what runs, and what needs attention.
 
-Pure and bounded: messages and the time go in, and nothing is read, sent or started here.
+It does no I/O, and its memory is bounded. Messages and the time go in.
 """

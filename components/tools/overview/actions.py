@@ -20,7 +20,7 @@ _WAITING: Final = (Phase.ACCEPTED, Phase.WAITING)
 
 @dataclass(frozen=True)
 class OpenAction:
-    """One action: its latest status, what it is to reach if that is known, and since when (own clock, UTC ms)."""
+    """One action: its latest status, its start (own clock, UTC epoch ms), and its target if that is known."""
 
     status: ScalingStatus
     began_ms: int
@@ -58,16 +58,16 @@ class Actions:
             self._put(OpenAction(status, at_ms, action.target))
 
     def doubt(self, now_ms: int) -> None:
-        """Ends may have been missed: what is not heard of again is dropped after a while."""
+        """Final statuses may have been missed. Actions without news are dropped after a while."""
         for action_id, seen in self._open.items():
             self._open[action_id] = replace(seen, doubted_ms=now_ms)
 
     def on(self, key: Key) -> OpenAction | None:
-        """The action under way on a workload that was heard of last."""
+        """The open action of a workload. Of several, the one with the latest status."""
         return self._open.get(self._on.get(key, ""))
 
     def present(self, now_ms: int = 0) -> list[OpenAction]:
-        """Those at work, then those that wait, the oldest first."""
+        """The running actions, then the waiting ones; the oldest first."""
         for seen in list(self._open.values()):
             if seen.doubted_ms is not None and now_ms - seen.doubted_ms > DOUBT_MS:
                 self._forget(seen.status)

@@ -12,17 +12,17 @@ from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
 from components.tools.overview.overview import Overview
 from components.tools.overview.words import dotted, in_order, joined, natural
 from schemas.enums import ConnectionState
+from schemas.limits import ROOMS
 from schemas.topics import Role
-from schemas.units import cpus, memory
 
 CONNECTION: Final = "connection"
-"""Key of the need that the picture is of the past."""
+"""The key of the need "no connection to the broker"."""
 
 LETTERS_FRESH_MS: Final = 600_000
-"""How long a dead letter is called to attention."""
+"""How long a dead letter needs attention."""
 
 ALONE_MAX: Final = 6
-"""Needs with the same cause that are told one by one."""
+"""Up to this many needs with the same cause get a line each."""
 
 _PART: Final = re.compile(r"([1-9][0-9]?)-of-([1-9][0-9]?)")
 """Instances of MonitoringServer that watch a part of the nodes each: "2-of-3"."""
@@ -82,7 +82,7 @@ def grouped(needs: Iterable[Need]) -> list[Need]:
 
 def _components(seen: Overview) -> Iterable[Need]:
     for role in CONTROL_PLANE:
-        states = [status.state for (component, _), status in seen.components.items() if component == role]
+        states = [status.state for status in seen.instances(role).values()]
         if not states:
             text = f"{role} was never seen: start it with `piriscale run {role}`, or all with `piriscale up`"
             yield Need(text, Level.BAD, f"component {role}")
@@ -93,9 +93,9 @@ def _components(seen: Overview) -> Iterable[Need]:
 
 
 def _unwatched(seen: Overview) -> Iterable[Need]:
-    """Parts of the nodes that nobody watches. Once all parts are watched, other instances are of the past."""
+    """Parts of the nodes that nobody watches. If one partition is complete, other instances do not count."""
     role = Role.MONITORING_SERVER
-    states = {name: status.state for (component, name), status in seen.components.items() if component == role}
+    states = {name: status.state for name, status in seen.instances(role).items()}
     present: defaultdict[int, set[int]] = defaultdict(set)
     for name, state in states.items():
         if state is ConnectionState.READY:
@@ -115,16 +115,16 @@ def _unwatched(seen: Overview) -> Iterable[Need]:
 
 
 def _agents(seen: Overview) -> Iterable[Need]:
-    nodes = {instance for component, instance in seen.components if component == Role.NODE_AGENT}
-    for node in sorted(nodes | set(seen.nodes), key=natural):
-        status = seen.components.get((Role.NODE_AGENT, node))
+    agents = seen.instances(Role.NODE_AGENT)
+    for node in sorted({*agents, *seen.nodes}, key=natural):
+        status = agents.get(node)
         if status is None or status.state is not ConnectionState.READY:
             text = (
                 f"the agent of {node} is {presence_of(status).word}: nothing can be scaled there. "
                 f"If the node is gone for good: piriscale forget-node {node}"
             )
             yield Need(text, Level.BAD, f"agent {node}", node, why="no agent")
-    if not nodes:
+    if not agents:
         text = "no node_agent was ever seen: start one on each node with `piriscale run node_agent`"
         yield Need(text, Level.BAD, "agent")
 
@@ -158,16 +158,14 @@ def _workloads(seen: Overview, now_ms: int) -> Iterable[Need]:
 
 def _nodes(seen: Overview) -> Iterable[Need]:
     for node, capacity in sorted(seen.nodes.items(), key=lambda entry: natural(entry[0])):
-        for what, show in (("CPU", cpus), ("memory", memory)):
-            total, used, kept = (
-                getattr(amount, what.lower()) for amount in (capacity.total, capacity.allocated, capacity.reserved)
-            )
+        for kind in ROOMS.values():
+            total, used, kept = map(kind.room, (capacity.total, capacity.allocated, capacity.reserved))
             if used + kept > total:
                 text = (
-                    f"{node} is overcommitted: {show(used)} {what} allocated and {show(kept)} reserved "
-                    f"of {show(total)}; nothing can be raised there"
+                    f"{node} is overcommitted: {kind.plain(used)} {kind.noun} allocated and "
+                    f"{kind.plain(kept)} reserved of {kind.plain(total)}; nothing can be raised there"
                 )
-                yield Need(text, Level.WARN, f"overcommitted {what} {node}", node, why="overcommitted")
+                yield Need(text, Level.WARN, f"overcommitted {kind.noun} {node}", node, why="overcommitted")
 
 
 def _paused(seen: Overview) -> Iterable[Need]:

@@ -15,7 +15,6 @@ from components.tools.overview.words import (
     describe_indicators,
     dotted,
     for_people,
-    is_over,
     joined,
     lasting,
     root_reason,
@@ -67,7 +66,7 @@ def condition_of(seen: Overview, key: Key, now_ms: int) -> Condition:
     agent = seen.components.get((Role.NODE_AGENT, key[0]))
     if agent is None or away(agent):
         return Condition("node lost", Level.WARN if managed else Level.QUIET, in_force=False)
-    if absence := seen.measures.absence_of(key) or ABSENCES.get(state.reason, "") * (state.actual is None):
+    if absence := seen.measures.absence_of(key) or (ABSENCES.get(state.reason) if state.actual is None else ""):
         if state.desired is None:
             return Condition(absence, Level.QUIET, in_force=False)
         return Condition(absence, Level.WARN, state.message or absence, in_force=False)
@@ -90,17 +89,16 @@ def _degraded(seen: Overview, key: Key, found: Condition, now_ms: int) -> Condit
     episode, relief, action = seen.degraded[key], seen.reliefs.get(key, Relief()), seen.actions.on(key)
     if relief.episode_id not in (None, episode.episode_id):
         relief = Relief()
-    decided = Reason.__members__.get(episode.message.partition("; ")[2].partition(":")[0])
-    common, reason = "", root_reason(decided, episode.message)
+    common, reason = "", root_reason(episode.last_reason, episode.message)
     if reason is Reason.COOLDOWN:  # it passes; what counts is how the last action ended
         reason = relief.reason
-    recovers = bool(episode.indicators) and not any(map(is_over, episode.indicators))
+    recovers = bool(episode.indicators) and not any(one.over for one in episode.indicators)
     if action is not None:
         why = _waits(action, now_ms, reason) if action.waiting else f"being scaled: {action.status.phase}"
     elif reason is not None and not recovers:
         why = common = f"stuck: {reason.short}"
     else:
-        why = relief.result or (decided.short if decided is Reason.COOLDOWN else "")
+        why = relief.result or (Reason.COOLDOWN.short if episode.last_reason is Reason.COOLDOWN else "")
     over = describe_indicators(episode.indicators) or "no new samples"
     over = f"recovering: {over}" if recovers else over  # it must stay so for a while
     line = dotted(over, relief.change, why, found.trouble)

@@ -8,6 +8,7 @@ from typing import Final
 
 from components.tools.overview.newest import Key
 from schemas.codec import Cleared, Decoded
+from schemas.limits import ROOMS, rooms
 from schemas.metrics import AppMetrics, ContainerMetrics
 from schemas.performance import PerfDegraded
 from schemas.resources import ResourceState
@@ -19,7 +20,7 @@ POINTS_MAX: Final = 600
 
 
 class Points:
-    """Numbers that came together, in columns; the last ones. 8 bytes each, since there are many."""
+    """The last rows of numbers. They are kept in arrays of 8 bytes a number, because there are many."""
 
     def __init__(self, *columns: str) -> None:
         self._columns = {name: array("d") for name in ("at", *columns)}
@@ -28,7 +29,7 @@ class Points:
         return len(self._columns["at"])
 
     def add(self, at_ms: int, *values: float | None) -> None:
-        """Note what came at a moment (UTC epoch ms, own clock), a value for each column; None: there is none."""
+        """Add a row: its time (UTC epoch ms, own clock), and a value or None for each column."""
         for column, value in zip(self._columns.values(), (at_ms, *values), strict=True):
             column.append(nan if value is None else value)
             if len(column) > POINTS_MAX:
@@ -49,7 +50,7 @@ class Series:
     def __init__(self) -> None:
         self.measured = Points("latency_ms", "throughput", "fps")
         """What its application measured of itself."""
-        self.used = Points("cpu_use", "cpu_limit", "memory_use", "memory_limit")
+        self.used = Points(*(f"{kind.part}_use" for kind in ROOMS.values()), *ROOMS)
         """What its container used, and the limits in force: millicores and MiB."""
         self.thresholds: dict[str, float] = {}
         """The threshold of each metric that was over, as the last performance event says."""
@@ -66,11 +67,8 @@ class History:
         self._most = workloads
         self._series: OrderedDict[Key, Series] = OrderedDict()
 
-    def __len__(self) -> int:
-        return len(self._series)
-
     def follow(self, node: str, workload: str) -> Series:
-        """The points of a workload from now on; one that nobody follows gives room."""
+        """Keep the points of a workload from now on. The least recently followed workload makes room."""
         series = self._series.setdefault((node, workload), Series())
         self._series.move_to_end((node, workload))
         while len(self._series) > self._most:
@@ -89,8 +87,7 @@ class History:
             case ContainerMetrics():
                 for one in message.containers:
                     if series := self._series.get((message.node, one.workload_id)):
-                        use, limits = one.usage, one.limits
-                        series.used.add(now_ms, use.cpu, limits.cpu_limit, use.memory, limits.memory_limit)
+                        series.used.add(now_ms, *rooms(one.usage).values(), *map(one.limits.asked.get, ROOMS))
             case PerfDegraded():
                 series = self.follow(message.node, message.workload_id)
                 series.thresholds.update({one.metric: one.threshold for one in message.indicators})

@@ -24,7 +24,7 @@ from schemas.operations import ComponentStatus, DeadLetter
 from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import NodeLoans, ScalingAction, ScalingControl, ScalingStatus, SignedAction, VehicleMode
-from schemas.topics import topic_of
+from schemas.topics import Role, topic_of
 
 RETAINED: Final[tuple[type[Message], ...]] = (
     NodeCapacity,
@@ -56,7 +56,7 @@ HEARD: Final = RETAINED + PASSING
 
 COMPONENTS_MAX: Final = 2_000
 EVENTS_MAX: Final = 500
-_SAID_MAX: Final = 5_000
+_IDS_MAX: Final = 5_000
 """So many ids are kept, so that a repeated message makes no second event."""
 
 DEAD_LETTERS_MAX: Final = 100
@@ -72,7 +72,7 @@ V = TypeVar("V")
 
 @dataclass
 class DeadLetters:
-    """What a component could not use, since we listen."""
+    """The messages that a component could not use, since this viewer began to listen."""
 
     count: int
     last: DeadLetter
@@ -80,7 +80,7 @@ class DeadLetters:
 
 
 class Overview:
-    """The system as the messages heard so far show it. Bounded: what is beyond is left out and counted.
+    """The system, as the messages so far show it. What exceeds a bound is left out and counted.
 
     All times are UTC epoch milliseconds of the listener's own clock, given with each message.
     """
@@ -112,9 +112,9 @@ class Overview:
         self.events: deque[Event] = deque(maxlen=EVENTS_MAX)
         """What happened, the latest last."""
         self.left_out = 0
-        """Things that there was no room for, counted at each message about them."""
+        """How many messages were left out because a bound was reached."""
         self._swept_ms = 0
-        self._said: Recent[tuple[type, str]] = Recent(_SAID_MAX)
+        self._ids: Recent[tuple[type, str]] = Recent(_IDS_MAX)
         self.lost_ms: int | None = None
         """Since when there is no connection to the broker; None: there is one."""
         self._controls_missed = True
@@ -133,9 +133,9 @@ class Overview:
         self._settles_ms = 0
 
     def hear(self, message: Decoded, now_ms: int = 0, *, retained: bool = False) -> Event | None:
-        """Take one message in; what does not belong here is ignored. Returns what happened, if it is worth a line.
+        """Take one message in. Other types are ignored. Returns an event, if the message is worth a line.
 
-        `retained` is what the broker kept: it tells how things are, not that something happened now.
+        A `retained` message tells how things are, not that something happened now.
         """
         if not 0 <= now_ms - self._swept_ms < SWEEP_MS:
             self._swept_ms = now_ms
@@ -154,13 +154,13 @@ class Overview:
         return event
 
     def disconnected(self, now_ms: int) -> None:
-        """The connection was lost: from now on the picture is of the past."""
+        """The connection was lost. From now on the picture is out of date."""
         self.lost_ms = now_ms
 
     def reconnected(self, now_ms: int) -> None:
-        """The connection was lost and is back: what was said meanwhile was missed.
+        """The connection is back. Messages may have been missed.
 
-        What is retained comes anew; what does not come within 3 s was deleted meanwhile, and is forgotten then.
+        Retained messages come again. A state that does not come within 3 s was deleted, and is forgotten.
         """
         self.lost_ms = None
         self.actions.doubt(now_ms)
@@ -179,6 +179,10 @@ class Overview:
         key = (episode.node, episode.workload_id)
         known = self.reliefs.get(key, Relief(episode.episode_id))
         self.reliefs[key] = relieved(relieved(known, action, None), final, None)
+
+    def instances(self, role: Role) -> dict[str, ComponentStatus]:
+        """The status of each instance of a component. An agent's instance is its node."""
+        return {instance: status for (component, instance), status in self.components.items() if component == role}
 
     def pause_of(self, key: Key) -> Pause | None:
         """The pause that holds back automatic scaling of a workload, as far as it is known."""
@@ -283,9 +287,9 @@ class Overview:
             case ScalingControl():
                 return not retained
             case PerfDegraded() | PerfRecovered() | PerfOutcome():
-                return self._said.add((type(message), message.event_id))
+                return self._ids.add((type(message), message.event_id))
             case ScalingAction():
-                return self._said.add((ScalingAction, message.action_id))  # signed or not
+                return self._ids.add((ScalingAction, message.action_id))  # signed or not
             case ScalingStatus(final=True) | PerfEffect():
-                return self._said.add((type(message), message.action_id))
+                return self._ids.add((type(message), message.action_id))
         return isinstance(message, DeadLetter)

@@ -1,4 +1,4 @@
-"""What was done for a workload that was slow or short, and what came of it: folded from messages."""
+"""What was done for a degraded workload, and whether it helped."""
 
 from dataclasses import dataclass, replace
 
@@ -20,7 +20,7 @@ class Relief:
     """What was in force before the first."""
     asked: Limits | None = None
     after: Limits | None = None
-    """What is in force since the last that was completed; None: none was."""
+    """The limits after the last completed one; None: none was completed."""
     outcome: ActionOutcome | None = None
     """How the last one ended; None: it has not, or there was none."""
     reason: Reason | None = None
@@ -52,11 +52,9 @@ def changed(before: Limits | None, after: Limits | None, asked: Limits | None) -
         then, now = getattr(before, limit, None), getattr(after, limit, None)
         if now is None or then == now:
             continue
-        less = limit in ("cpu_limit", "memory_limit") and now < wanted
-        short = f" of {KINDS[limit].plain(wanted)} asked" if less else ""
-        parts.append(
-            joined(KINDS[limit].noun, then and KINDS[limit].plain(then), f"→ {KINDS[limit].plain(now)}{short}")
-        )
+        kind = KINDS[limit]
+        short = f" of {kind.plain(wanted)} asked" if kind.part and now < wanted else ""
+        parts.append(joined(kind.noun, then and kind.plain(then), f"→ {kind.plain(now)}{short}"))
     return ", ".join(parts)
 
 
@@ -87,6 +85,4 @@ def relieved(
 
 def _most(earlier: Limits | None, asked: Limits) -> Limits:
     """The highest target of each limit. After a refusal, PolicyManager asks for a part of the first one."""
-    known = earlier.asked if earlier else {}
-    more = {name: value for name, value in asked.asked.items() if name not in known or value > known[name]}
-    return Limits(**{**known, **more})
+    return asked if earlier is None else earlier.merged(asked.at_least(earlier))

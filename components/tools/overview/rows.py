@@ -1,4 +1,4 @@
-"""Nodes and workloads as rows, in words: what every table shows, whether of a terminal or a page."""
+"""Nodes and workloads as rows of words. `status`, `watch` and the web page all show these rows."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -15,10 +15,11 @@ from components.tools.overview.words import (
     dotted,
     natural,
     number,
-    part_of,
 )
-from schemas.limits import KINDS, Limits
+from schemas.kinds import Kind
+from schemas.limits import CPU, MEMORY, Amount, Limits
 from schemas.metrics import Strain
+from schemas.resources import NodeCapacity
 from schemas.topics import Role
 
 
@@ -56,14 +57,14 @@ class WorkloadRow:
     state: str
     level: Level
     since: int
-    """When its state came, or it was degraded first, UTC epoch ms."""
+    """Since when it is degraded, or else in its state; UTC epoch ms."""
     cpu: Part
     """What is used of the limit in force: "0.91 of 2"."""
     memory: Part
     latency: str
     """As its application measures it: "12 ms"; empty: it does not."""
     trouble: str
-    """What is wrong, what was done, and why no more; empty: nothing needs attention."""
+    """What is wrong, what was done, and why nothing more is done; empty: nothing needs attention."""
     note: str
     """What else is worth knowing: what was done last, who lends it room, what it suffers, that it is paused."""
     desired: str
@@ -71,25 +72,21 @@ class WorkloadRow:
 
 
 def node_rows(seen: Overview) -> Iterator[NodeRow]:
-    """Every node that anything is known of, as people sort."""
-    agents = {instance for component, instance in seen.components if component == Role.NODE_AGENT}
-    for node in sorted(agents | set(seen.nodes) | set(seen.infos), key=natural):
-        agent, info = presence_of(seen.components.get((Role.NODE_AGENT, node))), seen.infos.get(node)
+    """All known nodes, in natural order."""
+    agents = seen.instances(Role.NODE_AGENT)
+    for node in sorted({*agents, *seen.nodes, *seen.infos}, key=natural):
+        agent, info, capacity = presence_of(agents.get(node)), seen.infos.get(node), seen.nodes.get(node)
         simulated, runtime = info is not None and info.simulated, "simulated"
         if info is not None and not simulated:
             rootless = ", rootless" if info.rootless else ""
             runtime = f"Podman {info.podman_version}, cgroup v{info.cgroup_version}{rootless}"
-        capacity = (_capacity(seen, node, "cpu"), _capacity(seen, node, "memory"))
-        yield NodeRow(node, agent.word, agent.level, runtime if info else "", simulated, *capacity)
+        cpu, memory = (_allocated(kind, capacity) if capacity else None for kind in (CPU, MEMORY))
+        yield NodeRow(node, agent.word, agent.level, runtime if info else "", simulated, cpu, memory)
 
 
-def _capacity(seen: Overview, node: str, what: str) -> Part | None:
-    if (known := seen.nodes.get(node)) is None:
-        return None
-    total, free, taken, kept = (
-        getattr(amount, what) for amount in (known.total, known.available, known.allocated, known.reserved)
-    )
-    return Part(part_of(f"{what}_limit", free, total), taken / (total or 1), kept / (total or 1))
+def _allocated(kind: Kind, node: NodeCapacity) -> Part:
+    total, free, taken, kept = map(kind.room, (node.total, node.available, node.allocated, node.reserved))
+    return Part(kind.portion(free, total), taken / (total or 1), kept / (total or 1))
 
 
 def workload_row(seen: Overview, key: Key, now_ms: int) -> WorkloadRow:
@@ -106,8 +103,8 @@ def workload_row(seen: Overview, key: Key, now_ms: int) -> WorkloadRow:
         condition.word,
         condition.level,
         seen.degraded[key].since if condition.word == DEGRADED else state.since,
-        _used("cpu_limit", use.usage.cpu if use else None, limits.cpu_limit),
-        _used("memory_limit", use.usage.memory if use else None, limits.memory_limit),
+        _used(CPU, use.usage if use else None, limits.cpu_limit),
+        _used(MEMORY, use.usage if use else None, limits.memory_limit),
         f"{number(app.latency_ms)} ms" if app is not None and app.latency_ms is not None else "",
         condition.trouble,
         dotted(done, loans, strain, "paused" if seen.pause_of(key) else ""),
@@ -116,7 +113,8 @@ def workload_row(seen: Overview, key: Key, now_ms: int) -> WorkloadRow:
     )
 
 
-def _used(limit: str, used: int | None, whole: int | None) -> Part:
-    if used is None:
-        return Part("–" if whole is None else f"? of {KINDS[limit].plain(whole)}")
-    return Part(part_of(limit, used, whole), used / whole) if whole else Part(KINDS[limit].plain(used))
+def _used(kind: Kind, usage: Amount | None, limit: int | None) -> Part:
+    if usage is None:
+        return Part("–" if limit is None else f"? of {kind.plain(limit)}")
+    used = kind.room(usage)
+    return Part(kind.portion(used, limit), used / limit) if limit else Part(kind.plain(used))

@@ -74,7 +74,7 @@ class Step:
     """The particulars: values, reasons."""
     level: Level
     mark: str
-    """The same for its repeats."""
+    """The ids of the message. A repeat has the same ones."""
     at_ms: float = 0.0
     """When it was heard first, UTC epoch ms. The time line sets all three times."""
     since_start_ms: float = 0.0
@@ -82,7 +82,7 @@ class Step:
 
 
 def event_of(message: Decoded, now_ms: int) -> Event | None:
-    """What a message tells that happened; None when it is no news in itself."""
+    """The event that a message reports; None: it reports none."""
     match message:
         case ScalingStatus(outcome=None) | PerfOutcome(outcome=EventOutcome.NOT_REQUIRED, reason=None):
             return None
@@ -145,21 +145,9 @@ def step_of(message: ChainMessage) -> Step:
     who: str = min(topic.writers, key=lambda role: (role in (Role.CLI, Role.ANYONE), role))
     if isinstance(message, ScalingAction) and message.source:
         who = message.source.partition("/")[0]
-    return Step(topic.template, who, title, for_people(text)[:TEXT_MAX], level, _mark(message))
-
-
-def _mark(message: ChainMessage) -> str:
-    match message:
-        case PerfDegraded() | PerfRecovered() | PerfOutcome():
-            return message.event_id
-        case ScalingAction() | PerfEffect():
-            return message.action_id
-        case ValidateReply() | DesiredReply() | ActualReply() | UpdateReply():
-            return message.in_reply_to
-        case Reconcile():
-            return f"{message.generation}:{message.attempt}"
-        case _:
-            return message.id
+    again = (message.generation, message.attempt) if isinstance(message, Reconcile) else ()
+    mark = " ".join(map(str, (*dict(ids_of(message)).values(), *again)))
+    return Step(topic.template, who, title, for_people(text)[:TEXT_MAX], level, mark)
 
 
 def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 - a table: a row for each message

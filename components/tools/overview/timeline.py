@@ -1,7 +1,7 @@
-"""The time line of one scaling: from the metric that degraded, over every message of the chain, to verified.
+"""The time line of one scaling: each message of the chain, from the degradation to the verdict.
 
-Messages belong together by event_id, by action_id, and an answer by the request it answers. What ResourceManager
-says of the workload meanwhile belongs to the action under way on it.
+Messages belong together by event_id and action_id. An answer belongs to its request.
+A state of the workload belongs to the action that is running on it.
 """
 
 from collections import OrderedDict
@@ -20,12 +20,12 @@ from schemas.scaling import ScalingAction, ScalingStatus
 
 TIMELINES_MAX: Final = 200
 STEPS_MAX: Final = 100
-"""Of one time line; what comes later is counted, and the end is always kept."""
+"""The most steps of one time line. Later ones are counted. The end is always kept."""
 AFTER_END: Final = 10
 """Steps that may follow the end."""
 
 IDS_MAX: Final = 300
-"""Ids of messages that a time line is found by."""
+"""The most ids that lead to one time line."""
 
 
 @dataclass
@@ -130,7 +130,7 @@ class Timelines:
         return line
 
     def _begin(self, message: ChainMessage, now_ms: float) -> Timeline | None:
-        """A new time line, if this is what one begins with."""
+        """A new time line; None: none begins with such a message."""
         match message:
             case PerfDegraded() | PerfRecovered():
                 key, cause = message.event_id, "PERF" if isinstance(message, PerfDegraded) else "RECOVERED"

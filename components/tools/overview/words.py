@@ -10,14 +10,11 @@ from schemas.limits import KINDS, ROOMS, Amount, Limits
 from schemas.metrics import Strain
 from schemas.performance import Indicator, PerfEffect
 from schemas.scaling import NodeLoans
-from schemas.units import MIB_PER_GIB, cpus, memory
+from schemas.units import cpus, memory
 
 _DIGITS: Final = re.compile(r"([0-9]{1,18})")
 _QUANTITY: Final = re.compile(r"(?<![\w.-])([0-9]{1,15})(m|Mi)(?![\w-]|\.\w)")
-"""As components write them in their messages, exact and ready for `--cpu` and `--memory`. Not within a name."""
-
-_LACK: Final = re.compile(r"needs \S+ more (CPU|memory)")
-"""How ResourceManager words a shortage. Whoever waits for room quotes it."""
+"""A quantity as components write it: "500m", "512Mi". The same letters within a name do not match."""
 
 _MEASURE: Final = {
     "latency_ms": ("", " ms"),
@@ -29,24 +26,20 @@ _MEASURE: Final = {
 """What stands before and after the value of a metric."""
 
 
-def part_of(limit: str, part: int, whole: int) -> str:
-    """A part of a whole in one unit: "0.91 of 2", "0.3 of 2 GiB"."""
-    if limit == "cpu_limit":
-        return f"{cpus(part)} of {cpus(whole)}"
-    if whole < MIB_PER_GIB:
-        return f"{part} of {whole} MiB"
-    return f"{part / MIB_PER_GIB:.1f} of {memory(whole)}".replace(".0 of", " of")
-
-
 def for_people(message: str) -> str:
-    """The message of a component with its quantities as everywhere in a view: "needs 3 more CPU"."""
+    """A component's message, with its quantities in the units of the views: "needs 3 more CPU"."""
     return _QUANTITY.sub(lambda found: (cpus if found[2] == "m" else memory)(int(found[1])), message)
 
 
 def root_reason(reason: Reason | None, message: str) -> Reason | None:
-    """The reason that people need. Behind a COOLDOWN or an EXPIRED there may be a full node."""
-    lack = _LACK.search(message) if reason in (Reason.COOLDOWN, Reason.EXPIRED) else None
-    return Reason[f"INSUFFICIENT_{lack[1].upper()}"] if lack else reason
+    """The reason to show. A COOLDOWN or an EXPIRED may come from a full node.
+
+    The wire tells that only in the message, which then quotes ResourceManager: "needs 200m more CPU".
+    """
+    if reason not in (Reason.COOLDOWN, Reason.EXPIRED):
+        return reason
+    lacking = (kind.shortage for kind in ROOMS.values() if f" more {kind.noun}" in message)
+    return next(lacking, reason)
 
 
 def describe(limits: Limits | None) -> str:
@@ -66,14 +59,14 @@ def describe_actual(actual: Limits | None, desired: Limits | None = None) -> str
 
 def describe_amount(amount: Amount) -> str:
     """An amount: "2 CPU, 2 GiB"."""
-    return f"{cpus(amount.cpu)} CPU, {memory(amount.memory)}"
+    return ", ".join(kind.words(kind.room(amount)) for kind in ROOMS.values())
 
 
 def describe_loans(loans: NodeLoans | None, workload: str) -> str | None:
     """Who lends room to a workload, and to whom it lends: "lends 900m CPU to navigation"; None: nobody."""
     said = []
     for loan in loans.loans if loans else ():
-        lent = describe(Limits(cpu_limit=loan.lent.cpu or None, memory_limit=loan.lent.memory or None))
+        lent = ", ".join(kind.words(value) for kind in ROOMS.values() if (value := kind.room(loan.lent)))
         if loan.lender == workload:
             said.append(f"lends {lent} to {loan.borrower}")
         elif loan.borrower == workload:
@@ -82,12 +75,12 @@ def describe_loans(loans: NodeLoans | None, workload: str) -> str | None:
 
 
 def describe_effect(effect: PerfEffect) -> str:
-    """In two or three words."""
+    """Whether a scaling helped, in words."""
     return "helped" if effect.helped else "did not help"
 
 
 def describe_strain(strain: Strain) -> str | None:
-    """What a container suffers from its limits: "throttled 34 %, CPU pressure 12 %"; None: nothing to speak of."""
+    """How its limits slow a container: "throttled 34 %, CPU pressure 12 %"; None: hardly at all."""
     shares = (
         ("throttled", strain.cpu_throttled_percent),
         ("CPU pressure", strain.cpu_pressure_percent),
@@ -114,28 +107,23 @@ def _sign(one: Indicator) -> str:
     return "=" if one.value == one.threshold else ">" if one.value > one.threshold else "<"
 
 
-def is_over(one: Indicator) -> bool:
-    """Whether the value is on the wrong side of its threshold at this moment."""
-    return one.value < one.threshold if one.metric == "throughput" else one.value > one.threshold
-
-
 def number(value: float) -> str:
     """Three digits, or all before the point."""
     return f"{value:.0f}" if abs(value) >= 100 else f"{value:.3g}"
 
 
 def joined(*parts: str | None) -> str:
-    """The parts that say something, with a space between."""
+    """Join the parts that are not empty with spaces."""
     return " ".join(part for part in parts if part)
 
 
 def listed(*parts: str | None) -> str:
-    """The parts that say something, with a semicolon between."""
+    """Join the parts that are not empty with semicolons."""
     return "; ".join(part for part in parts if part)
 
 
 def dotted(*parts: str | None) -> str:
-    """The parts that say something, as one line about one thing: "cam · hpc-1 · 451 > 100 ms"."""
+    """Join the parts that are not empty with dots: "cam · hpc-1 · 451 > 100 ms"."""
     return " · ".join(part for part in parts if part)
 
 
