@@ -1,13 +1,12 @@
 """Every kind of limit is known wherever kinds are spelled out: one that is forgotten would be lost unsaid."""
 
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
 
-from components.common.by_hand import action_of
 from components.common.component import Instant
 from components.common.settings import Settings
 from components.node_agent.podman.kinds import CGROUP_KINDS, before, full_set, resources_for
@@ -16,8 +15,8 @@ from components.resource_manager.recording import rollback_of
 from components.resource_manager.records import NodeRecord, WorkloadRecord
 from components.resource_manager.turn import Live, Turn
 from components.tools.overview.words import describe
-from schemas.enums import CauseType
 from schemas.limits import Amount, Limits, mismatches
+from schemas.scaling import ScalingAction
 from tests.cli.system import Configuration
 from tests.fixtures.podman import MakeBox
 from tests.fixtures.podman import box as box
@@ -169,20 +168,18 @@ def test_a_kind_that_had_no_limit_can_be_taken_back(kind: str) -> None:
 def test_it_can_be_asked_for_on_the_command_line(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str
 ) -> None:
-    heard: list[Mapping[str, Any]] = []
-
-    def follow(_settings: object, written: Mapping[str, Any], *_: object, as_json: bool) -> int:
-        heard.append(written)
-        return int(as_json)
-
-    monkeypatch.setattr("components.tools.cli.scale.scale", follow)
+    asked: list[ScalingAction] = []
+    monkeypatch.setattr("components.tools.cli.scale.Session", lambda *_: nullcontext())
+    monkeypatch.setattr("components.tools.cli.scale._follow", lambda _, action, *__, **___: asked.append(action))
     (tmp_path / "piriscale.toml").touch()
 
     with step(1, "`option` and `parse`"):
-        result = Configuration(tmp_path / "piriscale.toml", 1).cli("scale", "cam", *SOME_VALUE[kind].option)
+        result = Configuration(tmp_path / "piriscale.toml", 1).cli(
+            "scale", "cam", "-n", "n", *SOME_VALUE[kind].option
+        )
         assert result.exit_code == 0, result.output
     with step(1, "`parse`"):
-        assert action_of({"node": "hpc-1", **heard[0]}, "a", CauseType.CLI).target == some(kind)
+        assert asked[0].target == some(kind)
 
 
 @each_kind

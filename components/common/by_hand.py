@@ -1,13 +1,15 @@
-"""An action as a person writes it: on the command line, in `watch`, or on the page."""
+"""An action that a person asks for, on the command line, in `watch` or on the page: read it, and repeat it."""
 
 from collections.abc import Mapping
 from typing import Any, Final
 
 from pydantic import ValidationError
 
+from components.common.repeater import Repeater
 from schemas.enums import CauseType, OnShortage
 from schemas.limits import KINDS, read_limits
-from schemas.scaling import PRIORITY_MAX, Cause, ScalingAction
+from schemas.message import Message
+from schemas.scaling import PRIORITY_MAX, Cause, ScalingAction, ScalingStatus
 
 _NAME: Final = "letters, digits, '.', '_' and '-', at most 128"
 _FIELDS: Final = {
@@ -40,3 +42,46 @@ def action_of(written: Mapping[str, Any], action_id: str, cause: CauseType) -> S
     except ValidationError as error:
         mistakes = ((_WRITE.get(str(one["loc"][-1]), one["msg"]), one["input"]) for one in error.errors())
         raise ValueError("; ".join(f"{write}, not {said!r}" for write, said in mistakes)) from error
+
+
+class OpenActions:
+    """Actions that are repeated until their final status comes, or their time is up. `now` is monotonic."""
+
+    def __init__(self) -> None:
+        self._repeater = Repeater()
+        self._until: dict[str, float] = {}
+
+    def __len__(self) -> int:
+        return len(self._until)
+
+    def send(self, action: ScalingAction, now: float, for_s: float) -> Message:
+        """Begin to repeat an action. Returns it, to be published."""
+        self._until[action.action_id] = now + for_s
+        return self._repeater.repeat(action.action_id, action, now)
+
+    def hear(self, status: ScalingStatus) -> bool:
+        """Whether the status is of an open action. A final status closes the action."""
+        known = status.action_id in self._until
+        if known and status.final:
+            self._close(status.action_id)
+        return known
+
+    def give_up(self, now: float) -> list[str]:
+        """Close the actions whose time is up. Returns their ids."""
+        late = [action_id for action_id, until in self._until.items() if now >= until]
+        for action_id in late:
+            self._close(action_id)
+        return late
+
+    def due(self, now: float) -> list[Message]:
+        """The actions to publish again now."""
+        self.give_up(now)
+        return self._repeater.due(now)
+
+    def again(self, now: float) -> list[Message]:
+        """All open actions, to publish at once after a lost connection."""
+        return self._repeater.repeat_all(now)
+
+    def _close(self, action_id: str) -> None:
+        self._repeater.answered(action_id)
+        del self._until[action_id]

@@ -70,7 +70,7 @@ def saying_anew(broker: RunningBroker, *answers: Message) -> Iterator[None]:
 
 @pytest.fixture(autouse=True)
 def _in_a_hurry(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("components.tools.cli.forget.ANSWER_WITHIN_S", 1.5)
+    monkeypatch.setattr("components.tools.cli.control.ANSWER_WITHIN_S", 1.5)
 
 
 @pytest.mark.parametrize("line", [Hole, Break])

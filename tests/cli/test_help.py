@@ -8,12 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from components.tools.cli.main import COMMANDS
 from tests.cli.system import PROGRAM, Configuration
 
-COMMANDS = (
-    *("up", "run", "scale", "status", "watch", "history", "pause", "resume"),
-    *("release", "forget-node", "tail", "doctor", "schema", "demo", "certs", "broker-config"),
-)
 HEAVY = ("pydantic", "msgpack", "paho", "rich", "prometheus_client", "podman", "yaml", "schemas")
 
 
@@ -52,6 +49,7 @@ def test_every_command_explains_itself(nowhere: Configuration, command: str) -> 
 
     assert result.exit_code == 0
     assert len(result.stdout.splitlines()) > 4
+    assert f"\n  {COMMANDS[command][1]}\n" in result.stdout, "the line that `piriscale --help` shows"
 
 
 def test_help_of_scale_tells_patience_from_waiting_for_room(nowhere: Configuration) -> None:

@@ -14,7 +14,7 @@ from components.action_controller.journal import Journal as ActionJournal
 from components.common.component import Instant
 from components.common.settings import load_settings
 from components.policy_manager.journal import Change, Journal
-from components.tools.cli.history import Wanted, show_history
+from components.tools.cli.history import history
 from components.tools.cli.screen import console
 from schemas.enums import ActionOutcome, CauseType, EventOutcome, Phase, Reason, TaskState
 from schemas.limits import Limits
@@ -122,7 +122,7 @@ def test_on_a_narrow_screen_no_word_is_broken(
     screen = console()
     screen._force_terminal, screen._width, screen.no_color = True, 80, True
     monkeypatch.setattr("components.tools.cli.history.console", lambda: screen)
-    show_history(load_settings(settings.path), Wanted(limit=5), as_json=False)
+    history(load_settings(settings.path), limit=5)
     told = capsys.readouterr().out
     assert max(map(len, told.splitlines())) <= 80
     for word in ("admin/a-name-of-some-length", "COMPLETED", "NOT_REQUIRED", "AT_MAXIMUM"):

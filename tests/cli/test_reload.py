@@ -6,8 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from components.tools.cli.errors import CliError
-from components.tools.cli.reload import reload
+from tests.cli.system import Configuration
 
 
 @pytest.mark.parametrize(
@@ -26,16 +25,18 @@ from components.tools.cli.reload import reload
 def test_who_is_told(tmp_path: Path, command: str, meant: bool) -> None:
     waits = "echo; read x" if command.startswith("sh") else "print(flush=True); input()"
     (tmp_path / "piriscale").write_text(waits, encoding="utf-8")
+    (tmp_path / "own.toml").touch()
     words = command.format(python=sys.executable).split()
     with subprocess.Popen(words, cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         try:
             assert process.stdout is not None
             process.stdout.readline()
+            result = Configuration(tmp_path / "own.toml", 1).cli("reload")
             if meant:
-                assert reload(tmp_path / "own.toml") == 0
+                assert result.exit_code == 0
                 assert process.wait(30) != 0
             else:
-                with pytest.raises(CliError, match="no component"):
-                    reload(tmp_path / "own.toml")
+                assert result.exit_code == 1
+                assert "no component" in result.stderr
         finally:
             process.kill()

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from components.tools.cli.watch.lines import Lines
+from components.tools.cli.watch import Lines
 from components.tools.overview.attention import attention
 from components.tools.overview.events import Event, Level
 from schemas.codec import encode

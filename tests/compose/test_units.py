@@ -9,7 +9,7 @@ import pytest
 
 from broker.configuration import CONNECTIONS_MAX, MEMORY_MAX
 from components.tools.cli.assembly import role_of
-from components.tools.cli.units import write_units
+from components.tools.cli.generated import systemd_units
 from schemas.topics import Role
 from tests.requirements import require
 
@@ -112,7 +112,7 @@ def test_every_component_serves_its_metrics_on_a_port_of_its_own() -> None:
 
 
 def test_the_command_writes_all_units_and_names_itself_in_them(tmp_path: Path) -> None:
-    assert write_units(tmp_path, Path("/usr/local/bin/piriscale")) == 0
+    systemd_units(tmp_path, Path("/usr/local/bin/piriscale"))
     written = {path.relative_to(tmp_path) for path in tmp_path.rglob("*") if path.is_file()}
     assert written == {path.relative_to(UNITS) for path in UNITS.rglob("*") if path.is_file()} - {
         Path("README.md")

@@ -15,8 +15,8 @@ from broker.secured import owner_of, secured_broker
 from components.common.shell import denials, shell
 from components.node_agent.store import machine_id
 from components.tools.cli.connection import Session
+from components.tools.cli.control import forget_node, release
 from components.tools.cli.errors import CliError
-from components.tools.cli.forget import forget_node, release
 from schemas.codec import Cleared
 from schemas.resources import NodeCapacity
 from schemas.topics import Role
@@ -211,6 +211,5 @@ class TestCommands:
         from components.tools.cli.scale import scale
 
         monkeypatch.setenv("PIRISCALE_IDENTITY", "node_agent/a")
-        written = {"workload": "nav", "cpu": "2"}
         with pytest.raises(CliError, match="not let this identity publish on scaling/action/node_agent/a: Not"):
-            scale(settings_for(broker, tmp_path), written, "a", "30s", as_json=True)
+            scale(settings_for(broker, tmp_path), "nav", node="a", wait="30s", as_json=True, cpu_limit="2")

@@ -1,35 +1,51 @@
-"""`certs` and `broker-config`: certificates for a bench, and the broker that heeds them."""
+"""`certs` and `broker-config`: certificates for a bench, and a broker's configuration that requires them."""
 
 import socket
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Annotated, Final
 
+import typer
 from rich.console import Console
 
 from broker.access import COMPONENTS, GUESTS, Principal
 from broker.certificates import BROKER, DAYS, BenchAuthority, CertificateError, Issued, issued_in
 from broker.ejabberd import ejabberd_text
-from broker.secured import GUESTS_RULES, SecuredBroker, owner_of, secured_broker
-from components.tools.cli.errors import EXIT_OK, CliError, UsageError
+from broker.secured import GUESTS_PORT, GUESTS_RULES, PORT, SecuredBroker, owner_of, secured_broker
+from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.screen import console, show_table
 from schemas.topics import Role
 
 DAYS_MAX: Final = 3650
 
 
-def make_certificates(
-    directory: Path, names: Sequence[str], hosts: Sequence[str], *, days: int = DAYS, force: bool = False
-) -> int:
-    """Make what is missing, and what is asked for. Returns the exit code."""
+def certs(
+    directory: Annotated[Path, typer.Argument(help="Where the authority and all certificates are kept.")],
+    identity: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="[IDENTITY]",
+            help="node_agent/NODE, application/NODE/WORKLOAD, cli/NAME, admin/NAME, bridge/NAME, or broker.",
+        ),
+    ] = None,
+    *,
+    host: Annotated[list[str] | None, typer.Option(help="Name or address of the broker; may be repeated.")] = None,
+    days: Annotated[int, typer.Option(help="How long the new ones are valid.")] = DAYS,
+    force: Annotated[bool, typer.Option("--force", help="Make those named anew, even if there are some.")] = False,
+) -> None:
+    """Make certificates for a bench.
+
+    For authority, broker, components, and those named. Existing ones stay, so that you can add some later.
+    """
+    names = identity or []
     if not 1 <= days <= DAYS_MAX:
         raise UsageError(f"--days {days}: write 1 to {DAYS_MAX}")
     asked = [each for each in dict.fromkeys(names) if each != BROKER]
     principals = [_principal(each) for each in asked]
     if force and not names:
         raise UsageError("--force makes certificates anew: say of whom, for example `broker` or node_agent/hpc-1")
-    if hosts and BROKER not in names and (directory / BROKER / "cert.pem").exists():
+    if host and BROKER not in names and (directory / BROKER / "cert.pem").exists():
         raise UsageError(
             "--host is for the broker, which has a certificate; `broker --force --host …` makes it anew"
         )
@@ -37,13 +53,12 @@ def make_certificates(
         authority = BenchAuthority(directory)
         made = []
         if BROKER in names or not authority.has(BROKER):
-            made.append(authority.issue_broker(hosts or _hosts_of_this_machine(), days, force=force))
+            made.append(authority.issue_broker(host or _hosts_of_this_machine(), days, force=force))
         usual = [Principal(role) for role in COMPONENTS if not authority.has(role)]
         made += [authority.issue(each, days, force=force) for each in dict.fromkeys([*usual, *principals])]
         _show(console(), authority, made)
     except CertificateError as error:
         raise CliError(str(error)) from error
-    return EXIT_OK
 
 
 def _hosts_of_this_machine() -> list[str]:
@@ -89,11 +104,34 @@ Give each machine only the folders of its own identities. In the configuration t
 time an identity is added: piriscale broker-config {directory}"""
 
 
-def configure_broker(
-    directory: Path, names: Sequence[str], into: Path | None, *, show: bool, ejabberd: bool, **fields: Any
-) -> int:
-    """Write, or print, mosquitto.conf and the ACL; or print ejabberd's rules. Returns the exit code."""
-    more = [_principal(each) for each in names]
+def broker_config(
+    directory: Annotated[Path, typer.Argument(help="Where `piriscale certs` keeps the certificates.")],
+    identity: Annotated[
+        list[str] | None, typer.Argument(metavar="[IDENTITY]", help="Further ones, certified elsewhere.")
+    ] = None,
+    *,
+    into: Annotated[Path | None, typer.Option(help="Folder to write; default: DIRECTORY/broker.")] = None,
+    port: Annotated[int, typer.Option(min=1, max=65_535, help="Port for components and people.")] = PORT,
+    guests_port: Annotated[
+        int, typer.Option(min=1, max=65_535, help="Port for application/… and bridge/….")
+    ] = GUESTS_PORT,
+    bind: Annotated[str, typer.Option(help="Address to listen on; 0.0.0.0: all.")] = "127.0.0.1",
+    topic_prefix: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="As in the configuration of the components; the rights are below it. For a fleet's broker, "
+            "repeat it for each vehicle. A bridge's rights are below its own name."
+        ),
+    ] = None,
+    show: Annotated[bool, typer.Option("--show", help="Print both files, write nothing.")] = False,
+    ejabberd: Annotated[
+        bool, typer.Option("--ejabberd", help="Print the access rules for ejabberd, write nothing.")
+    ] = False,
+) -> None:
+    """Write mosquitto.conf and the access rules."""
+    more = [_principal(each) for each in identity or ()]
+    prefixes = tuple(topic_prefix or [""])
+    fields = {"port": port, "guests_port": guests_port, "bind": bind, "topic_prefixes": prefixes}
     try:
         folder = (into or directory / BROKER).absolute()
         broker = secured_broker(directory, more, into=folder, owner=owner_of(folder), **fields)
@@ -106,7 +144,6 @@ def configure_broker(
             _explain(broker, broker.write(directory))
     except (ValueError, OSError) as error:
         raise CliError(str(error)) from error
-    return EXIT_OK
 
 
 def _explain(broker: SecuredBroker, written: Path) -> None:

@@ -1,4 +1,4 @@
-"""A command's own connection to the broker."""
+"""A command's own connection to the broker, and finding a node or a workload in the retained messages."""
 
 import os
 import time
@@ -6,29 +6,32 @@ import uuid
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from typing import Final, Self
 
 from broker.bus import BusEvent, Connected, Delivery, Disconnected, Identity, Subscription
 from broker.client import MqttBus
 from broker.inbox import Inbox
 from components.common.broker_settings import BrokerSettings
+from components.common.by_hand import OpenActions
+from components.common.presence import away
 from components.common.shell.shell import Connect
-from components.tools.cli.errors import CliError
+from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.identity import IDENTITY_VARIABLE, options_of, person
 from components.tools.overview.overview import Overview
 from schemas.codec import Cleared, Decoded, clear, decode, encode
 from schemas.message import Message
-from schemas.scaling import ScalingAction, signed
-from schemas.topics import topic_of
+from schemas.resources import ResourceState
+from schemas.scaling import ScalingAction, ScalingStatus, signed
+from schemas.topics import Role, topic_of
 
 CONNECT_WITHIN_S: Final = 10.0
 QUIET_S: Final = 0.3
-"""Retained messages have all come when none came for so long, or for `QUIET_CONNECTS` if that is longer."""
+"""After this silence all retained messages have come. On a slow line it is `QUIET_CONNECTS` connect times."""
 QUIET_CONNECTS: Final = 3
-"""Brokers send them in batches, with a round trip in between. A connect takes three round trips."""
+"""Brokers send retained messages in batches, with a round trip in between. A connect takes three round trips."""
 QUIET_MAX_S: Final = 10.0
-"""No line is so slow that quiet must last longer."""
+"""The longest silence to wait for, however slow the line is."""
 COLLECT_WITHIN_S: Final = 60.0
 """The longest wait for all retained messages."""
 BEGIN_WITHIN_S: Final = 10.0
@@ -45,7 +48,7 @@ class Received:
     payload: bytes
     retained: bool
 
-    @property
+    @cached_property
     def decoded(self) -> Decoded:
         """What it says."""
         return decode(self.topic, self.payload)
@@ -72,6 +75,7 @@ class Session:
         self._inbox = Inbox()
         self._early: deque[Delivery] = deque()
         self._published = False
+        self._actions = OpenActions()
         self._quiet_s = QUIET_S
         client_id = f"piriscale-cli-{os.getpid()}-{uuid.uuid4().hex[:8]}"
         self._bus = (connect or partial(MqttBus, self._options))(
@@ -99,7 +103,7 @@ class Session:
 
     @property
     def no_connection(self) -> str:
-        """That there is no connection, and why, in words; empty while there is one."""
+        """Why there is no connection, as a sentence; empty while there is one."""
         return "" if self.connected else f"no connection to the broker: {self.problem}"
 
     @property
@@ -108,12 +112,16 @@ class Session:
         return self._inbox.dropped
 
     def publish(self, message: Message) -> None:
-        """Send a message, stamped with what its author left out."""
+        """Send a message, with an id, the time and its source."""
         stamp = {"id": message.id or uuid.uuid4().hex, "ts": now_ms(), "source": "cli"}
         self._published = True
         if self._signs and isinstance(message, ScalingAction):
             message = signed(message, person())
         self._bus.publish(encode(message, self._wire, stamp))
+
+    def ask(self, action: ScalingAction, for_s: float) -> None:
+        """Publish an action. `receive` repeats it until its final status comes, for `for_s` at most."""
+        self.publish(self._actions.send(action, self._clock(), for_s))
 
     def clear(self, cleared: Cleared) -> None:
         """Delete a retained topic."""
@@ -127,6 +135,8 @@ class Session:
         """
         if self._bus.counts.refused:
             raise CliError(self._refusal())
+        for action in self._actions.due(self._clock()):
+            self.publish(action)
         if self._published:  # it may be refused at any moment now
             timeout_s = min(timeout_s, REFUSAL_S)
         event = self._early.popleft() if self._early else self._inbox.take(timeout_s)
@@ -134,7 +144,10 @@ class Session:
             self._note(event)
             return None
         self._bus.ack(event)
-        return Received(event.topic, event.payload, event.retained)
+        heard = Received(event.topic, event.payload, event.retained)
+        if self._actions and isinstance(heard.decoded, ScalingStatus):
+            self._actions.hear(heard.decoded)
+        return heard
 
     def until(self, deadline: float) -> Iterator[Received]:
         """Messages as they come, until a moment of its clock."""
@@ -145,8 +158,7 @@ class Session:
     def retained(self, *, whole: bool = True) -> Iterator[Received]:
         """All retained messages of the subscriptions, and what else comes meanwhile; ends when it is quiet.
 
-        Raises CliError when the connection is lost before that, or they still come after `COLLECT_WITHIN_S`,
-        unless a part will do.
+        With `whole`, raises CliError if the connection is lost, or if they still come after `COLLECT_WITHIN_S`.
         """
         deadline = self._clock() + (COLLECT_WITHIN_S if whole else BEGIN_WITHIN_S)
         quiet_from = self._clock() + self._quiet_s
@@ -216,3 +228,32 @@ def quiet_after(connect_s: float) -> float:
 def subscriptions_to(*messages: type[Message], qos: int = 1) -> tuple[Subscription, ...]:
     """Subscriptions to all topics of these messages."""
     return tuple(Subscription(topic_of(message).filter(), qos) for message in messages)
+
+
+def node_of(seen: Overview, named: str | None) -> str:
+    """The named node, else the only one that is known. Raises UsageError when there is none, or a choice."""
+    if named is not None:
+        return named
+    known = seen.nodes.keys() | seen.infos.keys()
+    if len(known) == 1:
+        return known.pop()
+    if known:
+        raise UsageError(f"which node? --node is one of {', '.join(sorted(known))}")
+    for (component, node), status in seen.components.items():
+        if component == Role.NODE_AGENT and not away(status):
+            why = status.problem or "it has just started; try again"
+            raise UsageError(f"the agent of {node} is there, but does not tell what the node has: {why}")
+    raise UsageError("no node is known on this broker: start its node_agent, or name it with --node")
+
+
+def state_of(seen: Overview, named_node: str | None, workload: str) -> ResourceState:
+    """The state of a workload, named as `scale` takes it. Raises CliError."""
+    node = node_of(seen, named_node)
+    name = workload if (node, workload) in seen.workloads else seen.measures.name_of(node, workload)
+    state = seen.workloads.get((node, name))
+    if state is None:
+        raise CliError(
+            f"{workload} is neither a workload on {node} nor the full id of a container there; a workload whose "
+            "container is gone has its name only: see `piriscale status`"
+        )
+    return state

@@ -1,26 +1,47 @@
-"""`pause` and `resume`: one retained message that PolicyManager heeds."""
+"""`pause`, `resume`, `release` and `forget-node`: each changes retained topics, and waits for the confirmation."""
 
 import time
-from typing import Final
+from collections.abc import Iterable, Sequence
+from typing import Annotated, Final
 
+import typer
 from pydantic import ValidationError
 
+from components.common.presence import away
 from components.common.settings import Settings
-from components.tools.cli.connection import Received, Session, subscriptions_to
-from components.tools.cli.errors import EXIT_OK, CliError, UsageError
-from components.tools.overview.words import joined
-from schemas.codec import HEAD_BYTES
+from components.tools.cli.connection import Received, Session, state_of, subscriptions_to
+from components.tools.cli.errors import CliError, UsageError
+from components.tools.cli.options import Configured, Node, Scope, Workload
+from components.tools.overview.words import describe, describe_actual, joined, listed
+from schemas.codec import HEAD_BYTES, Cleared, Decoded
 from schemas.enums import ConnectionState
+from schemas.message import is_name
+from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus, DeadLetter
+from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import ScalingControl
-from schemas.topics import Role
+from schemas.topics import Role, topic_of
 
 ECHO_WITHIN_S: Final = 5.0
 REFUSAL_WITHIN_S: Final = 0.5
+ANSWER_WITHIN_S: Final = 10.0
+AGAIN_S: Final = 0.5
+ANEW_WITHIN_S: Final = 1.0
+"""Within this time a running component publishes again what was deleted."""
 
 
-def control(settings: Settings, *, paused: bool, node: str | None, workload: str | None) -> int:
-    """Pause or resume, and see that the broker keeps it. Returns the exit code."""
+def pause(settings: Configured, node: Scope = None, workload: Scope = None) -> None:
+    """Pause automatic scaling. By hand it still works."""
+    _control(settings, node, workload, paused=True)
+
+
+def resume(settings: Configured, node: Scope = None, workload: Scope = None) -> None:
+    """Resume automatic scaling."""
+    _control(settings, node, workload, paused=False)
+
+
+def _control(settings: Settings, node: str | None, workload: str | None, *, paused: bool) -> None:
+    """Publish the retained `control/scaling`, and see that the broker and PolicyManager take it."""
     try:
         wanted = ScalingControl(paused=paused, node=node, workload=workload, id=f"cli-{time.time_ns()}")
     except ValidationError as error:
@@ -33,11 +54,10 @@ def control(settings: Settings, *, paused: bool, node: str | None, workload: str
     print(joined("automatic scaling is", "paused" if paused else "resumed", *scope))
     if not any(one.component == Role.POLICY_MANAGER and one.state is ConnectionState.READY for one in present):
         print("policy_manager is not ready now; it heeds this when it starts")
-    return EXIT_OK
 
 
 def _await_echo(session: Session, wanted: ScalingControl) -> Received:
-    """What the broker accepted comes back to us as to everyone."""
+    """The broker sends an accepted message back to us, as to every subscriber."""
     for heard in session.until(time.monotonic() + ECHO_WITHIN_S):
         message = heard.decoded
         if isinstance(message, ScalingControl) and message.id == wanted.id:
@@ -46,8 +66,125 @@ def _await_echo(session: Session, wanted: ScalingControl) -> Received:
 
 
 def _await_refusal(session: Session, echo: Received) -> None:
-    """Raises CliError if PolicyManager cannot heed it, which it says at once."""
+    """Raises CliError if PolicyManager refuses it. It does so at once, with a dead letter."""
     for heard in session.until(time.monotonic() + REFUSAL_WITHIN_S):
         letter = heard.decoded
         if isinstance(letter, DeadLetter) and letter.head == echo.payload[:HEAD_BYTES].hex():
             raise CliError(f"nothing has changed: {letter.message}")
+
+
+def release(settings: Configured, workload: Workload, node: Node = None) -> None:
+    """Forget the desired limits of a workload.
+
+    What is in force stays, and is not defended any more.
+    """
+    _must_be_name(workload, node)
+    wanted = subscriptions_to(ResourceState, NodeInfo, NodeCapacity, NodeSnapshot)
+    with Session(settings.broker, wanted) as session:
+        state = state_of(session.overview(), node, workload)
+        node, workload = state.node, state.workload_id
+        if state.desired is None:
+            print(f"{workload} on {node} has no desired limits; nothing to release")
+            return
+        said = _answer(session, Cleared(ResourceState, {"node": node, "workload_id": workload}))
+        problem = session.no_connection
+    if said is None:
+        why = problem or "is it running?"
+        raise CliError(f"resource_manager did not answer: it lets go when it hears of it; {why}")
+    if said.desired is not None:
+        wish = f"{workload} on {node} is still to have {describe(said.desired)}"
+        raise CliError(f"{wish}: an action is under way, or a correction")
+    print(f"{workload} on {node} is released; in force stays {describe_actual(said.actual)}")
+
+
+def _answer(session: Session, cleared: Cleared) -> ResourceState | None:
+    """Delete a retained state, which asks ResourceManager to release the workload. Returns its new state.
+
+    Tries again while an action is under way. Raises CliError when the broker did not take the deletion.
+    """
+    session.clear(cleared)
+    taken, said = False, None
+    ends = time.monotonic() + ANSWER_WITHIN_S
+    for heard in session.until(ends):
+        message = heard.decoded
+        if heard.topic != cleared.address:
+            continue
+        if isinstance(message, Cleared):
+            taken, said = True, None
+        elif isinstance(message, ResourceState) and (taken or message.desired is None):
+            said = message
+            if message.desired is None or time.monotonic() + 2 * AGAIN_S > ends:
+                break
+            time.sleep(AGAIN_S)  # a correction or an action is under way
+            session.clear(cleared)
+    if not taken and said is None:
+        raise CliError(_not_deleted(session, [cleared.address]))
+    return said
+
+
+def forget_node(
+    settings: Configured,
+    node: Annotated[str, typer.Argument(help="The node that is gone.")],
+    force: Annotated[bool, typer.Option("--force", help="Even if its agent runs.")] = False,
+) -> None:
+    """Forget a node that is gone for good."""
+    _must_be_name(node)
+    kinds = (NodeInfo, NodeSnapshot, NodeCapacity, ResourceState, ComponentStatus)
+    with Session(settings.broker, subscriptions_to(*kinds)) as session:
+        said = (heard.decoded for heard in session.retained())
+        kept = [one for one in said if isinstance(one, kinds) and _is_of(one, node)]
+        if any(isinstance(one, ComponentStatus) and not away(one) for one in kept) and not force:
+            raise CliError(f"the agent of {node} runs; stop it first, or say --force")
+        if not kept:
+            raise CliError(f"nothing is known of {node}; see `piriscale status`")
+        # NodeInfo first: ResourceManager forgets the node by it, and then does not say the rest anew.
+        kept.sort(key=lambda one: kinds.index(type(one)))
+        gone = [
+            Cleared(type(one), {name: getattr(one, name) for name in topic_of(type(one)).fields}) for one in kept
+        ]
+        left = _delete(session, node, gone)
+    if left:
+        raise CliError(f"still retained, or said anew meanwhile: {', '.join(left)}")
+    print(f"{node} is forgotten")
+
+
+def _delete(session: Session, node: str, gone: Sequence[Cleared]) -> list[str]:
+    """Delete retained topics of a node. Returns those that are published again.
+
+    Raises CliError when the broker does not confirm a deletion.
+    """
+    for cleared in gone:
+        session.clear(cleared)
+    missing, left = {cleared.address for cleared in gone}, set[str]()
+    deadline = time.monotonic() + ANSWER_WITHIN_S
+    while (left_s := deadline - time.monotonic()) > 0:
+        heard = session.receive(left_s)
+        if heard is None:
+            continue
+        if _is_of(heard.decoded, node):
+            left.add(heard.topic)
+        elif isinstance(heard.decoded, Cleared):
+            left.discard(heard.topic)
+            if heard.topic in missing:
+                missing.discard(heard.topic)
+                deadline = deadline if missing else time.monotonic() + ANEW_WITHIN_S
+    if missing:
+        raise CliError(_not_deleted(session, missing))
+    return sorted(left)
+
+
+def _not_deleted(session: Session, topics: Iterable[str]) -> str:
+    said = f"not known to be deleted after {ANSWER_WITHIN_S:g} s: {', '.join(sorted(topics))}"
+    return listed(said, session.no_connection)
+
+
+def _is_of(message: Decoded, node: str) -> bool:
+    if isinstance(message, ComponentStatus):
+        return (message.component, message.instance) == (Role.NODE_AGENT, node)
+    return getattr(message, "node", None) == node
+
+
+def _must_be_name(*names: str | None) -> None:
+    for name in names:
+        if name is not None and not is_name(name):
+            raise UsageError(f"{name!r} is no name: letters, digits, '.', '_' and '-', up to 128")

@@ -1,6 +1,7 @@
-"""What ends a command early, and with which exit code. Imports nothing, so that `--help` stays quick."""
+"""What ends a command early, and with which exit code. Imports nothing of ours, so that `--help` stays quick."""
 
-from typing import Final
+import os
+from typing import Final, TextIO
 
 EXIT_OK: Final = 0
 EXIT_FAILURE: Final = 1
@@ -10,7 +11,7 @@ EXIT_NOT_DONE: Final = 4
 EXIT_TIMED_OUT: Final = 5
 EXIT_INTERRUPTED: Final = 130
 BEGIN_ANEW: Final = -1
-"""No exit code: the same command begins again in the same process, so that systemd sees no end."""
+"""Not an exit code: the command restarts in the same process, so that systemd sees no exit."""
 
 
 class CliError(Exception):
@@ -26,3 +27,8 @@ class UsageError(CliError):
 
     def __init__(self, text: str) -> None:
         super().__init__(text, EXIT_USAGE)
+
+
+def discard(stream: TextIO) -> None:
+    """Send further output on this stream to /dev/null: its reader has gone, or its disk is full."""
+    os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())

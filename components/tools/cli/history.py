@@ -5,18 +5,19 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Annotated, Any, Final, TypeVar
 
+import typer
 from pydantic import BaseModel
 from rich.text import Text
 
 from components.action_controller.journal import read_endings
-from components.common.settings import Settings
 from components.common.storage import StorageError, read_rows
 from components.policy_manager.messages import action_id_of
 from components.tools.cli.assembly import database_of
-from components.tools.cli.errors import EXIT_OK, CliError
+from components.tools.cli.errors import CliError
 from components.tools.cli.journals import as_kept
+from components.tools.cli.options import Configured, Json, Needs, Scope
 from components.tools.cli.screen import console, show_table, styled
 from components.tools.overview.relief import changed, result_of
 from components.tools.overview.words import describe, for_people, joined, listed
@@ -92,8 +93,19 @@ class Entry:
         return {"at_ms": self.at_ms, **_plain(self.end), **self.more, **effect}
 
 
-def show_history(settings: Settings, wanted: Wanted, *, as_json: bool) -> int:
-    """Show the latest endings and decisions. Returns the exit code."""
+def history(
+    settings: Configured,
+    limit: Annotated[int, typer.Option(min=1, max=LIMIT_MAX, help="How many of the latest.")] = 20,
+    node: Scope = None,
+    workload: Scope = None,
+    needs: Needs = False,
+    as_json: Json = False,
+) -> None:
+    """Show how scalings ended, and whether they helped.
+
+    It covers the last day. It reads the components' databases, so run it on their machine.
+    """
+    wanted = Wanted(limit=limit, node=node, workload=workload, needs=needs)
     settings = as_kept(settings)
     controller, manager = database_of(Role.ACTION_CONTROLLER, settings), database_of(Role.POLICY_MANAGER, settings)
     effects = _read(manager, lambda: _effects(manager))
@@ -107,10 +119,9 @@ def show_history(settings: Settings, wanted: Wanted, *, as_json: bool) -> int:
     if as_json:
         parts = {"actions": scalings, "decisions": decisions}  # null where the journal is not here
         print(json.dumps(parts, default=Entry.document))
-        return EXIT_OK
+        return
     _show("scalings", "ENDED", scalings, Role.ACTION_CONTROLLER, "nothing was scaled")
     _show("performance events", "DECIDED", decisions, Role.POLICY_MANAGER, "no performance event came")
-    return EXIT_OK
 
 
 def _show(title: str, when: str, found: Sequence[Entry] | None, whose: Role, none: str) -> None:

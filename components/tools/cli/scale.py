@@ -1,16 +1,18 @@
-"""`scale`: one action, said again until its final status comes."""
+"""`scale` and `own`: publish one action, and show its phases until it ends."""
 
+import contextlib
+import inspect
 import re
 import sys
 import time
 import uuid
-from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from collections.abc import Callable, Iterator
+from typing import Annotated, Final
+
+import typer
 
 from components.common.by_hand import action_of
-from components.common.repeater import Repeater
-from components.common.settings import Settings
-from components.tools.cli.connection import Session, subscriptions_to
+from components.tools.cli.connection import Session, node_of, state_of, subscriptions_to
 from components.tools.cli.errors import (
     EXIT_NOT_DONE,
     EXIT_OK,
@@ -18,12 +20,13 @@ from components.tools.cli.errors import (
     EXIT_TIMED_OUT,
     CliError,
     UsageError,
+    discard,
 )
-from components.tools.cli.nodes import node_of, state_of
+from components.tools.cli.options import Configured, Json, Node, Workload
 from components.tools.cli.screen import console, styled
-from components.tools.cli.streams import reader_may_go
 from components.tools.overview.words import describe, describe_actual, joined
 from schemas.enums import ActionOutcome, CauseType, Phase
+from schemas.limits import KINDS
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus
 from schemas.resources import NodeCapacity, ResourceState
@@ -32,49 +35,88 @@ from schemas.topics import Role
 
 OWN_WITHIN_S: Final = 60.0
 LEFT_FOR_THE_ANSWER_S: Final = 2.0
-"""An action that waits for room gives up so long before we do, so that we hear its end."""
+"""An action that waits for room gives up this much earlier than the command, so that the command sees its end."""
 
 _DURATION: Final = re.compile(r"(?P<number>\d+(?:\.\d+)?)\s*(?P<unit>ms|s|m|h|)")
 _SECONDS: Final = {"ms": 0.001, "s": 1.0, "": 1.0, "m": 60.0, "h": 3600.0}
 LONGEST_S: Final = 86_400.0
 
+_FOLLOWED: Final = (ScalingStatus, ComponentStatus, NodeInfo, NodeCapacity)
 EXIT_OF: Final[dict[object, int]] = {ActionOutcome.COMPLETED: EXIT_OK, ActionOutcome.REJECTED: EXIT_REJECTED}
 
 
-def parse_duration(text: str, option: str) -> float:
-    """Seconds of "500ms", "60s", "60", "5m" or "1h". Raises UsageError, naming the option."""
-    match = _DURATION.fullmatch(text.strip())
+def _seconds(wait: str) -> float:
+    """Seconds of "500ms", "60s", "60", "5m" or "1h". Raises UsageError."""
+    match = _DURATION.fullmatch(wait.strip())
     seconds = float(match["number"]) * _SECONDS[match["unit"]] if match else 0.0
     if not 0 < seconds <= LONGEST_S:
-        raise UsageError(f"{option} {text!r}: write a duration of at most a day, such as 500ms, 60s, 5m or 1h")
+        raise UsageError(f"--wait {wait!r}: write a duration of at most a day, such as 500ms, 60s, 5m or 1h")
     return seconds
 
 
-def scale(settings: Settings, written: Mapping[str, Any], node: str | None, wait: str, *, as_json: bool) -> int:
-    """Carry out one scaling and show how it goes. `written`: see `action_of`. Returns the exit code."""
-    wait_s = parse_duration(wait, "--wait")
+def _with_limit_options(command: Callable[..., int]) -> Callable[..., int]:
+    """Show typer one option for each kind of limit, in the place of the command's `**limits`."""
+    settings, workload, *others, limits = inspect.signature(command).parameters.values()
+    options = []
+    for name, kind in KINDS.items():
+        option = Annotated[str | None, typer.Option(f"--{kind.option}", help=f"{kind.title}: {kind.write}.")]
+        options.append(inspect.Parameter(name, limits.KEYWORD_ONLY, default=None, annotation=option))
+    vars(command)["__signature__"] = inspect.Signature([settings, workload, *options, *others])
+    return command
+
+
+@_with_limit_options
+def scale(
+    settings: Configured,
+    workload: Annotated[
+        str,
+        typer.Argument(
+            help="Exact name of the container, or its full id, or Pullpiri's model if that has just one running "
+            "container on the node."
+        ),
+    ],
+    *,
+    node: Node = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what would happen.")] = False,
+    wait: Annotated[str, typer.Option(help="How long this command waits for the end: 60s, 5m.")] = "60s",
+    on_shortage: Annotated[
+        str, typer.Option(help="When there is no room now: reject at once, or wait for it as long as --wait says.")
+    ] = "reject",
+    priority: Annotated[
+        int | None, typer.Option(help="0 to 100; default: 50. The highest gets room first.")
+    ] = None,
+    as_json: Json = False,
+    **limits: str | None,
+) -> int:
+    """Change the limits of a running container.
+
+    Exit code: 0 done, 3 rejected, 4 failed or inconsistent, 5 timed out.
+    """
+    wait_s = _seconds(wait)
+    written = {KINDS[name].option: text for name, text in limits.items()}
+    how = {"workload": workload, "dry_run": dry_run, "on_shortage": on_shortage, "priority": priority}
 
     def action(on_node: str) -> ScalingAction:
         patience_s = max(wait_s - LEFT_FOR_THE_ANSWER_S, wait_s * 0.8)
-        asked = {**written, "node": on_node, "wait_s": patience_s}
+        asked = {**written, **how, "node": on_node, "wait_s": patience_s}
         try:
             return action_of(asked, f"cli-{uuid.uuid4().hex}", CauseType.CLI)
         except ValueError as error:
             raise UsageError(str(error)) from error
 
     action(node or "unknown")  # mistakes first, before anything is connected
-    topics = subscriptions_to(ScalingStatus, ComponentStatus, NodeInfo, NodeCapacity)
-    with Session(settings.broker, topics) as session:
+    with Session(settings.broker, subscriptions_to(*_FOLLOWED)) as session:
         chosen = action(node or node_of(session.overview(), None))
         return _follow(session, chosen, wait_s, as_json=as_json)
 
 
-def own(settings: Settings, workload: str, node: str | None) -> int:
-    """Ask for what is desired already: an action by hand, which ends a contest. Returns the exit code."""
-    topics = subscriptions_to(ScalingStatus, ComponentStatus, NodeInfo, NodeCapacity, NodeSnapshot, ResourceState)
-    with Session(settings.broker, topics) as session:
-        seen = session.overview()
-        state = state_of(seen, node_of(seen, node), workload)
+def own(settings: Configured, workload: Workload, node: Node = None) -> int:
+    """Apply the desired limits of a workload again.
+
+    For a limit that another program kept changing (CONTESTED). Exit codes are those of scale.
+    """
+    with Session(settings.broker, subscriptions_to(*_FOLLOWED, NodeSnapshot, ResourceState)) as session:
+        state = state_of(session.overview(), node, workload)
         if state.desired is None:
             text = f"nothing is desired of {state.workload_id} on {state.node}; say what with `piriscale scale`"
             raise CliError(text)
@@ -95,25 +137,28 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
     last, controller = None, "was never seen"
 
     def show(text: str, style: str = "") -> None:
-        with reader_may_go(sys.stdout):
+        with _reader_may_go():
             screen.print(text, style=style)
 
     screen.quiet = as_json
     show(f"{action.workload_id} on {action.node}: {describe(action.target)}")
     try:
-        for status in _answers(session, action, began + wait_s):
-            elapsed_ms = round((time.monotonic() - began) * 1000)
-            if isinstance(status, ComponentStatus):
+        session.ask(action, wait_s)
+        for heard in session.until(began + wait_s):
+            status, elapsed_ms = heard.decoded, round((time.monotonic() - began) * 1000)
+            if isinstance(status, ComponentStatus) and status.component == Role.ACTION_CONTROLLER:
                 controller = f"says {status.state}"
-            elif status.final:
+            if not isinstance(status, ScalingStatus) or status.action_id != action.action_id:
+                continue
+            if status.final:
                 show(joined(status.outcome, status.reason, status.message), styled(str(status.outcome)))
                 if as_json:
-                    with reader_may_go(sys.stdout):
+                    with _reader_may_go():
                         print(status.model_dump_json(exclude_none=True), flush=True)
                 elif status.actual is not None and not status.dry_run:
                     show(f"  in force: {describe_actual(status.actual, action.target)}, after {elapsed_ms} ms")
                 return EXIT_OF.get(status.outcome, EXIT_NOT_DONE)
-            elif last != (status.phase, status.message):
+            if last != (status.phase, status.message):
                 last = (status.phase, status.message)
                 show(f"  {status.phase:<11}{elapsed_ms:>7} ms  {status.message}".rstrip())
     except KeyboardInterrupt:
@@ -122,19 +167,13 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
     raise CliError(_why_no_end(session, action, wait_s, last[0] if last else None, controller), EXIT_TIMED_OUT)
 
 
-def _answers(
-    session: Session, action: ScalingAction, deadline: float
-) -> Iterator[ScalingStatus | ComponentStatus]:
-    """Repeat the action until the deadline. Yields its statuses, and those of ActionController."""
-    repeater = Repeater()
-    session.publish(repeater.repeat("action", action, time.monotonic()))
-    while (now := time.monotonic()) < deadline:
-        for request in repeater.due(now):
-            session.publish(request)
-        heard = session.receive(min(0.2, deadline - now))
-        match message := heard and heard.decoded:
-            case ScalingStatus(action_id=action.action_id) | ComponentStatus(component=Role.ACTION_CONTROLLER):
-                yield message
+@contextlib.contextmanager
+def _reader_may_go() -> Iterator[None]:
+    """If the reader closes the pipe, go on without output: the exit code still counts."""
+    try:
+        yield
+    except BrokenPipeError:
+        discard(sys.stdout)
 
 
 def _why_no_end(

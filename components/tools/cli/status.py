@@ -14,6 +14,7 @@ from components.common.settings import Settings
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK
 from components.tools.cli.journals import add_journals
+from components.tools.cli.options import Configured, Json, Needs, Scope
 from components.tools.cli.policies import show_policies
 from components.tools.cli.screen import STYLE_OF_LEVEL, ago, console, printable, show_table, styled
 from components.tools.overview.attention import Need, attention, grouped
@@ -28,7 +29,7 @@ from schemas.scaling import ScalingStatus, VehicleMode
 
 ATTENTION_MAX: Final = 20
 WORKLOADS_MAX: Final = 30
-"""Of more, a terminal lists only those that need attention, unless a node or a workload is asked for."""
+"""With more workloads, a terminal lists only those in need, unless a node or a workload is asked for."""
 MEASURED_WITHIN_S: Final = 1.2
 """Agents measure every second, by default."""
 
@@ -47,10 +48,12 @@ class Wanted:
         return self.node in (None, node) and self.workload in (None, workload)
 
 
-def show_status(settings: Settings, wanted: Wanted, *, as_json: bool) -> int:
-    """Collect what is retained and show it. Returns the exit code: 1 when something needs attention.
+def status(
+    settings: Configured, node: Scope = None, workload: Scope = None, needs: Needs = False, as_json: Json = False
+) -> int:
+    """Show what needs attention, and everything at a glance.
 
-    JSON, for scripts that judge by themselves, is 0.
+    Exit code 1 when something needs attention; with --json it is 0.
     """
     topics = subscriptions_to(*RETAINED, VehicleMode, ScalingStatus, DeadLetter)
     with Session(settings.broker, (*topics, *subscriptions_to(ContainerMetrics, qos=0))) as session:
@@ -62,6 +65,7 @@ def show_status(settings: Settings, wanted: Wanted, *, as_json: bool) -> int:
     if as_json:
         print(json.dumps(seen.document()), flush=True)
         return EXIT_OK
+    wanted = Wanted(node=node, workload=workload, needs=needs)
     return EXIT_OK if show(seen, console(), settings, wanted) else EXIT_FAILURE
 
 

@@ -4,15 +4,15 @@ import json
 import sys
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from typing import Final
+from typing import Annotated, Final
 
-from rich.console import Console
+import typer
 from rich.text import Text
 
 from broker.bus import Subscription
-from components.common.settings import Settings
 from components.tools.cli.connection import Received, Session
-from components.tools.cli.errors import EXIT_OK, UsageError
+from components.tools.cli.errors import UsageError
+from components.tools.cli.options import Configured, Json
 from components.tools.cli.screen import STYLE_OF, console, printable
 from components.tools.debug_tap.rendering import body_of
 from schemas.topics import DEBUG_PREFIX
@@ -31,22 +31,28 @@ WAIT_S: Final = 3600.0
 _COMMON = ("v", "id", "ts", "source")
 
 
-def tail(settings: Settings, pattern: str, *, as_json: bool) -> int:
-    """Show messages until Ctrl-C, and on stderr when the broker goes and comes. Returns the exit code."""
+def tail(
+    settings: Configured,
+    pattern: Annotated[str, typer.Argument(metavar="FILTER", help="MQTT topic filter, such as scaling/#.")] = "#",
+    as_json: Json = False,
+) -> None:
+    """Show messages as they pass, decoded.
+
+    Without debug/, unless the filter begins with it.
+    """
     _check(pattern)
-    screen = console()
     with Session(settings.broker, (Subscription(pattern, 0),)) as session:
         try:
-            _follow(session, pattern, screen, as_json=as_json)
+            _follow(session, pattern, as_json=as_json)
         except KeyboardInterrupt:
             if session.dropped:
                 print(f"piriscale: {session.dropped} messages came too fast to be shown", file=sys.stderr)
-    return EXIT_OK
 
 
-def _follow(session: Session, pattern: str, screen: Console, *, as_json: bool) -> None:
+def _follow(session: Session, pattern: str, *, as_json: bool) -> None:
+    """Show messages until Ctrl-C. Report on stderr when the connection is lost or back."""
     wants_debug = pattern.startswith(DEBUG_PREFIX)
-    connected = True
+    screen, connected = console(), True
     while True:
         heard = session.receive(WAIT_S)
         if session.connected != connected:

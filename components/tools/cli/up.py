@@ -1,14 +1,16 @@
-"""`up` and `run`: components at work in this process, until a signal or a fatal error."""
+"""`up` and `run` run components in this process, until a signal or a fatal error. `reload` restarts them."""
 
 import contextlib
 import logging
 import os
 import signal
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import FrameType
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Annotated, Final
+
+import typer
 
 from broker.access import component_identity
 from broker.configuration import MosquittoConfiguration
@@ -21,12 +23,15 @@ from components.common.shell.identity import client_id_of
 from components.common.shell.logs import start_logging
 from components.common.shell.run import Process
 from components.common.shell.status import version
-from components.tools.cli.assembly import OPTIONAL, builder_of, place_of, role_of, roles_of, temporary_name
+from components.tools.cli.assembly import OPTIONAL, ROLES, builder_of, place_of, role_of, roles_of, temporary_name
 from components.tools.cli.errors import BEGIN_ANEW, EXIT_FAILURE, EXIT_OK, CliError, UsageError
 from components.tools.cli.identity import connector_for, options_of
+from components.tools.cli.options import Configured, load
 from schemas.topics import Role
 
 if TYPE_CHECKING:
+    import psutil
+
     from broker.mosquitto import ManagedBroker
 
 _log = logging.getLogger(__name__)
@@ -34,15 +39,18 @@ _log = logging.getLogger(__name__)
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 _RELOAD: Final = "asked to begin anew with the configuration as it is now"
 
-Check = Callable[[], object]
-"""Reads the configuration again. Raises UsageError when it is wrong."""
+LogLevel = Annotated[str, typer.Option(help="debug, info, warning or error.")]
+LogJson = Annotated[bool, typer.Option("--log-json", help="Log JSON, one object a line.")]
 
 
-def up(settings: Settings, check: Check, *, log_level: str, log_json: bool, temporary: bool = False) -> int:
-    """Run the broker, unless one is configured, and all components. Returns the exit code.
-
-    `temporary`: with its end all is forgotten. Raises UsageError where another broker would remember.
-    """
+def up(
+    context: typer.Context,
+    settings: Configured,
+    temporary: Annotated[bool, typer.Option("--temporary", help="Remember nothing after Ctrl-C.")] = False,
+    log_level: LogLevel = "info",
+    log_json: LogJson = False,
+) -> int:
+    """Run all components, and a broker if none is configured."""
     if temporary and settings.broker.url is not None:
         raise UsageError(f"--temporary: the broker {settings.broker.url} would remember; leave broker.url out")
     _start_logging(log_level, log_json)
@@ -56,17 +64,28 @@ def up(settings: Settings, check: Check, *, log_level: str, log_json: bool, temp
         if settings.broker.url is None:
             managed = _managed_broker(settings)
             cleanup.callback(managed.stop)
-        port = settings.metrics.port or None
-        return _serve(settings, check, roles_of(settings), port, managed, OPTIONAL, announces=not log_json)
+        return _serve(
+            context, settings, roles_of(settings), settings.metrics.port, managed, announces=not log_json
+        )
 
 
-def run_one(
-    settings: Settings, check: Check, name: str, metrics_port: int | None, *, log_level: str, log_json: bool
+def run(
+    context: typer.Context,
+    component: Annotated[str, typer.Argument(help=f"One of {', '.join(sorted(ROLES))}.")],
+    settings: Configured,
+    metrics_port: Annotated[
+        int | None,
+        typer.Option(
+            min=0, max=65_535, help="Serve /metrics and /healthz on this port of metrics.host; 0: do not."
+        ),
+    ] = None,
+    log_level: LogLevel = "info",
+    log_json: LogJson = False,
 ) -> int:
-    """Run one component; without a port, or with 0, it serves no metrics. Returns the exit code."""
-    role = role_of(name)
+    """Run one component on the configured broker."""
+    role = role_of(component)
     _start_logging(log_level, log_json)
-    return _serve(settings, check, (role,), metrics_port or None, None, announces=not log_json)
+    return _serve(context, settings, [role], metrics_port, None, announces=not log_json)
 
 
 def _start_logging(level: str, as_json: bool) -> None:
@@ -89,17 +108,15 @@ def _managed_broker(settings: Settings) -> "ManagedBroker":
 
 
 def _serve(
+    context: typer.Context,
     settings: Settings,
-    check: Check,
-    roles: Iterable[Role],
+    roles: Sequence[Role],
     metrics_port: int | None,
     managed: "ManagedBroker | None",
-    optional: frozenset[Role] = frozenset(),
     *,
     announces: bool,
 ) -> int:
-    """Build, start, wait for the end, stop. Without an optional component that cannot be built it goes on."""
-    roles = tuple(roles)
+    """Build the components, start them, wait for the end, and stop them. Returns the exit code."""
     options = options_of(settings.broker, component_identity(roles[0], settings.node_agent.node))
     statistics = _statistics(settings) if Role.MONITORING_SERVER in roles else None
     certificates: dict[str, Path] = {}
@@ -108,7 +125,7 @@ def _serve(
             connector_for(settings.broker, certificates),
             topic_prefix=settings.broker.topic_prefix,
             wire=settings.broker.wire,
-            metrics_port=metrics_port,
+            metrics_port=metrics_port or None,
             metrics_host=settings.metrics.host,
             collectors=(CertificateCollector(certificates), *((statistics,) if statistics else ())),
             configuration=settings.fingerprint,
@@ -117,8 +134,8 @@ def _serve(
     except PortTakenError as error:
         raise CliError(str(error)) from error
     for role in roles:
-        _add(process, role, settings, optional=role in optional)
-    with _signals_heeded(process, check), statistics or contextlib.nullcontext():
+        _add(process, role, settings, optional=role in OPTIONAL and len(roles) > 1)
+    with _signals_handled(process, context), statistics or contextlib.nullcontext():
         if announces:
             _announce(process, settings, options, managed)
         process.start()
@@ -143,7 +160,7 @@ def _statistics(settings: Settings) -> BrokerStatistics:
 
 
 def _add(process: Process, role: Role, settings: Settings, *, optional: bool) -> None:
-    """Build a component. Whatever prevents that is said in one line; its trace goes to the log."""
+    """Build a component. An error is reported in one line; its trace goes to the log."""
     try:
         process.add(builder_of(role, settings), needed=not optional)
     except Exception as error:
@@ -156,11 +173,10 @@ def _add(process: Process, role: Role, settings: Settings, *, optional: bool) ->
 
 
 @contextlib.contextmanager
-def _signals_heeded(process: Process, check: Check) -> Iterator[None]:
+def _signals_handled(process: Process, context: typer.Context) -> Iterator[None]:
     """SIGTERM and Ctrl-C end the process in order; a second one ends it at once.
 
-    After SIGHUP it begins anew, if the configuration is in order; otherwise it goes on as it is. With a terminal
-    that was closed it ends.
+    SIGHUP restarts it, unless the configuration has a mistake. If SIGHUP comes from a closed terminal, it ends.
     """
     terminal = os.isatty(0)
 
@@ -172,7 +188,7 @@ def _signals_heeded(process: Process, check: Check) -> Iterator[None]:
         if terminal and not os.isatty(0):
             return end(number, frame)
         try:
-            check()
+            load(context)
         except UsageError as error:
             _log.error("goes on with the configuration that it has: %s", error)
         else:
@@ -199,3 +215,44 @@ def _announce(
     width = max(len(name) for name, _ in rows)
     lines = (f"{name:{width}}  {place}" for name, place in rows)
     print(f"piriscale {version()}", *lines, "Ctrl-C ends it.", sep="\n", flush=True)
+
+
+def reload(context: typer.Context, _checked: Configured) -> None:
+    """Bring a changed configuration into force.
+
+    Restarts all components on this machine that run with this file. Limits stay in force. If the file has a
+    mistake, nothing changes.
+    """
+    import psutil
+
+    signalled = []
+    for process in psutil.process_iter():
+        with contextlib.suppress(psutil.Error):  # it ended, is ending, or is not ours
+            words = _arguments(process.cmdline())
+            if words and _runs_with(context.obj, process, words):
+                process.send_signal(signal.SIGHUP)
+                signalled.append(f"piriscale {' '.join(words)} (process {process.pid})")
+    if not signalled:
+        raise CliError(f"no component of this user runs with {context.obj or 'the defaults'}; try it with sudo")
+    print("begin anew:", *signalled, sep="\n  ")
+
+
+def _arguments(command: Sequence[str]) -> Sequence[str]:
+    """The arguments of `piriscale`, if this is its Python process. A `sudo` that started it has none."""
+    names = [Path(word).name for word in command[:3]]
+    ours = "piriscale" in names and names[0].startswith("python")
+    return command[names.index("piriscale") + 1 :] if ours else ()
+
+
+def _runs_with(file: Path | None, process: "psutil.Process", words: Sequence[str]) -> bool:
+    """Whether a piriscale process runs components, and with this configuration."""
+    import argparse  # not for `up` and `run`, in whose memory it would stay
+
+    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False, exit_on_error=False)
+    parser.add_argument("-c", "--config", default=process.environ().get("PIRISCALE_CONFIG"))
+    try:
+        named, rest = parser.parse_known_args(words)
+    except argparse.ArgumentError:
+        return False
+    its = Path(process.cwd(), named.config).resolve() if named.config else None
+    return rest[:1] in (["up"], ["run"]) and its == (file and file.resolve())

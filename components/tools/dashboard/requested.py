@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from typing import Final
 
+from components.common.by_hand import OpenActions
 from components.common.component import Instant
-from components.common.repeater import Repeater
 from components.tools.dashboard.items import QueryError
 from components.tools.overview.events import LEVEL_OF_OUTCOME, Level
 from components.tools.overview.words import describe_actual, for_people, joined, lasting
@@ -35,42 +35,31 @@ class Requested:
     """Actions of the form, and what became of them."""
 
     def __init__(self) -> None:
-        self._repeater = Repeater()
-        self._open: dict[str, float] = {}
-        """Until when each is repeated."""
+        self._open = OpenActions()
         self._rows: dict[str, Row] = {}
 
     def send(self, action: ScalingAction, now: Instant) -> Message:
         """Begin to ask. Raises QueryError when too much is under way."""
         if len(self._open) >= OPEN_MAX:
             raise QueryError(f"{OPEN_MAX} actions of this page are under way already; wait for one to end", 429)
-        self._open[action.action_id] = now.monotonic + action.wait_s + PATIENCE_S
         self._rows[action.action_id] = _SENT
-        return self._repeater.repeat(action.action_id, action, now.monotonic)
+        return self._open.send(action, now.monotonic, action.wait_s + PATIENCE_S)
 
     def hear(self, status: ScalingStatus) -> None:
         """Note an answer; the final one ends the repeating."""
-        if status.action_id not in self._open:
-            return
-        self._rows[status.action_id] = _row(status)
-        if status.final:
-            self._repeater.answered(status.action_id)
-            del self._open[status.action_id]
+        if self._open.hear(status):
+            self._rows[status.action_id] = _row(status)
 
     def due(self, now: Instant) -> Iterable[Message]:
         """What is to be said again now."""
-        for action_id, until in list(self._open.items()):
-            if now.monotonic >= until:
-                self._repeater.answered(action_id)
-                del self._open[action_id]
-                self._rows[action_id] = _GIVEN_UP
+        self._rows |= dict.fromkeys(self._open.give_up(now.monotonic), _GIVEN_UP)
         while len(self._rows) > KEPT_MAX:
             del self._rows[next(iter(self._rows))]
-        return self._repeater.due(now.monotonic)
+        return self._open.due(now.monotonic)
 
     def again(self, now: float) -> Iterable[Message]:
         """All of it at once: the connection was lost in between."""
-        return self._repeater.repeat_all(now)
+        return self._open.again(now)
 
     def rows(self) -> dict[str, Row]:
         """For the page, by action id."""

@@ -1,7 +1,6 @@
 """What is slow in the demo: a service in a real container, or one that is simulated."""
 
 import contextlib
-import http.client
 import socket
 import subprocess
 import time
@@ -10,9 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from components.node_agent.podman.kernel import Kernel
 from components.node_agent.podman.private import PrivatePodman, PrivatePodmanError, missing
-from components.node_agent.runtime import Container, ContainerState
 from components.tools.cli.errors import CliError
 from schemas.limits import Limits
 
@@ -31,22 +28,24 @@ class Application:
     runtime: str
     """For people: "podman 4.3.1"."""
     agent: str
-    """Lines of [node_agent] by which its agent finds it."""
+    """The lines of [node_agent] that lead the agent to it."""
     cpu_percent: int
-    """From which use on its policy calls CPU short."""
-    ask: Callable[[Limits], None]
-    """One request, at the limits that piriscale says are in force. Raises OSError when there is no answer."""
-    limits: Callable[[Limits], Limits]
-    """What is in force, given what piriscale says."""
+    """CPU counts as short from this use on."""
+    ask: Callable[[Limits], Limits]
+    """One request: takes the limits that piriscale reports, returns those of the kernel. Raises OSError."""
+
+
+def _ask_simulated(reported: Limits) -> Limits:
+    time.sleep(125 / (reported.cpu_limit or 1000))
+    return reported
 
 
 SIMULATED: Final = Application(
     workload="sim-1",
     runtime="simulated: no container, no kernel",
     agent='runtime = "simulated"\nsimulated_containers = 1',
-    cpu_percent=40,  # it uses half of its first limit, whatever it may
-    ask=lambda actual: time.sleep(125 / (actual.cpu_limit or 1000)),
-    limits=lambda actual: actual,
+    cpu_percent=40,  # it uses half of its first limit, however much it gets
+    ask=_ask_simulated,
 )
 
 
@@ -62,38 +61,35 @@ def contained(folder: Path) -> Iterator[Application]:
     try:
         with PrivatePodman(folder / "p") as podman:
             command = ("env", PYTHON, "/service.py", str(port))
-            options = ("--network=host", *mounts)
-            container_id = podman.run(name, *command, cpus=0.2, memory_mib=64, options=options)
-            pid = int(podman.command("inspect", "--format", "{{.State.Pid}}", name))
-            container = Container(name, container_id, ContainerState.RUNNING, pid=pid)
+            podman.run(name, *command, cpus=0.2, memory_mib=64, options=("--network=host", *mounts))
+            runtime = f"podman {podman.command('version', '--format', '{{.Client.Version}}')}"
             _await_answer(port, lambda: podman.command("logs", name))
-            yield Application(
-                workload=name,
-                runtime=f"podman {podman.command('version', '--format', '{{.Client.Version}}')}",
-                agent=f'podman_url = "{podman.url}"',
-                cpu_percent=80,
-                ask=lambda _: _get(port),
-                limits=lambda _: Kernel().read(container).limits,
-            )
+            yield Application(name, runtime, f'podman_url = "{podman.url}"', 80, lambda _: _ask(port))
     except PrivatePodmanError as error:
         raise CliError(str(error)) from error
 
 
-def _get(port: int) -> None:
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=10)) as connection:
-        connection.request("GET", "/")
-        connection.getresponse().read()
+def _ask(port: int) -> Limits:
+    with socket.create_connection(("127.0.0.1", port), timeout=10) as connection:
+        answer = connection.recv(1024)
+    try:
+        quota, period, memory = map(int, answer.split())
+    except ValueError as error:
+        raise OSError(f"{answer!r} are not its limits") from error
+    return Limits(cpu_limit=quota * 1000 // period, memory_limit=memory // 2**20)
 
 
 def _await_answer(port: int, log: Callable[[], str]) -> None:
     give_up = time.monotonic() + ANSWERS_WITHIN_S
     while True:
         try:
-            return _get(port)
-        except (OSError, http.client.HTTPException) as error:
+            _ask(port)
+        except OSError as error:
             if time.monotonic() > give_up:
                 raise CliError(f"the application does not answer: {error}\n{log()}") from error
             time.sleep(0.1)
+        else:
+            return
 
 
 @contextlib.contextmanager

@@ -1,28 +1,30 @@
-"""The application of the demo, alone in its container: `python3 service.py PORT`. An answer costs 50 ms of CPU."""
+"""The application of the demo, alone in its container: `python3 service.py PORT`.
 
-import hashlib
+It works for 50 ms of CPU time for each connection. Then it answers with the limits that the kernel enforces.
+"""
+
+import socketserver
 import sys
 import time
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
 
 CPU_S = 0.05
-BLOCK = b"piriscale" * 1024
+CGROUP = Path("/sys/fs/cgroup")
+FILES_V2 = ("cpu.max", "memory.max")
+FILES_V1 = ("cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us", "memory/memory.limit_in_bytes")
 
 
-class Handler(BaseHTTPRequestHandler):
-    """Answers each GET after its share of work."""
+class Handler(socketserver.BaseRequestHandler):
+    """Answers with three numbers: CPU quota, CPU period, and bytes of memory."""
 
-    def do_GET(self) -> None:
+    def handle(self) -> None:
         """Work, then answer."""
         until = time.process_time() + CPU_S
         while time.process_time() < until:
-            hashlib.sha256(BLOCK).digest()
-        self.send_response(204)
-        self.end_headers()
-
-    def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - the name that http.server uses
-        """Say nothing."""
+            sum(range(1000))
+        files = FILES_V2 if (CGROUP / FILES_V2[0]).exists() else FILES_V1
+        self.request.sendall(b"".join((CGROUP / name).read_bytes() for name in files))
 
 
 if __name__ == "__main__":
-    HTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+    socketserver.TCPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()

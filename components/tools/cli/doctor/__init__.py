@@ -2,10 +2,10 @@
 
 import json
 from collections.abc import Sequence
-from typing import Final
+from typing import Annotated, Final
 
-from components.common.broker_settings import BrokerSettings
-from components.common.settings import Settings
+import typer
+
 from components.tools.cli.assembly import role_of
 from components.tools.cli.doctor.broker import check_cluster, check_connection, check_promises
 from components.tools.cli.doctor.certificates import check_certificates
@@ -16,6 +16,7 @@ from components.tools.cli.doctor.rights import check_rights, ourselves
 from components.tools.cli.doctor.storage import check_storage
 from components.tools.cli.doctor.system import check_system
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK
+from components.tools.cli.options import Configured, Json
 from components.tools.cli.screen import console
 from schemas.topics import Role
 
@@ -24,43 +25,39 @@ _HANGS: Final = "see the broker's log: it hangs, or is overloaded"
 _MARKS: Final = {Level.OK: ("✓", "green"), Level.NOTE: ("•", "yellow"), Level.WRONG: ("✗", "bold red")}
 
 
-def examine(settings: Settings, components: Sequence[str] = (), *, as_json: bool) -> int:
-    """Look at everything and say what was found. Exit code 1 when something is wrong.
+def doctor(
+    settings: Configured,
+    component: Annotated[
+        list[str] | None, typer.Option(help="Check the rights of this one on the broker; may be repeated.")
+    ] = None,
+    as_json: Json = False,
+) -> int:
+    """Find what is wrong here, and say how to mend it.
 
-    `components`: whose rights on the broker are needed; none: those that the broker's user is named after, or all.
+    Changes nothing. Exit code 1 when something is wrong.
     """
-    roles = [Role.CLI if name == Role.CLI else role_of(name) for name in components]
+    roles = [Role.CLI if name == Role.CLI else role_of(name) for name in component or ()]
     ours = ourselves(settings)
     found = run_all([Check("broker", lambda: check_connection(ours), _HANGS)], CONNECTION_WITHIN_S)
-    if all(one.level is Level.OK for one in found):
-        found += run_all([*checks_on_bus(settings, ours, roles), *checks_here(settings)])
-    else:
-        found += run_all(checks_here(settings))
-    if as_json:
-        print(json.dumps([{"area": one.area, **vars(one)} for one in found], ensure_ascii=False))
-    else:
-        _report(found)
-    return EXIT_FAILURE if any(one.level is Level.WRONG for one in found) else EXIT_OK
-
-
-def checks_on_bus(settings: Settings, ours: BrokerSettings, roles: Sequence[Role]) -> list[Check]:
-    """What a broker that lets us in would do to us, and who is on it. `ours`: how we reach it."""
-    return [
+    on_the_bus = [
         Check("rights", lambda: check_rights(settings, roles), _HANGS),
         Check("limits", lambda: check_promises(ours), _HANGS),
         Check("cluster", lambda: check_cluster(ours), _HANGS),
         Check("storing", lambda: check_configuration(*ours.addresses[0]), _HANGS),
         Check("system", lambda: check_system(settings, ours), _HANGS),
     ]
-
-
-def checks_here(settings: Settings) -> list[Check]:
-    """What is on this machine."""
-    return [
+    on_this_machine = [
         Check("certs", lambda: check_certificates(settings), "see whether the broker hangs"),
         Check("podman", lambda: check_podman(settings.node_agent, read_cgroups()), "restart Podman's service"),
         Check("storage", lambda: check_storage(settings), "see whether a disk or a mount hangs"),
     ]
+    connected = all(one.level is Level.OK for one in found)
+    found += run_all(on_the_bus + on_this_machine if connected else on_this_machine)
+    if as_json:
+        print(json.dumps([{"area": one.area, **vars(one)} for one in found], ensure_ascii=False))
+    else:
+        _report(found)
+    return EXIT_FAILURE if any(one.level is Level.WRONG for one in found) else EXIT_OK
 
 
 def _report(found: Sequence[Finding]) -> None:

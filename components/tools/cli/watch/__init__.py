@@ -1,19 +1,31 @@
 """`watch`: the whole system live in a terminal. Without a terminal it prints one line for each change."""
 
 import contextlib
+import json
 import os
 import sys
+from datetime import UTC, datetime
+from typing import Final, NoReturn
 
-from components.common.settings import Settings
-from components.tools.cli.connection import Session, subscriptions_to
+from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.errors import EXIT_OK
-from components.tools.cli.watch.lines import follow_lines
+from components.tools.cli.options import Configured, Json
+from components.tools.cli.screen import printable
 from components.tools.cli.watch.watching import Watching
+from components.tools.overview.attention import CONNECTION, Need, attention
+from components.tools.overview.events import Event, Level
 from components.tools.overview.overview import HEARD
 
+JUDGE_EVERY_S: Final = 1.0
+"""Attention is judged so often, even if nothing happens."""
 
-def watch(settings: Settings, *, as_json: bool) -> int:
-    """Show the system until `q` or Ctrl-C. Returns the exit code."""
+
+def watch(settings: Configured, as_json: Json = False) -> int:
+    """Watch the whole system live.
+
+    Workloads in need come first. The last line shows the keys. Without a terminal, or with --json, it prints one
+    line for each change.
+    """
     with Session(settings.broker, subscriptions_to(*HEARD)) as session, contextlib.suppress(KeyboardInterrupt):
         watching = Watching(session, settings)
         if as_json or not (sys.stdin.isatty() and sys.stdout.isatty()):
@@ -27,3 +39,51 @@ def watch(settings: Settings, *, as_json: bool) -> int:
             raise failure
         return app.return_code or EXIT_OK
     return EXIT_OK
+
+
+def follow_lines(watching: Watching, *, as_json: bool) -> NoReturn:
+    """Print what needs attention, and then each change, until interrupted."""
+    lines = Lines(as_json=as_json)
+    lines.begin(attention(watching.seen, now_ms()), now_ms())
+    while True:
+        for event in watching.take(JUDGE_EVERY_S):
+            lines.event(event)
+        lines.needs(attention(watching.seen, now_ms()), now_ms())
+
+
+class Lines:
+    """Prints each change as one line, and only once."""
+
+    def __init__(self, *, as_json: bool) -> None:
+        self._json = as_json
+        self._needs: dict[str, Need] = {}
+
+    def begin(self, needs: list[Need], now_ms: int) -> None:
+        """How things are at the start."""
+        if not needs:
+            self.event(Event(now_ms, Level.GOOD, "attention", "all is well"))
+        self.needs(needs, now_ms)
+
+    def needs(self, needs: list[Need], now_ms: int) -> None:
+        """What needs attention now: says what is new, and what is over."""
+        present = {need.key: need for need in needs if need.key != CONNECTION}  # that has an event of its own
+        for key, need in present.items():
+            if key not in self._needs:
+                text = f"needs attention: {need.text}"
+                self.event(Event(now_ms, need.level, "attention", text, need.node, need.workload))
+        for key, need in self._needs.items():
+            if key not in present:
+                text = f"no longer: {need.text}"
+                self.event(Event(now_ms, Level.GOOD, "attention", text, need.node, need.workload))
+        self._needs = present
+
+    def event(self, event: Event) -> None:
+        """Print one line."""
+        if self._json:
+            line = json.dumps({name: value for name, value in vars(event).items() if value is not None})
+        else:
+            at = f"{datetime.fromtimestamp(event.at_ms / 1000, UTC):%Y-%m-%dT%H:%M:%S}.{event.at_ms % 1000:03}Z"
+            named = event.workload and event.node and event.kind != "attention"
+            about = f"{event.workload} on {event.node}: " if named else ""
+            line = printable(f"{at} {event.level:<5} {about}{event.text}")
+        print(line, flush=True)

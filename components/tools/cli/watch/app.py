@@ -39,6 +39,8 @@ REST: Final = 4
 ROWS_MAX: Final = 500
 """Those in need come first; the filter finds the others."""
 EVENTS_SHOWN: Final = 30
+PATIENCE_S: Final = 60.0
+"""How long an action is repeated beyond the wait that it allows."""
 GRAVEST_FIRST: Final = tuple(SIGN_OF_LEVEL)
 
 
@@ -273,10 +275,11 @@ class ScaleForm(ModalScreen[None]):
         written = {kind.option: self.query_one(f"#{kind.option}", Input).value for kind in KINDS.values()}
         written |= {"node": node, "workload": workload}
         try:
-            self._watching.ask(action_of(written, f"cli-{uuid.uuid4().hex}", CauseType.CLI))
+            action = action_of(written, f"cli-{uuid.uuid4().hex}", CauseType.CLI)
         except ValueError as error:
             self.query_one(Label).update(Text(printable(str(error)), "bold red"))
             return
+        self._watching.session.ask(action, action.wait_s + PATIENCE_S)
         self.notify(f"{workload} on {node}: asked for it")
         self.app.pop_screen()
 

@@ -1,19 +1,15 @@
-"""What `watch` hears and publishes."""
+"""The picture that `watch` shows, and how it is kept up to date."""
 
-import time
 from typing import Final
 
-from components.common.repeater import Repeater
 from components.common.settings import Settings
 from components.tools.cli.connection import Received, Session, now_ms
 from components.tools.cli.journals import add_journals
 from components.tools.overview.events import Event, Level
 from components.tools.overview.overview import Overview
 from schemas.codec import Decoded
-from schemas.scaling import ScalingAction, ScalingStatus, proved
+from schemas.scaling import ScalingAction, proved
 
-PATIENCE_S: Final = 60.0
-"""How long an action is repeated beyond the wait that it allows."""
 AT_ONCE: Final = 500
 """Messages taken in before keys are looked at again."""
 
@@ -26,18 +22,12 @@ class Watching:
         self.seen = Overview()
         self.session = session
         self._settings = settings
-        self._actions = Repeater()
-        self._patient_until = 0.0
         for heard in session.retained(whole=False):
             self._hear(heard)
         add_journals(self.seen, settings)
 
     def take(self, timeout_s: float) -> list[Event]:
         """Take in what came, and return what happened. Waits so long for the first message."""
-        if time.monotonic() > self._patient_until:
-            self._actions = Repeater()
-        for action in self._actions.due(time.monotonic()):
-            self.session.publish(action)
         events = []
         for taken in range(AT_ONCE):
             heard = self.session.receive(0 if taken else timeout_s)
@@ -47,17 +37,10 @@ class Watching:
             events.append(self._hear(heard))
         return [event for event in events if event is not None]
 
-    def ask(self, action: ScalingAction) -> None:
-        """Publish an action, and repeat it until it has ended or its time is up."""
-        self._patient_until = time.monotonic() + action.wait_s + PATIENCE_S
-        self.session.publish(self._actions.repeat(action.action_id, action, time.monotonic()))
-
     def _hear(self, heard: Received) -> Event | None:
         message: Decoded | None = heard.decoded
         if self._settings.broker.names_identities and isinstance(message, ScalingAction):
             message = proved(message)
-        if isinstance(message, ScalingStatus) and message.final:
-            self._actions.answered(message.action_id)
         return None if message is None else self.seen.hear(message, now_ms(), retained=heard.retained)
 
     def _follow_connection(self) -> Event | None:
