@@ -13,41 +13,53 @@ class Gauge(NamedTuple):
     name: str
     unit: str
     per_unit: float
-    """So much of the limit is one of that unit."""
+    """How many units of the limit make one unit of the gauge."""
+
+
+class Setting(NamedTuple):
+    """How a kind of limit is written in `min`, `max` and `baseline` of the configuration."""
+
+    key: str
+    read: Callable[[Any], int]
+    """Reads a number or a text. Raises ValueError for a value that is probably a mistake."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Kind:
-    """All there is to know of one kind of limit, wherever it is enforced."""
+    """The properties of one kind of limit that do not depend on the container runtime."""
 
     option: str
-    """Of the command line, and its field of the web page's form."""
+    """Its command line option, and its field in the web page's form."""
+    setting: Setting | None = None
+    """Its key in the configuration; None: a policy cannot bound it."""
     title: str
     write: str
-    """How people write it."""
+    """A hint that tells people how to write a value."""
     parse: Callable[[str], Any]
-    """The value that people mean. Raises ValueError."""
+    """Reads a value as people write it. Raises ValueError."""
     show: Callable[[Any], str] = str
-    """A value with its unit, exact and ready for `parse`."""
+    """Formats a value exactly, with its unit."""
     plain: Callable[[Any], str] = str
-    """A value for people, where the rest of a line says what it is."""
+    """Formats a value for people. It may be rounded."""
     in_unit_of: Callable[[int, int], str] | None = None
-    """A value as a bare number in the unit of a second one. Needed if `plain` chooses between units."""
+    """Formats a value as a bare number in the unit of a second one. Needed if `plain` chooses between units."""
     noun: str
     phrase: str = "{}"
-    """What people read around the plain value."""
+    """The words around the plain value, such as "{} CPU"."""
     none: Callable[[Any], Any]
-    """What "no limit" is written as on a node of this `Amount`: it cannot be written itself reliably."""
+    """The value that stands for "no limit", given the node's total. Runtimes cannot set "no limit" reliably."""
     measure: Callable[[Any], Any] = lambda value: value
-    """What is compared of a value."""
+    """Converts a value to the form in which it is compared."""
     rounding: Callable[[int], int] = lambda _: 0
-    """How far from a number that is asked for the one in force may be through rounding alone."""
+    """How much the value in force may differ from a requested value because of rounding."""
     within: Callable[[Any, Any, Any], Any] | None = None
-    """What the kernel makes of a value that other limits bound: those desired, else those in force."""
+    """Caps a value by the other limits, as the kernel does. Its arguments: the value, desired, actual."""
+    falls_freely: bool = True
+    """Whether it can be lowered at any time. False: lowering it can kill processes, so it may be refused."""
     part: str = ""
-    """Its field of an `Amount`, such as the total of a node; empty: it takes no room."""
+    """Its field in an `Amount`, such as the total of a node; empty: it takes no room."""
     shortage: Reason | None = None
-    """Why it is refused when there is no room; None: it takes none, nothing is shared out."""
+    """The reason for a refusal when the node has no room; None: it takes no room."""
     gauge: Gauge | None = None
 
     def room(self, amount: Any) -> int:

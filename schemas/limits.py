@@ -12,10 +12,11 @@ from typing import Annotated, Any, Final, Self
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, field_validator
 
 from schemas.enums import Reason
-from schemas.kinds import Gauge, Kind
+from schemas.kinds import Gauge, Kind, Setting
 from schemas.message import LARGEST_INTEGER
 from schemas.units import (
     BYTES_PER_MIB,
+    LARGEST_QUANTITY,
     MILLICORES_PER_CPU,
     cpus,
     format_cpu,
@@ -25,6 +26,8 @@ from schemas.units import (
     parse_cpu,
     parse_memory,
     parse_number,
+    read_cpu,
+    read_memory,
 )
 
 CPU_SHARES_MIN: Final = 2
@@ -45,9 +48,6 @@ KERNEL_CPU_SHARES: Final = 1024
 """The default shares of a container."""
 SHARES_PER_WEIGHT: Final = 32
 """A step of cgroup v2's weight, in shares, rounded up."""
-
-LARGEST_QUANTITY: Final = 2**40
-"""Far above any real machine, but small enough that a sum of thousands stays in range."""
 
 Millicores = Annotated[int, Field(strict=True, gt=0, le=LARGEST_QUANTITY, description="CPU, millicores")]
 MiB = Annotated[int, Field(strict=True, gt=0, le=LARGEST_QUANTITY, description="memory, MiB")]
@@ -112,6 +112,7 @@ class Amount(BaseModel):
 
 CPU: Final = Kind(
     option="cpu",
+    setting=Setting("cpu", read_cpu),
     title="CPU limit",
     write="2, 0.5 or 500m",
     parse=parse_cpu,
@@ -128,6 +129,7 @@ CPU: Final = Kind(
 )
 MEMORY: Final = Kind(
     option="memory",
+    setting=Setting("memory", read_memory),
     title="Memory limit",
     write="512Mi or 2Gi",
     parse=parse_memory,
@@ -137,6 +139,7 @@ MEMORY: Final = Kind(
     noun="memory",
     none=lambda total: total.memory,
     rounding=lambda _: MEMORY_STEP_MIB,
+    falls_freely=False,
     part="memory",
     shortage=Reason.INSUFFICIENT_MEMORY,
     gauge=Gauge("memory_bytes", "bytes", 1 / BYTES_PER_MIB),
@@ -288,6 +291,8 @@ KINDS: Final[Mapping[str, Kind]] = MappingProxyType(
 """All kinds of limits, by their names on the wire."""
 ROOMS: Final = MappingProxyType({name: kind for name, kind in KINDS.items() if kind.part})
 """The kinds that use up a node's capacity."""
+SETTINGS: Final = MappingProxyType({name: kind.setting for name, kind in KINDS.items() if kind.setting})
+"""The kinds that a policy can bound, with their keys in the configuration."""
 
 
 def rooms(amount: Amount) -> dict[str, int]:

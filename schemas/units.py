@@ -1,11 +1,17 @@
 """CPU in millicores, memory in MiB: reading what people write, and writing it for people."""
 
 import re
-from typing import Final
+from typing import Any, Final
 
 MILLICORES_PER_CPU: Final = 1000
 BYTES_PER_MIB: Final = 1024 * 1024
 MIB_PER_GIB: Final = 1024
+LARGEST_QUANTITY: Final = 2**40
+"""Far above any real machine, but small enough that a sum of thousands stays in range."""
+CPU_LIMIT_MIN: Final = 10
+"""Millicores. The kernel enforces no smaller quota, so a smaller number probably means CPUs."""
+MEMORY_LIMIT_MAX: Final = 2**24
+"""MiB. No machine has 16 TiB for one container, so a larger number probably means bytes."""
 
 _CPU = re.compile(r"(?P<number>\d{1,18}(?:\.\d{1,18})?)(?P<unit>m?)")
 _MEMORY = re.compile(r"(?P<number>\d{1,18}(?:\.\d{1,18})?)(?P<unit>Ki|Mi|Gi|Ti|k|M|G|T|)")
@@ -48,6 +54,26 @@ def parse_memory(text: str) -> int:
     mib = int(float(match["number"]) * _BYTES_PER_UNIT[match["unit"]]) // BYTES_PER_MIB
     if mib < 1:
         raise ValueError(f"{text!r} is less than 1 MiB; write 512Mi, 2Gi, 500M or bytes")
+    return mib
+
+
+def read_cpu(written: Any) -> int:
+    """Millicores of a configured CPU limit, a number or a text. Raises ValueError if no kernel can enforce it."""
+    millicores: int = parse_cpu(written) if isinstance(written, str) else written
+    if isinstance(millicores, int) and millicores < CPU_LIMIT_MIN:
+        raise ValueError(f'this is {millicores}m, at least {CPU_LIMIT_MIN}m are needed; "2" in quotes is 2 CPUs')
+    if isinstance(millicores, int) and millicores > LARGEST_QUANTITY:
+        raise ValueError(f"this is {millicores}m, at most {LARGEST_QUANTITY}m are allowed")
+    return millicores
+
+
+def read_memory(written: Any) -> int:
+    """MiB of a configured memory limit, a number or a text. Raises ValueError if it is invalid."""
+    mib: int = parse_memory(written) if isinstance(written, str) else written
+    if isinstance(mib, int) and mib > MEMORY_LIMIT_MAX:
+        raise ValueError(f"this is {mib} MiB, at most {MEMORY_LIMIT_MAX} are allowed; bytes are written in quotes")
+    if mib == 0:
+        raise ValueError("this is 0 MiB; a limit is greater than 0")
     return mib
 
 

@@ -9,12 +9,14 @@ import pytest
 
 from components.common.component import Instant
 from components.common.settings import Settings
-from components.node_agent.podman.kinds import CGROUP_KINDS, before, full_set, resources_for
+from components.node_agent.podman.kinds import CGROUP_KINDS, CgroupKind
+from components.node_agent.podman.rest import before, full_set, resources_for
 from components.resource_manager.ledger import Ledger
 from components.resource_manager.recording import rollback_of
 from components.resource_manager.records import NodeRecord, WorkloadRecord
 from components.resource_manager.turn import Live, Turn
 from components.tools.overview.words import describe
+from schemas import limits
 from schemas.limits import Amount, Limits, mismatches
 from schemas.scaling import ScalingAction
 from tests.cli.system import Configuration
@@ -104,6 +106,14 @@ def test_these_tests_have_a_value_of_each_kind() -> None:
 def test_the_agent_knows_each_kind() -> None:
     with step(2, "CGROUP_KINDS"):
         assert set(CGROUP_KINDS) == KINDS
+
+
+@pytest.mark.parametrize("kind", [name for name, kind in limits.KINDS.items() if not kind.falls_freely])
+def test_a_limit_whose_fall_can_kill_is_checked_and_never_written_ahead(kind: str) -> None:
+    """What is written ahead of Podman is lowered again when Podman refuses."""
+    with step(2, "`refuse`, and no `ahead`"):
+        assert CGROUP_KINDS[kind].refuse is not CgroupKind.refuse
+        assert CGROUP_KINDS[kind].ahead is None
 
 
 @each_version

@@ -5,61 +5,37 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Annotated, Any, Final
 
-from pydantic import AliasChoices, BaseModel, BeforeValidator, ConfigDict, Field, model_validator
+from pydantic import AliasChoices, BaseModel, BeforeValidator, ConfigDict, Field, create_model, model_validator
 
-from schemas.limits import LARGEST_QUANTITY, Amount, Limits
-from schemas.units import parse_cpu, parse_memory
+from schemas.kinds import Setting
+from schemas.limits import SETTINGS, Amount, Limits
+from schemas.units import parse_cpu, parse_memory, read_cpu
 
 RESERVED_CPU_MIN: Final = 100
 RESERVED_MEMORY_MIN: Final = 256
-CPU_LIMIT_MIN: Final = 10
-"""Millicores; the kernel enforces no smaller quota, so a smaller number was meant as CPUs."""
-
-MEMORY_LIMIT_MAX: Final = 2**24
-"""MiB; no machine has 16 TiB for one container, so a larger number was meant as bytes."""
-
-
-def read_cpu(written: Any) -> int:
-    """Millicores of a CPU limit as people write it. Raises ValueError when no kernel can enforce it."""
-    millicores: int = parse_cpu(written) if isinstance(written, str) else written
-    if isinstance(millicores, int) and millicores < CPU_LIMIT_MIN:
-        raise ValueError(f'this is {millicores}m, at least {CPU_LIMIT_MIN}m are needed; "2" in quotes is 2 CPUs')
-    if isinstance(millicores, int) and millicores > LARGEST_QUANTITY:
-        raise ValueError(f"this is {millicores}m, at most {LARGEST_QUANTITY}m can be")
-    return millicores
-
-
-def read_memory(written: Any) -> int:
-    """MiB of a memory limit as people write it. Raises ValueError when it is invalid."""
-    mib: int = parse_memory(written) if isinstance(written, str) else written
-    if isinstance(mib, int) and mib > MEMORY_LIMIT_MAX:
-        raise ValueError(f"this is {mib} MiB, at most {MEMORY_LIMIT_MAX} can be; bytes are written in quotes")
-    if mib == 0:
-        raise ValueError("this is 0 MiB; a limit is greater than 0")
-    return mib
-
 
 Cpu = Annotated[int, BeforeValidator(read_cpu), Field(gt=0, strict=True)]
-Memory = Annotated[int, BeforeValidator(read_memory), Field(gt=0, strict=True)]
 
 
-class LimitSettings(BaseModel):
-    """Limits as people write them: cpu "2" or "500m", memory "2Gi" or "512Mi"; as on the wire, too."""
+def _field(name: str, setting: Setting) -> Any:
+    """The field of one limit. People may write its key, or its name on the wire."""
+    value = Annotated[int, BeforeValidator(setting.read), Field(gt=0, strict=True)]
+    return value | None, Field(None, validation_alias=AliasChoices(setting.key, name))
 
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
-    cpu: Cpu | None = Field(None, validation_alias=AliasChoices("cpu", "cpu_limit"))
-    memory: Memory | None = Field(None, validation_alias=AliasChoices("memory", "memory_limit"))
+_Written: Final = create_model(
+    "LimitSettings",
+    __config__=ConfigDict(extra="forbid"),
+    **{name: _field(name, setting) for name, setting in SETTINGS.items()},
+)
 
 
 def _read(value: Any) -> Limits:
-    if isinstance(value, Limits):
-        return value
-    written = LimitSettings.model_validate(value)
-    return Limits(cpu_limit=written.cpu, memory_limit=written.memory)
+    return value if isinstance(value, Limits) else Limits(**dict(_Written.model_validate(value)))
 
 
 WrittenLimits = Annotated[Limits, BeforeValidator(_read)]
+"""Limits as people write them, such as `{cpu = "500m", memory = "2Gi"}`."""
 
 
 class ReservedSettings(BaseModel):
@@ -76,7 +52,7 @@ class ReservedSettings(BaseModel):
         return self
 
     def of(self, total: Amount) -> Amount:
-        """What is kept of a node; a percentage keeps at least 100m and 256 MiB."""
+        """The amount that is kept on a node of this size. A percentage keeps at least 100m and 256 MiB."""
         return _kept(self, total)
 
 

@@ -15,7 +15,7 @@ from pydantic import BaseModel, Field, ValidationError, model_validator
 from components.common.broker_settings import BrokerSettings, Section
 from components.common.http_settings import DashboardSettings, FormUse, MetricsSettings
 from components.common.quantities import Cpu, ReservedSettings, WrittenLimits
-from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, ROOMS, Limits
+from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, SETTINGS, Limits
 from schemas.message import NAME_PATTERN
 from schemas.scaling import PRIORITY_DEFAULT
 from schemas.topics import RESERVED, Role, reserved_text
@@ -151,10 +151,10 @@ class PolicySettings(Section):
 
     @model_validator(mode="after")
     def _min_below_max(self) -> "PolicySettings":
-        for name, kind in ROOMS.items():
+        for name, setting in SETTINGS.items():
             least, most = getattr(self.min, name), getattr(self.max, name)
             if least is not None and most is not None and least > most:
-                raise ValueError(f"min.{kind.option} ({least}) must be at most max.{kind.option} ({most})")
+                raise ValueError(f"min.{setting.key} ({least}) must be at most max.{setting.key} ({most})")
         return self
 
 
@@ -322,7 +322,7 @@ def _keys_beside(location: tuple[int | str, ...]) -> list[str]:
 
 def keys_of(section: type[BaseModel]) -> list[str]:
     """The keys that people write in a section."""
-    return [kind.option for kind in ROOMS.values()] if section is Limits else list(section.model_fields)
+    return [setting.key for setting in SETTINGS.values()] if section is Limits else list(section.model_fields)
 
 
 def state_directory() -> Path:

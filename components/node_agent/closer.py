@@ -16,7 +16,7 @@ from components.node_agent.observe import FailedObservation, Observation, Observ
 from components.node_agent.reporter import Reporter
 from components.node_agent.runtime import Container, ContainerRuntime, Glance
 from components.node_agent.work import Poller
-from schemas.limits import Limits
+from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.units import BYTES_PER_MIB
 
@@ -164,10 +164,9 @@ class Closer:
 
 def hurts(use: ContainerUse) -> bool:
     """Whether a sample shows that a limit may be too low."""
-    cpu, memory = use.limits.cpu_limit, use.limits.memory_limit
+    limits = use.limits.asked
     return bool(
-        (cpu and use.usage.cpu >= NEAR * cpu)
-        or (memory and use.usage.memory >= NEAR * memory)
+        any(kind.room(use.usage) >= NEAR * limits[name] for name, kind in ROOMS.items() if name in limits)
         or (use.cpu_throttled_percent or 0) >= SIGN_PERCENT
         or (use.cpu_pressure_percent or 0) >= 10 * SIGN_PERCENT
         or (use.memory_pressure_percent or 0) >= SIGN_PERCENT

@@ -5,8 +5,8 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Final
 
-from components.common.quantities import read_cpu, read_memory
 from schemas.labels import OwnPolicy
+from schemas.units import read_cpu, read_memory
 
 PULLPIRI: Final = "io.pullpiri."
 OURS: Final = "piriscale."

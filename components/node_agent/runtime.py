@@ -10,7 +10,7 @@ from types import MappingProxyType
 from typing import ClassVar, Final, NamedTuple, Protocol
 
 from schemas.enums import Reason
-from schemas.limits import Amount, Limits, ranges
+from schemas.limits import Amount, Limits, ranges, rooms
 from schemas.message import is_name
 from schemas.node import Parent
 from schemas.units import BYTES_PER_MIB
@@ -144,7 +144,7 @@ class Host:
     @property
     def limits(self) -> Limits:
         """The most that one container can have."""
-        return Limits(cpu_limit=self.total.cpu, memory_limit=self.total.memory, cpuset_cpus=ranges(self.cpus))
+        return Limits(**rooms(self.total), cpuset_cpus=ranges(self.cpus))
 
 
 @dataclass(frozen=True, slots=True)
@@ -281,7 +281,7 @@ class ContainerRuntime(Protocol):
         """
 
     def lift(self, container: Container, names: frozenset[str]) -> None:
-        """Remove a container's `cpu_limit` or `memory_limit`, where possible. Never raises."""
+        """Remove a container's limit of CPU or memory, where possible. Never raises."""
 
     def await_start(self, container: Container, within_s: float) -> Container:
         """A restarting container as soon as it can be given limits, if possible before its program begins.

@@ -24,7 +24,7 @@ from components.node_agent.runtime import (
     UnknownContainerError,
     workload_name,
 )
-from schemas.limits import Amount, Limits
+from schemas.limits import Amount, Limits, rooms
 from schemas.metrics import NodeMetrics
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
@@ -165,5 +165,5 @@ def populated(containers: int) -> SimulatedRuntime:
     room = Amount(cpu=AT_FIRST.cpu * ROOM * containers, memory=AT_FIRST.memory * ROOM * containers)
     runtime = SimulatedRuntime(room.larger(TOTAL_MIN))
     for number in range(1, containers + 1):
-        runtime.add(f"sim-{number}", Limits(cpu_limit=AT_FIRST.cpu, memory_limit=AT_FIRST.memory))
+        runtime.add(f"sim-{number}", Limits(**rooms(AT_FIRST)))
     return runtime

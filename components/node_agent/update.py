@@ -4,13 +4,13 @@ Blocking; run outside the component. Touches nothing but the runtime, the intent
 is given, so that a simulation can run it in lockstep.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, replace
-from types import MappingProxyType
-from typing import Any, Final
+from typing import Any
 
 from components.common.component import Refusal
 from components.node_agent.labels import own_policy
+from components.node_agent.podman.kinds import CGROUP_KINDS
 from components.node_agent.runtime import (
     Container,
     ContainerRuntime,
@@ -23,11 +23,7 @@ from components.node_agent.runtime import (
 )
 from components.node_agent.store import IntentStore, StoreError
 from schemas.enums import Reason
-from schemas.limits import KINDS, Limits, difference, mismatches
-from schemas.units import MILLICORES_PER_CPU
-
-QUOTA_MIN_US: Final = 1000
-"""The kernel's least CFS quota."""
+from schemas.limits import KINDS, ROOMS, Limits, difference, mismatches
 
 
 @dataclass(frozen=True)
@@ -159,7 +155,7 @@ class UpdateProcedure:
         if changes.empty:
             message = f"{container.name} already has {_in_force(order.target, present.limits)}; nothing to do"
             return replace(seen, success=True, message=message)
-        refusal = refuse_target(changes, present, self._runtime.host(), self._margin_mib)
+        refusal = refuse_target(order.target, changes, present, self._runtime.host(), self._margin_mib)
         if refusal is not None:
             return seen.but(refusal.reason, refusal.message)
         hindrance = self._runtime.hindrance(container, changes)
@@ -221,19 +217,17 @@ class UpdateProcedure:
 
 
 def steps(changes: Limits, present: Limits) -> list[Limits]:
-    """The calls to make: one, or two when one resource falls and another rises; the fall first."""
-    cpu_rises = _rises(changes.cpu_limit, present.cpu_limit)
-    memory_rises = _rises(changes.memory_limit, present.memory_limit)
-    if cpu_rises is None or memory_rises is None or cpu_rises == memory_rises:
+    """The calls to make. If one resource falls and another rises, there are two, and the fall comes first.
+
+    One of the two has the limits whose fall may be refused. The other has all the rest.
+    """
+    rooms, had = changes.only(ROOMS).asked, present.asked
+    rising = {name for name, wanted in rooms.items() if name in had and wanted > had[name]}
+    if not rising or rising == rooms.keys():
         return [changes]
-    memory = changes.only({"memory_limit"})
-    cpu = changes.only(set(changes.asked) - {"memory_limit"})
-    return [memory, cpu] if cpu_rises else [cpu, memory]
-
-
-def _rises(wanted: int | None, present: int | None) -> bool | None:
-    """Whether a limit goes up; None: it is not to change."""
-    return None if wanted is None else present is not None and wanted > present
+    risky = {name for name in changes.asked if not KINDS[name].falls_freely}
+    calls = [changes.only(risky), changes.only(changes.asked.keys() - risky)]
+    return calls[::-1] if rising & risky else calls
 
 
 def judge(
@@ -292,17 +286,18 @@ def refuse_container(container: Container, runtime_id: str | None) -> Refusal | 
     return None
 
 
-def refuse_target(changes: Limits, present: Enforced, host: Host, margin_mib: int) -> Refusal | None:
-    """Whether these limits can come into force. `changes` holds only what differs from what is in force."""
+def refuse_target(
+    target: Limits, changes: Limits, present: Enforced, host: Host, margin_mib: int
+) -> Refusal | None:
+    """Whether a target can come into force. `changes` is the part of it that is not in force yet."""
     for limit, why in present.unchangeable.items():
         if limit in changes.asked:
             return Refusal(Reason.UNSUPPORTED, f"{limit} cannot be changed: {why}")
-    for name, wanted in changes.asked.items():
-        refusal = _refuse_for_others(name, wanted, present, host)
-        if refusal is None and name in _PARTICULAR:
-            refusal = _PARTICULAR[name](wanted, present, margin_mib)
-        if refusal is not None:
-            return refusal
+    for name, wanted in target.asked.items():
+        if name in changes.asked or KINDS[name].within:  # a limit that others cap may change with them
+            refuse = CGROUP_KINDS[name].refuse
+            if refusal := _refuse_for_others(name, wanted, present, host) or refuse(target, present, margin_mib):
+                return refusal
     return None
 
 
@@ -316,29 +311,3 @@ def _refuse_for_others(name: str, wanted: Any, present: Enforced, host: Host) ->
         text = f"{text} {kind.show(allowed)} of the container's pod or slice; raise that first"
         return Refusal(Reason.PARENT_LIMIT, text)
     return None
-
-
-def _below_least_quota(wanted: int, present: Enforced, _margin_mib: int) -> Refusal | None:
-    least = -(-QUOTA_MIN_US * MILLICORES_PER_CPU // present.period_us)
-    if wanted >= least:
-        return None
-    text = f"cpu_limit {wanted}m is below {least}m, the least in the container's period of {present.period_us} µs"
-    return Refusal(Reason.INVALID_TARGET, text)
-
-
-def _below_use(wanted: int, present: Enforced, margin_mib: int) -> Refusal | None:
-    limit, needed = present.limits.memory_limit, present.memory_needed
-    falls = limit is None or wanted < limit
-    if falls and wanted < needed + margin_mib:
-        text = (
-            f"memory_limit {wanted}Mi is below the {needed}Mi in use of late + {margin_mib}Mi margin; "
-            "free memory in the container and wait a minute, or ask for more"
-        )
-        return Refusal(Reason.BELOW_USAGE, text)
-    return None
-
-
-_PARTICULAR: Final[Mapping[str, Callable[[Any, Enforced, int], Refusal | None]]] = MappingProxyType(
-    {"cpu_limit": _below_least_quota, "memory_limit": _below_use}
-)
-"""What else can forbid a limit, by its kind."""

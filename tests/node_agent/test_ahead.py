@@ -95,7 +95,7 @@ class TestRealPodman:
         self, box: MakeBox, update: Updater
     ) -> None:
         container = box()
-        assert Kernel().raise_quotas(update.runtime.resolve(container.name), 700) == {}
+        assert Kernel().write_ahead(update.runtime.resolve(container.name), Limits(cpu_limit=700)) == {}
         assert container.quota_and_period[0] == -1
 
     def test_the_outermost_is_raised_first_and_what_the_kernel_refuses_is_left_to_podman(
@@ -112,7 +112,7 @@ class TestRealPodman:
         def raise_quotas(*levels: Path) -> dict[str, str]:
             placement = Placement(1, {"cpu": Levels(tuple(map(str, levels)), ())})
             monkeypatch.setattr(kernel.cgroups, "of", lambda _: placement)
-            return kernel.raise_quotas(CONTAINER, 800)
+            return kernel.write_ahead(CONTAINER, Limits(cpu_limit=800))
 
         assert raise_quotas(kid) == {}, "it may not have more than the one above it"
         assert [file.read_text() for file in files] == ["20000\n", "50000\n"]

@@ -4,7 +4,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from components.node_agent.podman.formats import Weights, linear_weight, logarithmic_weight
-from components.node_agent.podman.kinds import OwnValues, before, full_set, resources_for
+from components.node_agent.podman.kinds import OwnValues
+from components.node_agent.podman.rest import before, full_set, resources_for
 from components.node_agent.runtime import Host
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, Amount, Limits, mismatches
 

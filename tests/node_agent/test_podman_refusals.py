@@ -99,6 +99,22 @@ def test_raising_memory_is_allowed_however_much_is_in_use(box: MakeBox, update: 
     assert container.memory == (HOLD_MIB + 10) * MIB
 
 
+@pytest.mark.parametrize("period_us", [50_000, 200_000])
+def test_a_burst_above_the_quota_of_an_unusual_period_is_refused(
+    period_us: int, box: MakeBox, update: Updater
+) -> None:
+    """It would be capped to a value that nobody expects, and the update would fail after it has written."""
+    quota = period_us // 2
+    container = box(options=(f"--cpu-period={period_us}", f"--cpu-quota={quota}"))
+    assert update(container, cpu_burst=quota).success
+    before = container.everything
+    for result in (update(container, cpu_burst=3 * quota), update(container, cpu_limit=250, cpu_burst=quota)):
+        assert (result.reason, result.wrote) == (Reason.INVALID_TARGET, False)
+        assert f"period of {period_us} µs" in result.message
+    assert container.everything == before
+    assert update(container, cpu_limit=1000, cpu_burst=2 * quota).success
+
+
 CPUS_OF_KID = ("cpu", "cpu.cfs_quota_us", "80000")
 LIST_OF_KID = ("cpuset", "cpuset.cpus", "1")
 

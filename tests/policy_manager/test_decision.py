@@ -13,9 +13,10 @@ from components.policy_manager.episode import Episode, Step, Verdict
 from components.policy_manager.restoring import step_back
 from schemas.enums import Reason, SyncState
 from schemas.labels import OwnPolicy
-from schemas.limits import LARGEST_QUANTITY, Amount, Limits
+from schemas.limits import Amount, Limits
 from schemas.metrics import Strain
 from schemas.resources import ResourceState
+from schemas.units import LARGEST_QUANTITY
 from tests.policy_manager.desk import IDLE, degraded, recovered, state
 
 MAXIMUM = Limits(cpu_limit=4000, memory_limit=4096)

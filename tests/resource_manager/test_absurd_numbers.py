@@ -3,9 +3,10 @@
 import pytest
 
 from schemas.enums import Reason, SyncState, UpdateResult
-from schemas.limits import LARGEST_QUANTITY, Limits
+from schemas.limits import Limits
 from schemas.message import LARGEST_INTEGER
 from schemas.resources import ActualReport, Fence, Reconcile, ResourceState
+from schemas.units import LARGEST_QUANTITY
 from tests.resource_manager.bench import NODE, Bench, container
 
 ATTEMPT_MAX = 1_000_000

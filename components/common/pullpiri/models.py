@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Final
 
 from components.common.pullpiri.places import ModelError, Place, documents
-from components.common.quantities import read_cpu, read_memory
 from schemas.limits import ROOMS, Limits
 from schemas.message import NAME_LENGTH_MAX, is_name
+from schemas.units import read_cpu, read_memory
 
 _log = logging.getLogger(__name__)
 

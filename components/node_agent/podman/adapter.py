@@ -13,16 +13,9 @@ from components.node_agent.podman.catalog import Catalog, from_inspect, from_lis
 from components.node_agent.podman.deaths import OomDeaths
 from components.node_agent.podman.events import EventWatcher
 from components.node_agent.podman.kernel import Kernel, no_file, put_back
-from components.node_agent.podman.kinds import (
-    CGROUP_KINDS,
-    OwnValues,
-    Resources,
-    before,
-    full_set,
-    resources_for,
-)
+from components.node_agent.podman.kinds import CGROUP_KINDS, OwnValues, Resources
 from components.node_agent.podman.orphans import Orphans
-from components.node_agent.podman.rest import PodmanRest, version_in
+from components.node_agent.podman.rest import PodmanRest, before, full_set, resources_for, version_in
 from components.node_agent.runtime import (
     Container,
     ContainerRuntime,
@@ -94,30 +87,23 @@ class PodmanRuntime(ContainerRuntime):
         self._kernel.write_directly(container, changes)
 
     def _update_through_podman(self, container: Container, changes: Limits) -> None:
-        """Have Podman make the changes. If that fails, undo what was written to the kernel beforehand.
-
-        The kernel forbids a burst above the quota, so such a burst is first lowered to the new quota.
-        """
+        """Have Podman make the changes. If that fails, undo what was written to the kernel beforehand."""
         own = self._kernel.own_values(container)
         stores = self._rest.numbers >= FIRST_THAT_STORES
         shown = self._kernel.read(container).limits if stores else changes
-        if changes.cpu_shares is not None:
-            self._kernel.shares_asked(container, changes.cpu_shares)
         body = self._complete(container, resources_for(changes, own), own)
-        quota = body.get("cpu", {}).get("quota")
-        bursts = self._kernel.lower_bursts(container, quota) if quota else {}
-        ahead = changes.cpu_limit is not None and not container.restarting
-        quotas = self._kernel.raise_quotas(container, changes.cpu_limit or 0) if ahead else {}
+        lowered = self._kernel.make_way(container, changes, body)
+        raised = {} if container.restarting else self._kernel.write_ahead(container, changes)
         try:
             self._rest.update(container.id, body)
         except RuntimeTimeoutError:
-            put_back(quotas)
+            put_back(raised)
             raise
         except RuntimeRefusedError as error:
-            put_back({**bursts, **quotas})
+            put_back(lowered | raised)
             refused = error
         except ContainerRuntimeError:
-            put_back({**bursts, **quotas})
+            put_back(lowered | raised)
             raise
         else:
             return
@@ -153,7 +139,8 @@ class PodmanRuntime(ContainerRuntime):
                 self._rest.update(
                     container.id, self._complete(container, body, self._kernel.own_values(container))
                 )
-                self.lift(container, own.unlimited & set(lost.asked))
+                unlimited = (name for name in lost.asked if (exact := CGROUP_KINDS[name].exact) and not exact(own))
+                self.lift(container, frozenset(unlimited))
         except NotRunningError:
             return
         except ContainerRuntimeError as error:

@@ -8,11 +8,9 @@ from typing import Any, Final
 
 from pydantic import ValidationError
 
-from components.node_agent.runtime import DEFAULT_PERIOD_US, Container, ContainerState, workload_name
+from components.node_agent.podman.kinds import CGROUP_KINDS
+from components.node_agent.runtime import Container, ContainerState, workload_name
 from schemas.limits import Limits
-from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
-
-NANO_PER_MILLICORE: Final = 1_000_000
 
 _STATES: Final = {
     "running": ContainerState.RUNNING,
@@ -68,15 +66,7 @@ def from_inspect(body: Mapping[str, Any]) -> Container:
 
 def _created_with(host: Mapping[str, Any]) -> Limits | None:
     """Limits of a HostConfig. Up to 5.0 those of the creation; since 5.1 the latest that were stored."""
-    cpu = int(host.get("NanoCpus") or 0) // NANO_PER_MILLICORE
-    if not cpu and int(host.get("CpuQuota") or 0) > 0:
-        cpu = int(host["CpuQuota"]) * MILLICORES_PER_CPU // int(host.get("CpuPeriod") or DEFAULT_PERIOD_US)
-    found = {
-        "cpu_limit": cpu,
-        "memory_limit": int(host.get("Memory") or 0) // BYTES_PER_MIB,
-        "cpu_shares": int(host.get("CpuShares") or 0),
-        "cpuset_cpus": host.get("CpusetCpus"),
-    }
+    found = {name: kind.created(host) for name, kind in CGROUP_KINDS.items()}
     try:
         return Limits.model_validate({name: value for name, value in found.items() if value})
     except ValidationError:

@@ -101,7 +101,7 @@ class V2:
     no_limit = "max"
 
     def __init__(self, weights: "Weights") -> None:
-        self._weights = weights
+        self.weights = weights
 
     def quota(self, directory: str) -> tuple[int | None, int]:
         """As in `V1`, like all that follows."""
@@ -158,7 +158,7 @@ class V2:
     def shares(self, directory: str) -> int | None:
         """The kernel has a weight."""
         weight = number(f"{directory}/cpu.weight")
-        return None if weight is None else self._weights.shares(directory, weight)
+        return None if weight is None else self.weights.shares(directory, weight)
 
 
 Format = V1 | V2

@@ -4,7 +4,7 @@ import errno
 import logging
 import os
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
@@ -14,7 +14,7 @@ from typing import Final
 from components.node_agent.meters import MemoryUse, RecentPeaks
 from components.node_agent.podman.cgroups import Cgroups, Levels, Placement, read_text
 from components.node_agent.podman.formats import V1, V2, Format, Weights, number, throttling
-from components.node_agent.podman.kinds import CGROUP_KINDS, CONTROLLERS, CgroupKind, OwnValues, quota_us
+from components.node_agent.podman.kinds import CGROUP_KINDS, CONTROLLERS, CgroupKind, OwnValues, Resources
 from components.node_agent.runtime import (
     DEFAULT_PERIOD_US,
     NOT_COUNTED,
@@ -26,7 +26,7 @@ from components.node_agent.runtime import (
     QueryFailedError,
     RuntimeRefusedError,
 )
-from schemas.limits import ROOMS, Amount, Limits, parse_cpuset
+from schemas.limits import KINDS, ROOMS, Amount, Limits, parse_cpuset
 from schemas.node import Parent
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
@@ -192,56 +192,55 @@ class Kernel:
         placement = self.cgroups.of(container)
         for name, value in changes.asked.items():
             kind = CGROUP_KINDS[name]
-            for file in kind.own_files(placement) if kind.oci is None else ():
+            for directory, file in kind.own(placement).items() if kind.oci is None else ():
                 try:
-                    _write({file: kind.write(self._form, str(Path(file).parent), value)})
+                    _write({file: kind.write(self._form, directory, value)})
                 except (OSError, ValueError) as error:
                     raise RuntimeRefusedError(f"{name}: {file} cannot be written: {error}") from error
 
-    def shares_asked(self, container: Container, shares: int) -> None:
-        """Remember which CPU shares Podman is about to convert to a weight."""
-        for level in self.cgroups.of(container).levels["cpu"].own:
-            self.weights.asked(level, shares)
+    def make_way(self, container: Container, changes: Limits, body: Resources) -> Written:
+        """Prepare for a request to Podman: lower the limits that would make the kernel refuse it.
 
-    def lower_bursts(self, container: Container, quota_us: int) -> Written:
-        """Lower any burst above the new quota, or the kernel refuses the quota. Returns the old values.
-
-        Raises RuntimeRefusedError when that cannot be done; then nothing is lowered.
+        Returns the old values. Raises RuntimeRefusedError if that fails; then nothing is lowered.
         """
-        files = CGROUP_KINDS["cpu_burst"].own_files(self.cgroups.of(container))
+        placement, texts = self.cgroups.of(container), dict[str, str]()
+        for name, value in changes.asked.items():
+            for directory in CGROUP_KINDS[name].own(placement):
+                CGROUP_KINDS[name].announce(self._form, directory, value)
+        bounds = {name: most for name, kind in CGROUP_KINDS.items() if (most := kind.most(body))}
         try:
-            return _write({file: str(quota_us) for file in files if (number(file) or 0) > quota_us})
-        except (OSError, ValueError) as error:
-            text = f"a burst must be at most {quota_us} µs first, and lowering it failed: {error}"
-            raise RuntimeRefusedError(text) from error
-
-    def raise_quotas(self, container: Container, cpu_limit: int) -> Written:
-        """Raise each quota of the container to `cpu_limit` millicores, keeping its period. Returns old values.
-
-        This is done ahead of Podman, which starts an OCI runtime for each update. That takes most of the time
-        until a limit is in force.
-
-        A level without a quota gets none: it has more already. Where the kernel refuses, or shows cgroups
-        read-only, nothing is raised, and Podman does it alone.
-        """
-        texts: dict[str, str] = {}
-        try:
-            # Under cgroup v1 no cgroup may have more than the one above it: the outermost first.
-            for file in reversed(CGROUP_KINDS["cpu_limit"].own_files(self.cgroups.of(container))):
-                present, period = self._form.quota(str(Path(file).parent))
-                quota = quota_us(cpu_limit, period)
-                if present is not None and quota > present:
-                    texts[file] = self._form.quota_text(quota, period)
+            for name, most in bounds.items():
+                files = CGROUP_KINDS[name].own(placement).values()
+                texts |= {file: str(most) for file in files if (number(file) or 0) > most}
             return _write(texts)
         except (OSError, ValueError) as error:
-            _log.debug("no quota was raised ahead of Podman: %s", error)
+            text = f"{Limits(**bounds)} is the most that the new limits allow, and lowering it failed: {error}"
+            raise RuntimeRefusedError(text) from error
+
+    def write_ahead(self, container: Container, changes: Limits) -> Written:
+        """Write the changes that need not wait for Podman. Returns the old values.
+
+        Podman starts an OCI runtime for each update, which takes most of the time until a limit is in force.
+        If the kernel refuses, or the cgroups are read-only, nothing is written and Podman does it alone.
+        """
+        placement, texts = self.cgroups.of(container), {}
+        try:
+            for name, value in changes.asked.items():
+                kind = CGROUP_KINDS[name]
+                # Under cgroup v1 no cgroup may have more than the one above it: the outermost first.
+                for directory, file in reversed(kind.own(placement).items()):
+                    if kind.ahead and (text := kind.ahead(self._form, directory, value)):
+                        texts[file] = text
+            return _write(texts)
+        except (OSError, ValueError) as error:
+            _log.debug("nothing was written ahead of Podman: %s", error)
             return {}
 
     def lift(self, container: Container, names: frozenset[str]) -> None:
         """Let the container's own cgroups have no limit of CPU or memory, as far as the kernel lets us."""
         with suppress(NotRunningError, QueryFailedError):
             placement = self.cgroups.of(container)
-            files = [file for name in names for file in CGROUP_KINDS[name].own_files(placement)]
+            files = [file for name in names for file in CGROUP_KINDS[name].own(placement).values()]
             put_back(dict.fromkeys(files, self._form.no_limit))
 
 
@@ -267,25 +266,16 @@ def _write(texts: Mapping[str, str]) -> Written:
 
 
 def _too_much_inside(form: Format, placement: Placement, changes: Limits) -> str | None:
-    for name, directory in _inside(placement, "cpu") if changes.cpu_limit is not None else ():
-        quota, period = form.quota(directory)
-        if quota is not None and quota * MILLICORES_PER_CPU > (changes.cpu_limit or 0) * period:
-            has = f"{quota * MILLICORES_PER_CPU // period}m"
-            text = f"cpu_limit {changes.cpu_limit}m is below the {has} of the cgroup {name} in it"
-            return f"{text}; lower that first"
-    for name, directory in _inside(placement, "cpuset") if changes.cpuset_cpus is not None else ():
-        cpus = form.cpuset(directory) or ""
-        if cpus and not parse_cpuset(cpus) <= parse_cpuset(changes.cpuset_cpus or ""):
-            text = f"cpuset_cpus {changes.cpuset_cpus} lacks CPUs of {cpus}, those of the cgroup {name} in it"
-            return f"{text}; narrow that first"
+    """Check the cgroups below the container's. One may vanish at any moment."""
+    for name, wanted in changes.asked.items():
+        kind = CGROUP_KINDS[name]
+        if kind.inside is None:
+            continue
+        for top in list(kind.own(placement))[:1]:
+            for directory, _, _ in islice(os.walk(top), 1, CGROUPS_MAX):
+                if why := kind.inside(form, directory, wanted):
+                    return f"{name} {KINDS[name].show(wanted)} {why.format(os.path.relpath(directory, top))}"
     return None
-
-
-def _inside(placement: Placement, controller: str) -> Iterator[tuple[str, str]]:
-    """Name and directory of each cgroup below the container's. One may vanish at any moment."""
-    for top in placement.levels.get(controller, _NO_LEVELS).own[:1]:
-        for directory, _, _ in islice(os.walk(top), 1, CGROUPS_MAX):
-            yield os.path.relpath(directory, top), directory
 
 
 def _groups(form: Format, placement: Placement) -> tuple[Parent, ...]:
@@ -304,7 +294,7 @@ def _unchangeable(placement: Placement) -> dict[str, str]:
     """Limits that have no file to be written to, and why. Raises FileNotFoundError when the cgroup is gone."""
     missing = {}
     for limit, kind in CGROUP_KINDS.items():
-        files = kind.own_files(placement)
+        files = list(kind.own(placement).values())
         if kind.controller not in placement.levels:
             missing[limit] = no_file(kind)
         elif not files:

@@ -1,8 +1,6 @@
-"""How each kind of limit is read from the kernel, and what is sent to Podman to change it.
+"""The table of limits for Podman: how each kind is read from the kernel, written, and refused.
 
-Podman is sent a bare OCI `LinuxResources`, safe with every version and OCI runtime. The pairs belong together: a
-quota without its period resets the period with old runc, a memory limit above the stored memory+swap is refused.
-A wrapper around the body would be ignored with 201; zeros mean "leave", or 0.
+Whatever is particular to a kind is a function in this file, and a hook in the kind's row.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -10,12 +8,17 @@ from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Any, Final
 
+from components.common.component import Refusal
 from components.node_agent.podman.cgroups import Placement
-from components.node_agent.podman.formats import Format, number
-from components.node_agent.runtime import Host
-from schemas.limits import KINDS, ROOMS, Limits
+from components.node_agent.podman.formats import V2, Format, number
+from components.node_agent.runtime import DEFAULT_PERIOD_US, Enforced
+from schemas.enums import Reason
+from schemas.limits import CPU_BURST, Limits, parse_cpuset
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
+QUOTA_MIN_US: Final = 1000
+"""The smallest CFS quota that the kernel accepts."""
+NANO_PER_MILLICORE: Final = 1_000_000
 UNLIMITED: Final = -1
 
 Resources = dict[str, dict[str, Any]]
@@ -34,17 +37,6 @@ class OwnValues:
     """Memory and swap together, bytes."""
     swap_known: bool
     """Whether the kernel accounts for swap; without, `swap` must not be written."""
-
-    @property
-    def unlimited(self) -> frozenset[str]:
-        """Which of CPU and memory have no limit."""
-        values = {"cpu_limit": self.quota_us, "memory_limit": self.memory}
-        return frozenset(name for name, value in values.items() if value is None)
-
-
-def quota_us(millicores: int, period_us: int) -> int:
-    """CFS quota for a CPU limit, microseconds in each period."""
-    return round(millicores * period_us / MILLICORES_PER_CPU)
 
 
 def least(values: Iterable[int | None]) -> int | None:
@@ -65,18 +57,38 @@ class CgroupKind:
     """Its name in cgroup v1. In v2 it is the first word of the file."""
     files: tuple[str, str]
     """The file names in cgroup v1 and v2. Where the file is absent the limit cannot be changed."""
-    value: Callable[[Format, str], Any] | None = None
-    """Reads the limit from a cgroup directory, if it is not simply the number in the file."""
-    binds: Callable[[Iterable[Any]], Any]
-    """Which of the values from the container's own cgroup up to the root is in force."""
-    inherited: bool = True
-    """Whether cgroups above the container's own bind it, too."""
-    oci: Callable[[Any, OwnValues], Resources] | None = None
-    """Builds the OCI resources that change the limit; None: Podman's API does not support it."""
-    write: Callable[[Format, str, Any], str] = lambda _form, _directory, value: str(value)
-    """Builds the text that the agent itself writes to the file, if Podman cannot set the limit."""
     since: tuple[int, ...] = ()
     """The first Linux version that has this limit."""
+
+    # Reading. A function that takes a Format and a text gets the directory of one cgroup.
+    value: Callable[[Format, str], Any] | None = None
+    """Reads the limit, if it is not simply the number in the file."""
+    binds: Callable[[Iterable[Any]], Any]
+    """Chooses the value in force from the values of the container's cgroup and all cgroups above it."""
+    inherited: bool = True
+    """Whether the cgroups above the container bind it, too."""
+    created: Callable[[Mapping[str, Any]], Any] = lambda _host_config: None
+    """Reads the limit of the container's creation from Podman's HostConfig."""
+
+    # Refusing.
+    refuse: Callable[[Limits, Enforced, int], Refusal | None] = lambda _target, _present, _margin_mib: None
+    """Its own reason to refuse a target. The node, the pod and the slice are checked for every kind."""
+    inside: Callable[[Format, str, Any], str | None] | None = None
+    """Says how a cgroup inside the container forbids a value, under cgroup v1. `{}` is that cgroup's name."""
+
+    # Writing.
+    oci: Callable[[Any, OwnValues], Resources] | None = None
+    """Builds the OCI resources that change the limit; None: Podman's API does not support it."""
+    exact: Callable[[OwnValues], Resources] | None = None
+    """Builds the OCI resources that repeat the kernel's present value without rounding; empty: no limit."""
+    write: Callable[[Format, str, Any], str] = lambda _form, _directory, value: str(value)
+    """Builds the text that the agent itself writes to the file, if Podman cannot set the limit."""
+    ahead: Callable[[Format, str, Any], str | None] | None = None
+    """Builds the text that the agent writes before Podman does; None: this value waits for Podman."""
+    announce: Callable[[Format, str, Any], None] = lambda _form, _directory, _value: None
+    """Receives the value that Podman is about to set."""
+    most: Callable[[Resources], int | None] = lambda _body: None
+    """The highest value with which the kernel accepts a request to Podman. A higher one is lowered first."""
 
     def read(self, form: Format, directory: str) -> Any:
         """The limit of the cgroup in a directory; None: no limit."""
@@ -84,10 +96,17 @@ class CgroupKind:
             return self.value(form, directory)
         return number(f"{directory}/{self.files[form.version - 1]}")
 
-    def own_files(self, placement: Placement) -> list[str]:
-        """The limit's files in the container's own cgroups, the nearest first."""
+    def own(self, placement: Placement) -> dict[str, str]:
+        """The limit's file in each of the container's own cgroups, by directory, the nearest first."""
         levels, file = placement.levels.get(self.controller), self.files[placement.version - 1]
-        return [f"{directory}/{file}" for directory in levels.own] if levels else []
+        return {directory: f"{directory}/{file}" for directory in levels.own} if levels else {}
+
+
+# The CPU limit. Quota and period are always sent together: old runc resets a period that is left out.
+
+
+def _quota_us(millicores: int, period_us: int) -> int:
+    return round(millicores * period_us / MILLICORES_PER_CPU)
 
 
 def _cpu_limit(form: Format, directory: str) -> int | None:
@@ -95,13 +114,55 @@ def _cpu_limit(form: Format, directory: str) -> int | None:
     return None if quota is None else max(1, round(quota * MILLICORES_PER_CPU / period))
 
 
+def _created_cpu(host: Mapping[str, Any]) -> int:
+    quota, period = max(0, int(host.get("CpuQuota") or 0)), int(host.get("CpuPeriod") or DEFAULT_PERIOD_US)
+    return int(host.get("NanoCpus") or 0) // NANO_PER_MILLICORE or quota * MILLICORES_PER_CPU // period
+
+
+def _below_least_quota(target: Limits, present: Enforced, _margin_mib: int) -> Refusal | None:
+    wanted, least = target.cpu_limit or 0, -(-QUOTA_MIN_US * MILLICORES_PER_CPU // present.period_us)
+    if wanted >= least:
+        return None
+    text = f"cpu_limit {wanted}m is below {least}m, the least in the container's period of {present.period_us} µs"
+    return Refusal(Reason.INVALID_TARGET, text)
+
+
+def _quota_inside(form: Format, directory: str, wanted: int) -> str | None:
+    quota, period = form.quota(directory)
+    if quota is None or quota * MILLICORES_PER_CPU <= wanted * period:
+        return None
+    return f"is below the {quota * MILLICORES_PER_CPU // period}m of the cgroup {{}} in it; lower that first"
+
+
+def _higher_quota(form: Format, directory: str, wanted: int) -> str | None:
+    """Only a raise goes ahead of Podman. A cgroup without a quota has more already."""
+    present, period = form.quota(directory)
+    quota = _quota_us(wanted, period)
+    return form.quota_text(quota, period) if present is not None and quota > present else None
+
+
+# The memory limit. It is always sent with swap: Podman refuses a limit above the stored memory+swap.
+
+
 def _memory_limit(form: Format, directory: str) -> int | None:
     limit = form.memory(directory)
     return None if limit is None else max(1, limit // BYTES_PER_MIB)
 
 
+def _below_use(target: Limits, present: Enforced, margin_mib: int) -> Refusal | None:
+    wanted, limit, needed = target.memory_limit or 0, present.limits.memory_limit, present.memory_needed
+    falls = limit is None or wanted < limit
+    if falls and wanted < needed + margin_mib:
+        text = (
+            f"memory_limit {wanted}Mi is below the {needed}Mi recently in use + {margin_mib}Mi margin; "
+            "free memory in the container and wait a minute, or ask for more"
+        )
+        return Refusal(Reason.BELOW_USAGE, text)
+    return None
+
+
 def _with_swap(mib: int, own: OwnValues) -> Resources:
-    """A limit above the stored memory+swap would be refused. The swap allowance stays."""
+    """The container keeps its allowance of swap."""
     memory = {"limit": mib * BYTES_PER_MIB}
     if own.swap_known:
         if own.swap is None:
@@ -113,6 +174,39 @@ def _with_swap(mib: int, own: OwnValues) -> Resources:
     return {"memory": memory}
 
 
+def _exact_memory(own: OwnValues) -> Resources:
+    swap = {"swap": UNLIMITED if own.swap is None else own.swap} if own.swap_known else {}
+    return {} if own.memory is None else {"memory": {"limit": own.memory, **swap}}
+
+
+# The other kinds.
+
+
+def _remember_shares(form: Format, directory: str, shares: int) -> None:
+    """Under cgroup v2 the kernel shows only a weight, and many shares have the same weight."""
+    if isinstance(form, V2):
+        form.weights.asked(directory, shares)
+
+
+def _cpus_inside(form: Format, directory: str, wanted: str) -> str | None:
+    cpus = form.cpuset(directory)
+    if not cpus or parse_cpuset(cpus) <= parse_cpuset(wanted):
+        return None
+    return f"lacks CPUs of {cpus}, those of the cgroup {{}} in it; narrow that first"
+
+
+def _above_quota(target: Limits, present: Enforced, _margin_mib: int) -> Refusal | None:
+    """A burst above the quota is capped. Other components can predict the result only for the usual period."""
+    cpu_limit, period = target.cpu_limit or present.limits.cpu_limit, present.period_us
+    if cpu_limit is None or period == DEFAULT_PERIOD_US:
+        return None
+    quota = _quota_us(cpu_limit, period)
+    if not CPU_BURST.exceeds(target.cpu_burst, quota):
+        return None
+    text = f"cpu_burst {target.cpu_burst}µs is above the quota, {quota} µs in a period of {period} µs"
+    return Refusal(Reason.INVALID_TARGET, f"{text}; ask for a smaller burst")
+
+
 CGROUP_KINDS: Final[Mapping[str, CgroupKind]] = MappingProxyType(
     {
         "cpu_limit": CgroupKind(
@@ -120,15 +214,22 @@ CGROUP_KINDS: Final[Mapping[str, CgroupKind]] = MappingProxyType(
             files=("cpu.cfs_quota_us", "cpu.max"),
             value=_cpu_limit,
             binds=least,
-            # A quota without its period resets the period with old runc.
-            oci=lambda value, own: {"cpu": {"quota": quota_us(value, own.period_us), "period": own.period_us}},
+            created=_created_cpu,
+            refuse=_below_least_quota,
+            inside=_quota_inside,
+            oci=lambda value, own: {"cpu": {"quota": _quota_us(value, own.period_us), "period": own.period_us}},
+            exact=lambda own: {"cpu": {"quota": own.quota_us, "period": own.period_us}} if own.quota_us else {},
+            ahead=_higher_quota,
         ),
         "memory_limit": CgroupKind(
             controller="memory",
             files=("memory.limit_in_bytes", "memory.max"),
             value=_memory_limit,
             binds=least,
+            created=lambda host: int(host.get("Memory") or 0) // BYTES_PER_MIB,
+            refuse=_below_use,
             oci=_with_swap,
+            exact=_exact_memory,
         ),
         "cpu_shares": CgroupKind(
             controller="cpu",
@@ -136,13 +237,17 @@ CGROUP_KINDS: Final[Mapping[str, CgroupKind]] = MappingProxyType(
             value=lambda form, directory: form.shares(directory),
             binds=nearest,
             inherited=False,
+            created=lambda host: int(host.get("CpuShares") or 0),
             oci=lambda value, _: {"cpu": {"shares": value}},
+            announce=_remember_shares,
         ),
         "cpuset_cpus": CgroupKind(
             controller="cpuset",
             files=("cpuset.cpus", "cpuset.cpus"),
             value=lambda form, directory: form.cpuset(directory),
             binds=nearest,
+            created=lambda host: host.get("CpusetCpus"),
+            inside=_cpus_inside,
             oci=lambda value, _: {"cpu": {"cpus": value}},
         ),
         "pids_limit": CgroupKind(
@@ -156,70 +261,14 @@ CGROUP_KINDS: Final[Mapping[str, CgroupKind]] = MappingProxyType(
             files=("cpu.cfs_burst_us", "cpu.max.burst"),
             binds=nearest,
             inherited=False,
-            # The kernel refuses more than the quota.
+            refuse=_above_quota,
+            # The kernel refuses a burst above the quota, and a quota below the burst.
             write=lambda form, directory, value: str(min(value, form.quota(directory)[0] or value)),
+            most=lambda body: body.get("cpu", {}).get("quota"),
             since=(5, 14),
         ),
     }
 )
-"""By their names on the wire."""
+"""All kinds of limits, by their names on the wire."""
 CONTROLLERS: Final = frozenset({"cpuacct", *(kind.controller for kind in CGROUP_KINDS.values())})
 """The cgroup controllers that are read."""
-
-
-def resources_for(changes: Limits, own: OwnValues) -> Resources:
-    """The body that makes `changes` and keeps the container's CFS period and swap allowance."""
-    body: Resources = {}
-    for name, value in changes.asked.items():
-        oci = CGROUP_KINDS[name].oci
-        for part, values in oci(value, own).items() if oci else ():
-            body.setdefault(part, {}).update(values)
-    return body
-
-
-def before(changed: Limits, own: OwnValues, shown: Limits, host: Host) -> Resources:
-    """The body that stores what was in force before `changed` was asked for.
-
-    "Unlimited" cannot be asked for reliably (a quota of -1 becomes 1 % with some versions), so it is written as
-    all the machine has.
-    """
-    present = shown.asked
-    known = {name: present[name] for name in changed.asked if name not in ROOMS and name in present}
-    old = Limits(**{name: KINDS[name].none(host.total) for name in changed.asked} | known)
-    body = resources_for(old, own)
-    if "cpu" in body and "quota" in body["cpu"] and own.quota_us is not None:
-        body["cpu"]["quota"] = own.quota_us
-    if "memory" in body and own.memory is not None:
-        body["memory"]["limit"] = own.memory
-        if own.swap is not None:
-            body["memory"]["swap"] = own.swap
-    return body
-
-
-def full_set(body: Resources, own: OwnValues, stored: Mapping[str, Any]) -> Resources:
-    """`body` over everything else that is in force or stored.
-
-    `stored` is the HostConfig of `inspect`, for versions that forget what is not sent; else empty.
-    """
-    cpu: dict[str, Any] = {
-        "shares": stored.get("CpuShares"),
-        "cpus": stored.get("CpusetCpus"),
-        "mems": stored.get("CpusetMems"),
-        "realtimePeriod": stored.get("CpuRealtimePeriod"),
-        "realtimeRuntime": stored.get("CpuRealtimeRuntime"),
-    }
-    if own.quota_us is not None:
-        cpu |= {"quota": own.quota_us, "period": own.period_us}
-    memory: dict[str, Any] = {"limit": own.memory, "reservation": stored.get("MemoryReservation")}
-    if own.memory is not None and own.swap_known:
-        memory["swap"] = UNLIMITED if own.swap is None else own.swap
-    whole = {
-        "cpu": cpu,
-        "memory": memory,
-        "pids": {"limit": stored.get("PidsLimit")},
-        "blockIO": {"weight": stored.get("BlkioWeight")},
-    }
-    for part, values in body.items():
-        whole.setdefault(part, {}).update(values)
-    kept = {part: {key: value for key, value in values.items() if value} for part, values in whole.items()}
-    return {part: values for part, values in kept.items() if values}

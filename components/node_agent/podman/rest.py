@@ -1,5 +1,6 @@
 """Podman's REST API through podman-py's client: always with a time-out, and every failure named.
 
+An update sends a bare OCI `LinuxResources`. Podman would ignore a wrapper around it, and still answer 201.
 The Docker-compatible update is never used: it exists since 5.1 only, ignores zeros, and resets the restart policy.
 """
 
@@ -8,7 +9,7 @@ import os
 import re
 import socket
 import traceback
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -16,15 +17,17 @@ from typing import Any, Final, NamedTuple
 import podman
 from podman.errors import APIError, NotFound, PodmanError
 
-from components.node_agent.podman.kinds import Resources
+from components.node_agent.podman.kinds import CGROUP_KINDS, OwnValues, Resources
 from components.node_agent.runtime import (
     ContainerRuntimeError,
+    Host,
     QueryFailedError,
     RuntimeRefusedError,
     RuntimeTimeoutError,
     RuntimeUnavailableError,
     UnknownContainerError,
 )
+from schemas.limits import KINDS, Limits
 
 EVENTS_IDLE_S: Final = 120.0
 """A stream that is silent for this long is reopened."""
@@ -35,6 +38,17 @@ ROOTFUL_URL: Final = "unix:///run/podman/podman.sock"
 
 _NEVER_SENT = (FileNotFoundError, ConnectionRefusedError, PermissionError, BlockingIOError)
 _GONE_SCOPE: Final = ".scope not found"
+_STORED: Final = {
+    "CpuShares": ("cpu", "shares"),
+    "CpusetCpus": ("cpu", "cpus"),
+    "CpusetMems": ("cpu", "mems"),
+    "CpuRealtimePeriod": ("cpu", "realtimePeriod"),
+    "CpuRealtimeRuntime": ("cpu", "realtimeRuntime"),
+    "MemoryReservation": ("memory", "reservation"),
+    "PidsLimit": ("pids", "limit"),
+    "BlkioWeight": ("blockIO", "weight"),
+}
+"""Fields of Podman's HostConfig, and their places in the OCI resources."""
 
 
 def default_url() -> str:
@@ -58,6 +72,44 @@ def version_in(text: str) -> tuple[int, ...]:
     """The first dotted number in a text: "runc version 1.1.5+ds1" is (1, 1, 5); () when there is none."""
     match = re.search(r"\d+(\.\d+)+", text)
     return tuple(int(part) for part in match.group().split(".")) if match else ()
+
+
+def resources_for(changes: Limits, own: OwnValues) -> Resources:
+    """The body that makes `changes` and keeps the container's CFS period and swap allowance."""
+    return _merged(oci(value, own) for name, value in changes.asked.items() if (oci := CGROUP_KINDS[name].oci))
+
+
+def before(changed: Limits, own: OwnValues, shown: Limits, host: Host) -> Resources:
+    """The body that stores the old values of the limits in `changed`.
+
+    "Unlimited" is written as all that the machine has, because some versions turn a quota of -1 into 1 %.
+    """
+    rest = {name: value for name, value in shown.only(changed.asked).asked.items() if not CGROUP_KINDS[name].exact}
+    old = Limits(**{name: KINDS[name].none(host.total) for name in changed.asked} | rest)
+    return _merged([resources_for(old, own), *_exact(changed.asked, own)])
+
+
+def full_set(body: Resources, own: OwnValues, stored: Mapping[str, Any]) -> Resources:
+    """`body`, completed with all other values that are in force or stored. Zeros are left out.
+
+    `stored` is the HostConfig of `inspect`, for versions that forget what is not sent; else empty.
+    """
+    kept = [{part: {key: stored.get(field)}} for field, (part, key) in _STORED.items()]
+    whole = _merged([*kept, *_exact(CGROUP_KINDS, own), body])
+    return _merged({part: {key: value}} for part in whole for key, value in whole[part].items() if value)
+
+
+def _exact(names: Iterable[str], own: OwnValues) -> list[Resources]:
+    return [exact(own) for name in names if (exact := CGROUP_KINDS[name].exact)]
+
+
+def _merged(bodies: Iterable[Resources]) -> Resources:
+    """One body with the values of all. A later value wins."""
+    whole: Resources = {}
+    for body in bodies:
+        for part, values in body.items():
+            whole.setdefault(part, {}).update(values)
+    return whole
 
 
 class PodmanRest:

@@ -84,7 +84,7 @@ RULES: Final = (
     rule(
         "memory-not-below-use",
         "memory is lowered below what is in use",
-        "components.node_agent.update:_below_use",
+        "components.node_agent.podman.kinds:_below_use",
         "falls and wanted < needed + margin_mib",
         "False",
     ),

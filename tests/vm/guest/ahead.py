@@ -25,7 +25,7 @@ def killed_between(bench: Bench) -> Cell:
     """The next agent must leave the same as a raise by Podman alone."""
     if (cell := tried(bench, STEADY, cpu_limit=LOW)).result != WORKS:
         return cell
-    with patch.object(Kernel, "raise_quotas", return_value={}):
+    with patch.object(Kernel, "write_ahead", return_value={}):
         tried(bench, STEADY, cpu_limit=HIGH)
     expected = quotas(bench)
     tried(bench, STEADY, cpu_limit=LOW)
