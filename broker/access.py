@@ -44,11 +44,12 @@ class Person(StrEnum):
 
 Kind = Role | Person
 
-_ONCE: Final = tuple(
+COMPONENTS: Final = tuple(
     role for role in Role if role not in (Role.NODE_AGENT, Role.APPLICATION, Role.CLI, Role.ANYONE)
 )
+"""The identities of the single-instance components."""
 _SCOPES: Final[dict[Kind, tuple[str, ...]]] = {
-    **dict.fromkeys(_ONCE, ()),
+    **dict.fromkeys(COMPONENTS, ()),
     Role.NODE_AGENT: ("NODE",),
     Role.APPLICATION: ("NODE", "WORKLOAD"),
     Role.CLI: ("NAME",),
@@ -64,9 +65,6 @@ A client that connects with an id that is in use disconnects the other client. N
 GUEST: Final = "CN="
 """The prefix of a guest's name at a secured broker. There the name is the certificate's whole subject, so the
 guests' authority cannot issue one of our names. With passwords, and at third-party brokers, there is no prefix."""
-
-COMPONENTS: Final[tuple[Role, ...]] = _ONCE
-"""The identities of the single-instance components."""
 
 OBSERVERS: Final[frozenset[Kind]] = frozenset({Role.DEBUG_TAP, Role.DASHBOARD, Role.CLI, Person.ADMIN})
 """These receive all messages: the debug tap to republish them, the web page to show them, people to debug."""

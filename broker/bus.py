@@ -3,12 +3,15 @@
 `broker.client` (MQTT) and `broker.memory` (in process) implement it. One test suite checks both.
 """
 
+import queue
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Final, Protocol
 
 from broker.thinning import Thinned
 from schemas.codec import Frame
+
+INBOX_MAX: Final = 10_000
 
 
 @dataclass(frozen=True)
@@ -64,7 +67,6 @@ class BusCounts:
     """Counters of frames and connections. The numbers never decrease."""
 
     published: int = 0
-    received: int = 0
     dropped_out: int = 0
     connections: int = 0
     negative_acks: int = 0
@@ -95,7 +97,7 @@ class Identity:
     subscriptions: tuple[Subscription, ...] = ()
     persistent: bool = False
     will: Frame | None = None
-    birth: Frame | None = field(default=None)
+    birth: Frame | None = None
     """Published first on every connection."""
     looks_first: bool = False
     """Whether to subscribe before the birth is published, to receive the retained message that it replaces."""
@@ -130,3 +132,25 @@ class Bus(Protocol):
 
         The broker publishes the will only if an acknowledgement is missing, because `last` may then be lost.
         """
+
+
+class Inbox:
+    """Events for a caller that waits for them in its own thread. When it is full, QoS 0 messages are dropped."""
+
+    def __init__(self) -> None:
+        self.dropped = 0
+        self._queue: queue.SimpleQueue[BusEvent] = queue.SimpleQueue()
+
+    def deliver(self, event: BusEvent) -> None:
+        """Queue an event from the bus."""
+        if isinstance(event, Delivery) and event.qos == 0 and self._queue.qsize() >= INBOX_MAX:
+            self.dropped += 1
+        else:
+            self._queue.put(event)
+
+    def take(self, timeout_s: float) -> BusEvent | None:
+        """Wait up to `timeout_s` for the next event. Returns None if none arrived."""
+        try:
+            return self._queue.get(timeout=max(0.0, timeout_s))
+        except queue.Empty:
+            return None

@@ -8,7 +8,9 @@ own authority, so that only their own listener accepts them.
 
 import ipaddress
 import os
+import pwd
 import re
+import tempfile
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -27,7 +29,6 @@ from cryptography.hazmat.primitives.serialization import (
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from broker.access import GUESTS, Principal
-from broker.files import put
 
 CA_FILE: Final = "ca.pem"
 """The authority that signs for the broker, components and people. All clients trust it."""
@@ -227,3 +228,30 @@ def read_certificate(file: Path) -> Issued:
         return Issued(str(name.value), file.parent, begin, until, hosts)
     except (OSError, ValueError) as error:
         raise CertificateError(f"{file} cannot be read as a certificate: {error}") from error
+
+
+def put(file: Path, content: bytes, mode: int, owner: str | None = None) -> None:
+    """Replace the file atomically. Other users can never read a secret file, even while it is written.
+
+    When root writes, the file keeps its owner, such as a container's user. A file that is new or was root's goes
+    to `owner`. Raises OSError, and KeyError if that user does not exist.
+    """
+    descriptor, name = tempfile.mkstemp(dir=file.parent, prefix=f".{file.name}-")  # with mode 0600
+    new = Path(name)
+    try:
+        with os.fdopen(descriptor, "wb") as opened:
+            opened.write(content)
+            os.fchmod(opened.fileno(), mode)
+        if os.geteuid() == 0 and file.exists():
+            os.chown(new, file.stat().st_uid, file.stat().st_gid)
+        give(new, owner)
+        new.replace(file)
+    except BaseException:  # such as a full disk: leave no partial file, which may hold a secret
+        new.unlink(missing_ok=True)
+        raise
+
+
+def give(path: Path, owner: str | None) -> None:
+    """Give a file or folder to `owner` if it is root's, and we are root."""
+    if owner is not None and os.geteuid() == 0 and path.stat().st_uid == 0:
+        os.chown(path, pwd.getpwnam(owner).pw_uid, -1)

@@ -6,15 +6,13 @@ import time
 from dataclasses import dataclass
 from typing import Final, cast
 
-from paho.mqtt.packettypes import PacketTypes
-
 from broker import packets
 from broker.bus import BusCounts, Connected, Deliver, Delivery, Identity
 from broker.frames import TopicPrefix
 from broker.options import BrokerOptions
 from broker.packets import REFUSED_FROM, Promises, reason_text
 from broker.takeover import taken_over
-from broker.thinning import Message, Sieve
+from broker.thinning import Sieve
 from broker.tls import tls_trouble
 from broker.window import SUBSCRIPTION_ID, SendQueue
 
@@ -73,8 +71,9 @@ class Connection(asyncio.BufferedProtocol):
         counts: BusCounts,
         deliver: Deliver,
     ) -> None:
+        self._loop = asyncio.get_running_loop()
         self.number = number
-        self.ended: asyncio.Future[End] = asyncio.get_running_loop().create_future()
+        self.ended: asyncio.Future[End] = self._loop.create_future()
         """Done when either side ends the connection. The connection is unusable after that."""
         self.granted_at: float | None = None
         """When the broker granted all subscriptions, on the monotonic clock. None until then."""
@@ -84,6 +83,7 @@ class Connection(asyncio.BufferedProtocol):
         self._counts = counts
         self._deliver = deliver
         self._prefix = TopicPrefix(options.topic_prefix)
+        self._splitter = packets.Splitter()
         self._sieve = Sieve(counts.thinned)
         self._promises = Promises()
         self._answered = False
@@ -94,7 +94,6 @@ class Connection(asyncio.BufferedProtocol):
         self._read_at = 0.0
         self._congested = False
         self._lives = True
-        self._loop = asyncio.get_running_loop()
         self._transport: asyncio.Transport | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -114,18 +113,15 @@ class Connection(asyncio.BufferedProtocol):
 
     def get_buffer(self, sizehint: int) -> memoryview:
         """The buffer to read into."""
-        del sizehint
         return _buffer
 
     def buffer_updated(self, nbytes: int) -> None:
         """Handle the bytes that were read. Invalid data ends this connection and has no other effect."""
         self._lives = True
         try:
-            for each in self._sieve.sift(bytes(_buffer[:nbytes]), more_waits=nbytes == READ_BYTES):
-                if isinstance(each, Message):
-                    self._hear(each)
-                else:
-                    self._heed(each.head & 0xF0, each.body)
+            read = self._splitter.split(bytes(_buffer[:nbytes]))
+            for head, body in self._sieve.sift(read) if nbytes == READ_BYTES else read:
+                self._heed(head, body)
         except (ValueError, LookupError) as error:
             self.finish(End(f"the broker {self._options} says what is no MQTT 5: {error!r}"))
         self.write()
@@ -212,21 +208,11 @@ class Connection(asyncio.BufferedProtocol):
         self._say(packets.packet(packets.PINGREQ))
         self._timer = self._loop.call_later(self._options.keepalive_s, self._look_after)
 
-    def _hear(self, message: Message) -> None:
-        self._in_a_row = 0 if message.packet_id else self._in_a_row + 1
-        if message.packet_id:
-            self._unacknowledged.add(message.packet_id)
-        topic = self._prefix.strip(message.topic.decode())
-        if topic is None:  # the session still has subscriptions with an older prefix
-            self.ack(message.packet_id)
-            return
-        self._counts.received += 1
-        qos, retained = int(message.packet_id > 0), bool(message.head & 1)
-        self._deliver(Delivery(topic, message.payload, retained, qos, self.number, message.packet_id))
-
-    def _heed(self, kind: int, body: bytes) -> None:
-        """Handle a packet other than PUBLISH. Raises ValueError or LookupError for an invalid packet."""
-        match kind:
+    def _heed(self, head: int, body: bytes) -> None:
+        """Handle a packet. Raises ValueError or LookupError for an invalid one."""
+        match head & 0xF0:
+            case packets.PUBLISH:
+                self._hear(*packets.read_publish(head, body), retained=bool(head & 1))
             case packets.CONNACK:
                 self._welcomed(body)
             case packets.SUBACK:
@@ -238,12 +224,22 @@ class Connection(asyncio.BufferedProtocol):
             case packets.PINGRESP:
                 pass
             case _:
-                raise ValueError(f"packet {kind:#x}")
+                raise ValueError(f"packet {head:#x}")
+
+    def _hear(self, whole_topic: str, packet_id: int, payload: bytes, *, retained: bool) -> None:
+        self._in_a_row = 0 if packet_id else self._in_a_row + 1
+        if packet_id:
+            self._unacknowledged.add(packet_id)
+        topic = self._prefix.strip(whole_topic)
+        if topic is None:  # the session still has subscriptions with an older prefix
+            self.ack(packet_id)
+        else:
+            self._deliver(Delivery(topic, payload, retained, int(packet_id > 0), self.number, packet_id))
 
     def _welcomed(self, body: bytes) -> None:
         code = body[1] if len(body) > 2 else _UNSUPPORTED_PROTOCOL  # older brokers send a shorter CONNACK
         if code >= REFUSED_FROM:
-            why = reason_text(PacketTypes.CONNACK, code)
+            why = reason_text(packets.CONNACK, code)
             text = f"the broker {self._options} refuses client {self._identity.client_id}: {why}"
             self.finish(End(text, fatal=code in _FATAL_CONNACKS))
             return
@@ -274,7 +270,7 @@ class Connection(asyncio.BufferedProtocol):
         for wanted, code in zip(self._identity.subscriptions, codes, strict=True):
             if not wanted.qos <= code < REFUSED_FROM:
                 asked = f"{wanted.filter} (QoS {wanted.qos}) of {self._identity.client_id}"
-                why = reason_text(PacketTypes.SUBACK, code)
+                why = reason_text(packets.SUBACK, code)
                 text = f"the broker {self._options} refuses the subscription {asked}: {why}"
                 self.finish(End(text, fatal=True))
                 return
@@ -305,7 +301,7 @@ class Connection(asyncio.BufferedProtocol):
             counts.refused.pop(topic, None)
             return
         counts.negative_acks += 1
-        why = reason_text(PacketTypes.PUBACK, code)
+        why = reason_text(packets.PUBACK, code)
         if not topic:
             self._refuse_birth(why)
         elif topic not in counts.refused and len(counts.refused) < REFUSED_MAX:
@@ -326,6 +322,6 @@ class Connection(asyncio.BufferedProtocol):
         if code == _SESSION_TAKEN_OVER:
             self.finish(End(taken_over(self._identity.client_id), fatal=True, taken_over=True))
             return
-        why = reason_text(PacketTypes.DISCONNECT, code)
+        why = reason_text(packets.DISCONNECT, code)
         text = f"the broker {self._options} ends the connection: {why}"
         self.finish(End(text, fatal=code in _FATAL_DISCONNECTS, silent=not code))

@@ -15,7 +15,7 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, Self
+from typing import Final
 
 import psutil
 
@@ -47,10 +47,10 @@ class BrokerError(Exception):
     """The managed broker cannot run; the text says why, and what to do."""
 
 
-def find_mosquitto(path: str | None = None) -> str:
-    """Find the program on a search path (default: PATH and the usual daemon folders). Raises BrokerError."""
+def find_mosquitto() -> str:
+    """Find the program in PATH or in the usual folders of daemons. Raises BrokerError."""
     usual = os.pathsep.join((os.environ.get("PATH", os.defpath), *_PLACES))
-    found = shutil.which("mosquitto", path=usual if path is None else path)
+    found = shutil.which("mosquitto", path=usual)
     if found is None:
         raise BrokerError(
             "mosquitto is not installed; install it: apt-get install mosquitto, "
@@ -60,7 +60,7 @@ def find_mosquitto(path: str | None = None) -> str:
 
 
 class ManagedBroker:
-    """Runs Mosquitto while used as a context manager. Its files are in `directory`, which is made if needed.
+    """Runs Mosquitto from `start` until `stop`. Its files are in `directory`, which is made if needed.
 
     Started by root, it runs as the user mosquitto (if missing: nobody), if that user can reach the directory.
     """
@@ -68,7 +68,6 @@ class ManagedBroker:
     def __init__(self, directory: Path, configuration: MosquittoConfiguration) -> None:
         self.host = configuration.bind
         self.port = configuration.port
-        self.restarts = 0
         self.problem: str | None = "not started"
         """A description of the current problem, or None while the broker runs."""
         self._configuration = configuration
@@ -79,21 +78,6 @@ class ManagedBroker:
         self._settled = threading.Event()
         self._process: subprocess.Popen[bytes] | None = None
         self._thread = threading.Thread(target=self._watch, name="mosquitto", daemon=True)
-
-    def __enter__(self) -> Self:
-        """Start it."""
-        self.start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        """Stop it."""
-        self.stop()
-
-    @property
-    def pid(self) -> int | None:
-        """The process id of the running broker."""
-        process = self._process
-        return process.pid if process is not None and process.poll() is None else None
 
     @property
     def log_file(self) -> Path:
@@ -150,7 +134,6 @@ class ManagedBroker:
                 if self._stopping.is_set() or not self._settled.is_set():
                     return
                 _log.error("mosquitto is started again: %s", self.problem)
-                self.restarts += 1
                 self._stopping.wait(backoff.pause(time.monotonic() - began))
         finally:
             self._settled.set()
@@ -261,7 +244,7 @@ def _answers(host: str, port: int) -> bool:
     return True
 
 
-def _end(process: "subprocess.Popen[bytes]") -> None:
+def _end(process: subprocess.Popen[bytes]) -> None:
     """Repeat SIGTERM until it exits, because a signal is lost while Mosquitto starts. Kill it after `END_S`."""
     until = time.monotonic() + END_S
     while time.monotonic() < until:

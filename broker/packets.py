@@ -17,7 +17,11 @@ SUBSCRIBE, SUBACK, PINGREQ, PINGRESP, DISCONNECT = 0x82, 0x90, 0xC0, 0xD0, 0xE0
 REFUSED_FROM: Final = 0x80
 """Reason codes from this value upwards are refusals."""
 _CLEAN_START, _HAS_WILL, _HAS_PASSWORD, _HAS_USERNAME = 0x02, 0x04, 0x40, 0x80
+_QOS_1, _QOS_2 = 0x02, 0x04
 _SESSION_EXPIRY_INTERVAL, _RECEIVE_MAXIMUM = b"\x11", b"\x21"
+
+Packet = tuple[int, bytes]
+"""The first byte of a packet, which holds its type and flags, and its body."""
 
 
 def packet(head: int, *parts: bytes) -> bytes:
@@ -99,16 +103,53 @@ class Promises:
         )
 
 
+class Splitter:
+    """Splits the bytes of a connection into packets."""
+
+    def __init__(self) -> None:
+        self._rest = b""
+
+    def split(self, read: bytes) -> list[Packet]:
+        """The packets that are complete now. Raises ValueError. Keep it fast: it sees every packet of a flood."""
+        data, found = self._rest + read, []
+        begin, end = 0, len(data)
+        while begin + 2 <= end:
+            length, at = _read_length(data, begin + 1)
+            if not at or at + length > end:
+                break
+            found.append((data[begin], data[at : at + length]))
+            begin = at + length
+        self._rest = data[begin:]
+        return found
+
+
+def topic_in(body: bytes) -> bytes:
+    """The topic in the body of a PUBLISH."""
+    return body[2 : 2 + (body[0] << 8 | body[1])]
+
+
+def read_publish(head: int, body: bytes) -> tuple[str, int, bytes]:
+    """Topic, packet id (0 for QoS 0) and payload of a PUBLISH. Raises ValueError or LookupError."""
+    topic = topic_in(body)
+    at, packet_id = 2 + len(topic), 0
+    if head & _QOS_1:
+        at, packet_id = at + 2, body[at] << 8 | body[at + 1]
+    properties, at = _read_length(body, at)
+    if head & _QOS_2 or not at or at + properties > len(body):
+        raise ValueError(f"packet {head:#x}")
+    return topic.decode(), packet_id, body[at + properties :]
+
+
 def granted(suback: bytes) -> bytes:
     """The reason codes in the body of a SUBACK, one for each filter."""
-    properties, at = read_length(suback, 2)
+    properties, at = _read_length(suback, 2)
     return suback[at + properties :]
 
 
-def reason_text(packet_type: int, code: int) -> str:
-    """A reason code of a packet, such as `PacketTypes.CONNACK`, in words."""
+def reason_text(kind: int, code: int) -> str:
+    """A reason code of a packet, such as `CONNACK`, in words."""
     try:
-        return str(ReasonCode(packet_type, identifier=code))
+        return str(ReasonCode(kind >> 4, identifier=code))
     except KeyError:
         return f"reason code {code}"
 
@@ -133,7 +174,7 @@ def _length(number: int) -> bytes:
     return bytes(packed)
 
 
-def read_length(data: bytes, at: int) -> tuple[int, int]:
+def _read_length(data: bytes, at: int) -> tuple[int, int]:
     """Read a length of 1 to 4 bytes. Returns it and the next offset, or (0, 0) if cut off. Raises ValueError."""
     length, shift = data[at] & 0x7F, 7
     while data[at] > 0x7F:

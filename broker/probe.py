@@ -7,20 +7,20 @@ disconnect. So no subscriber receives it. (The standard lets a broker forward it
 import contextlib
 import socket
 import time
+from collections import deque
 from collections.abc import Sequence
 from typing import Final
-
-from paho.mqtt.packettypes import PacketTypes
 
 from broker import packets
 from broker.frames import TopicPrefix
 from broker.options import BrokerOptions
 from broker.packets import REFUSED_FROM, Promises, reason_text
+from broker.window import WINDOW
 from schemas.codec import Frame
 
 _LEAVE: Final = b"\0\5\x11" + bytes(4)
 """The body of DISCONNECT: a normal disconnect that ends the session now."""
-_WINDOW: Final = 10
+_READ_BYTES: Final = 64 * 1024
 
 
 class Probe(contextlib.AbstractContextManager["Probe"]):
@@ -36,6 +36,8 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
         self._options = options
         self._until = time.monotonic() + within_s
         self._prefix = TopicPrefix(options.topic_prefix)
+        self._splitter = packets.Splitter()
+        self._read: deque[packets.Packet] = deque()
         self._socket = socket.create_connection((options.host, options.port), timeout=self._left_s())
         try:
             if options.tls is not None:
@@ -65,7 +67,7 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
     @property
     def capacity(self) -> int:
         """How many topics one connection can test. 0 if the broker has no QoS 2."""
-        return min(self.promises.receive_maximum, _WINDOW) if self.promises.qos_max == 2 else 0
+        return min(self.promises.receive_maximum, WINDOW) if self.promises.qos_max == 2 else 0
 
     def may_subscribe(self, filters: Sequence[str]) -> dict[str, int]:
         """The reason code for a subscription to each filter. A code below 3 is the granted QoS."""
@@ -77,41 +79,33 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
     def _await_connack(self) -> Promises:
         body = self._await(packets.CONNACK)
         if len(body) < 3:
-            raise ConnectionError(f"the broker {self._options} does not speak MQTT 5")
+            raise self._error("does not speak MQTT 5")
         if body[1] >= REFUSED_FROM:
-            raise ConnectionError(
-                f"the broker {self._options} refuses: {reason_text(PacketTypes.CONNACK, body[1])}"
-            )
+            raise self._error(f"refuses: {reason_text(packets.CONNACK, body[1])}")
         try:
             return Promises.read(body[2:])
         except ValueError as error:
-            raise ConnectionError(f"the broker {self._options} says {error}") from error
+            raise self._error(f"says {error}") from error
 
     def _await(self, kind: int) -> bytes:
         """The body of the next packet of a kind; other packets are skipped."""
         while True:
-            first = self._read(1)[0]
-            size, shift = 0, 0
-            while (digit := self._read(1)[0]) & 0x80:
-                size |= (digit & 0x7F) << shift
-                shift += 7
-            body = self._read(size | digit << shift)
-            if first & 0xF0 == kind:
+            while not self._read:
+                self._receive()
+            head, body = self._read.popleft()
+            if head & 0xF0 == kind:
                 return body
-            if first == packets.DISCONNECT:
-                code = body[0] if body else 0
-                why = reason_text(PacketTypes.DISCONNECT, code)
-                raise ConnectionError(f"the broker {self._options} ends the connection: {why}")
+            if head == packets.DISCONNECT:
+                raise self._error(f"ends the connection: {reason_text(head, body[0] if body else 0)}")
 
-    def _read(self, size: int) -> bytes:
-        parts = b""
-        while len(parts) < size:
-            self._socket.settimeout(self._left_s())
-            part = self._socket.recv(size - len(parts))
-            if not part:
-                raise ConnectionError(f"the broker {self._options} closed the connection")
-            parts += part
-        return parts
+    def _receive(self) -> None:
+        self._socket.settimeout(self._left_s())
+        if not (data := self._socket.recv(_READ_BYTES)):
+            raise self._error("closed the connection")
+        try:
+            self._read += self._splitter.split(data)
+        except ValueError as error:
+            raise self._error("does not speak MQTT 5") from error
 
     def _send(self, packet: bytes) -> None:
         self._socket.settimeout(self._left_s())
@@ -120,8 +114,11 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
     def _left_s(self) -> float:
         left_s = self._until - time.monotonic()
         if left_s <= 0:
-            raise ConnectionError(f"the broker {self._options} does not answer in time")
+            raise self._error("does not answer in time")
         return left_s
+
+    def _error(self, what: str) -> ConnectionError:
+        return ConnectionError(f"the broker {self._options} {what}")
 
 
 def ask_to_publish(

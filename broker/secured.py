@@ -12,9 +12,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from broker.access import GUESTS, Person, Principal, acl_text, guests_text
-from broker.certificates import BROKER, CA_FILE, GUESTS_FILE, CertificateError, issued_in
+from broker.certificates import BROKER, CA_FILE, GUESTS_FILE, CertificateError, give, issued_in, put
 from broker.configuration import CONNECTIONS_MAX, MosquittoConfiguration, ServerTls
-from broker.files import give, put
 from broker.mosquitto import account_for
 from schemas.topics import RESERVED, reserved_text
 

@@ -8,7 +8,6 @@ from typing import Final
 
 _log = logging.getLogger(__name__)
 
-
 _ALERTS: Final = {
     "ALERT_UNKNOWN_CA": "it does not trust the authority of our certificate",
     "ALERT_CERTIFICATE_EXPIRED": "our certificate has expired, or its clock is wrong",
@@ -36,10 +35,7 @@ def ask_why(host: str, port: int, context: ssl.SSLContext, within_s: float) -> O
     often lost. So we repeat the handshake and send nothing.
     """
     try:
-        with (
-            socket.create_connection((host, port), within_s) as plain,
-            context.wrap_socket(plain, server_hostname=host) as secured,
-        ):
+        with _handshake(host, port, context, within_s) as secured:
             secured.recv(1)
     except OSError as error:
         return error
@@ -49,13 +45,15 @@ def ask_why(host: str, port: int, context: ssl.SSLContext, within_s: float) -> O
 def server_valid_until(host: str, port: int, context: ssl.SSLContext, within_s: float) -> datetime | None:
     """When (UTC) a server's certificate expires. None if the server does not answer or is not trusted."""
     try:
-        with (
-            socket.create_connection((host, port), within_s) as plain,
-            context.wrap_socket(plain, server_hostname=host) as secured,
-        ):
+        with _handshake(host, port, context, within_s) as secured:
             certificate = secured.getpeercert() or {}
     except OSError as error:
         _log.debug("%s:%d cannot be asked for its certificate: %s", host, port, error)
         return None
     until = ssl.cert_time_to_seconds(str(certificate["notAfter"]))
     return datetime.fromtimestamp(until, UTC)
+
+
+def _handshake(host: str, port: int, context: ssl.SSLContext, within_s: float) -> ssl.SSLSocket:
+    with socket.create_connection((host, port), within_s) as plain:  # the secured socket takes its file over
+        return context.wrap_socket(plain, server_hostname=host)

@@ -58,7 +58,8 @@ class SendQueue:
         self._append(frame)
         dropped = 0
         while len(self._queue) > self._frames_max or self._queued_bytes > self._bytes_max:
-            self._drop_oldest()
+            of_qos0 = (position for position, each in enumerate(self._queue) if not each.qos)
+            self._remove(next(of_qos0) if self._queued_qos0 else 0)
             dropped += 1
         return dropped
 
@@ -66,7 +67,7 @@ class SendQueue:
         """The next frame and its packet id (0 for QoS 0). None if the queue is empty or the window is full."""
         if not self._queue or (self._queue[0].qos and len(self._in_flight) >= self._window):
             return None
-        frame = self._pop()
+        frame = self._remove()
         return frame, self._sent(frame) if frame.qos else 0
 
     def sent_besides(self) -> int:
@@ -124,19 +125,9 @@ class SendQueue:
         self._queued_bytes += len(frame.payload)
         self._queued_qos0 += not frame.qos
 
-    def _pop(self) -> Frame:
-        frame = self._queue.popleft()
-        self._forget(frame)
-        return frame
-
-    def _drop_oldest(self) -> None:
-        if not self._queued_qos0:
-            self._pop()
-            return
-        position = next(index for index, frame in enumerate(self._queue) if not frame.qos)
-        self._forget(self._queue[position])
+    def _remove(self, position: int = 0) -> Frame:
+        frame = self._queue[position]
         del self._queue[position]
-
-    def _forget(self, frame: Frame) -> None:
         self._queued_bytes -= len(frame.payload)
         self._queued_qos0 -= not frame.qos
+        return frame

@@ -7,10 +7,9 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from broker.bus import Connected, Delivery
+from broker.bus import Connected, Delivery, Inbox
 from broker.client import MqttBus
 from broker.ejabberd import ejabberd_text
-from broker.inbox import Inbox
 from broker.options import BrokerOptions
 from broker.probe import Probe
 from components.tools.cli.doctor.broker import judge

@@ -17,10 +17,10 @@ import pytest
 from broker import mosquitto
 from broker.bus import Identity, Subscription
 from broker.configuration import MosquittoConfiguration, ServerTls
-from broker.mosquitto import BrokerError, ManagedBroker, find_mosquitto
+from broker.mosquitto import BrokerError, find_mosquitto
 from schemas.codec import MESSAGE_BYTES_MAX, Frame
 from tests.broker.started import Started
-from tests.fixtures.broker import RunningBroker, free_port, has_mosquitto, running_broker
+from tests.fixtures.broker import RunningBroker, WatchedBroker, free_port, has_mosquitto, running_broker
 from tests.requirements import require
 
 WAIT_S = 20.0
@@ -82,9 +82,9 @@ def fill(disk: Path) -> None:
 
 
 @pytest.fixture
-def managed(tmp_path: Path) -> Iterator[ManagedBroker]:
+def managed(tmp_path: Path) -> Iterator[WatchedBroker]:
     require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
-    with ManagedBroker(tmp_path / "broker", MosquittoConfiguration(port=free_port())) as broker:
+    with WatchedBroker(tmp_path / "broker", MosquittoConfiguration(port=free_port())) as broker:
         yield broker
 
 
@@ -138,21 +138,25 @@ class TestStarting:
         require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
         with socket.create_server(("127.0.0.1", 0)) as other:
             port = other.getsockname()[1]
-            broker = ManagedBroker(tmp_path, MosquittoConfiguration(port=port))
+            broker = WatchedBroker(tmp_path, MosquittoConfiguration(port=port))
             with pytest.raises(
                 BrokerError, match=f"port {port} on 127.0.0.1 is taken by another process"
             ) as raised:
                 broker.start()
         assert "systemctl disable --now mosquitto" in str(raised.value)
 
-    def test_a_missing_program_is_named_with_what_to_do(self, tmp_path: Path) -> None:
+    def test_a_missing_program_is_named_with_what_to_do(
+        self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setenv("PATH", str(tmp_path))
+        monkeypatch.setattr(mosquitto, "_PLACES", ())
         with pytest.raises(BrokerError, match="apt-get install mosquitto"):
-            find_mosquitto(str(tmp_path))
+            find_mosquitto()
 
     def test_what_mosquitto_says_against_its_configuration_is_passed_on(self, tmp_path: Path) -> None:
         require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
         configuration = MosquittoConfiguration(port=free_port(), extra=("no_such_option 1",))
-        broker = ManagedBroker(tmp_path / "broker", configuration)
+        broker = WatchedBroker(tmp_path / "broker", configuration)
         with pytest.raises(BrokerError, match=r"exit code [\s\S]*no_such_option"):
             broker.start()
         assert broker.pid is None
@@ -164,7 +168,7 @@ class TestStarting:
         assert broker.directory.joinpath("data", "mosquitto.db").exists()
 
     def test_where_that_user_cannot_go_it_runs_as_root_rather_than_not_at_all(
-        self, managed: ManagedBroker
+        self, managed: WatchedBroker
     ) -> None:
         require(os.geteuid() == 0, "root")  # pytest's own directories are closed to others
         assert managed.pid is not None
@@ -176,20 +180,22 @@ class TestStarting:
             home = place.directory / "home"
             home.mkdir()
             shutil.chown(home, "nobody", "nogroup")
-            shown = run_as_nobody(START + "print(Path(f'/proc/{broker.pid}').owner())\nbroker.stop()", home)
+            shown = run_as_nobody(
+                START + "print(Path(f'/proc/{broker._process.pid}').owner())\nbroker.stop()", home
+            )
             assert (shown.stdout, shown.stderr) == ("nobody\n", "")
 
 
 class TestLiving:
-    def test_a_killed_broker_is_started_again_on_its_port(self, managed: ManagedBroker) -> None:
+    def test_a_killed_broker_is_started_again_on_its_port(self, managed: WatchedBroker) -> None:
         first = managed.pid
         assert first is not None
         os.kill(first, signal.SIGKILL)
-        wait(lambda: managed.restarts == 1 and managed.problem is None)
+        wait(lambda: managed.pid not in (None, first) and managed.problem is None)
         assert managed.pid not in (None, first)
         socket.create_connection((managed.host, managed.port)).close()
 
-    def test_it_ends_in_order_and_its_port_is_free_again(self, managed: ManagedBroker) -> None:
+    def test_it_ends_in_order_and_its_port_is_free_again(self, managed: WatchedBroker) -> None:
         pid = managed.pid
         assert pid is not None
         managed.stop()
@@ -198,7 +204,7 @@ class TestLiving:
         socket.create_server((managed.host, managed.port)).close()
         managed.stop()  # twice does no harm
 
-    def test_one_that_hangs_is_killed(self, managed: ManagedBroker, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_one_that_hangs_is_killed(self, managed: WatchedBroker, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(mosquitto, "END_S", 0.1)
         pid = managed.pid
         assert pid is not None
@@ -207,7 +213,7 @@ class TestLiving:
         assert not runs(pid)
 
     def test_a_log_that_grew_is_moved_aside_while_it_is_written(
-        self, managed: ManagedBroker, monkeypatch: pytest.MonkeyPatch
+        self, managed: WatchedBroker, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setattr(mosquitto, "LOG_BYTES_MAX", 1)
         managed._trim_log()
@@ -220,7 +226,7 @@ class TestLiving:
         self, tiny_disk: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setattr(mosquitto, "LOG_CHECK_S", 0.05)
-        with ManagedBroker(tiny_disk / "broker", MosquittoConfiguration(port=free_port())) as managed:
+        with WatchedBroker(tiny_disk / "broker", MosquittoConfiguration(port=free_port())) as managed:
             first = managed.pid
             fill(tiny_disk)
             monkeypatch.setattr(mosquitto, "LOG_BYTES_MAX", 1)
@@ -228,7 +234,7 @@ class TestLiving:
             assert managed.pid == first
             assert first is not None
             os.kill(first, signal.SIGKILL)
-            wait(lambda: managed.restarts >= 1 and managed.pid not in (None, first))
+            wait(lambda: managed.pid not in (None, first))
             wait(lambda: managed.problem is None)
 
     def test_what_it_saved_and_cannot_read_again_is_set_aside(self, tmp_path: Path) -> None:
@@ -236,11 +242,11 @@ class TestLiving:
         saved = tmp_path / "data" / "mosquitto.db"
         saved.parent.mkdir()
         saved.write_bytes(b"no store of messages")
-        with ManagedBroker(tmp_path, MosquittoConfiguration(port=free_port())) as managed:
+        with WatchedBroker(tmp_path, MosquittoConfiguration(port=free_port())) as managed:
             assert managed.problem is None
         assert saved.with_suffix(".unusable").read_bytes() == b"no store of messages"
 
-    def test_it_is_started_again_as_soon_as_that_is_possible(self, managed: ManagedBroker) -> None:
+    def test_it_is_started_again_as_soon_as_that_is_possible(self, managed: WatchedBroker) -> None:
         place, pid = managed.log_file.parent, managed.pid
         assert pid is not None
         away = place.rename(place.with_name("away"))
@@ -254,7 +260,7 @@ class TestLiving:
     def test_it_goes_when_the_process_that_started_it_goes(self, death: signal.Signals) -> None:
         require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
         with running_broker() as place:
-            script = f"import time\n{START}print(broker.pid, flush=True)\ntime.sleep(60)"
+            script = f"import time\n{START}print(broker._process.pid, flush=True)\ntime.sleep(60)"
             command = [sys.executable, "-c", script, str(place.directory / "inner"), str(free_port())]
             with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as parent:
                 assert parent.stdout is not None

@@ -4,7 +4,8 @@ import random
 
 import pytest
 
-from broker.thinning import PER_SENDER, PER_TOPIC, Message, Packet, Sieve, Thinned
+from broker.packets import PUBLISH, Packet, Splitter, read_publish
+from broker.thinning import PER_SENDER, PER_TOPIC, Sieve, Thinned
 
 
 def packet(topic: str, payload: bytes, head: int = 0x30) -> bytes:
@@ -18,7 +19,7 @@ def packet(topic: str, payload: bytes, head: int = 0x30) -> bytes:
             return bytes([head]) + length + body
 
 
-PONG = Packet(0xD0, b"")
+PONG = (0xD0, b"")
 
 
 class Reader:
@@ -28,14 +29,17 @@ class Reader:
         self.thinned = Thinned()
         self.messages: list[tuple[str, bytes]] = []
         self.others: list[Packet] = []
+        self._splitter = Splitter()
         self._sieve = Sieve(self.thinned)
 
     def read(self, data: bytes, *, more_waits: bool = False) -> None:
-        for each in self._sieve.sift(data, more_waits=more_waits):
-            if isinstance(each, Message):
-                self.messages.append((each.topic.decode(), each.payload))
+        read = self._splitter.split(data)
+        for head, body in self._sieve.sift(read) if more_waits else read:
+            if head & 0xF0 == PUBLISH:
+                topic, _, payload = read_publish(head, body)
+                self.messages.append((topic, payload))
             else:
-                self.others.append(each)
+                self.others.append((head, body))
 
 
 def test_the_newest_of_each_topic_come_through_and_what_is_no_live_qos_0_all_of_it() -> None:
@@ -80,8 +84,10 @@ def test_properties_are_no_payload_and_what_is_no_message_is_none() -> None:
         reader.read(b"\x30" + length + body)
     assert reader.messages == [("t/x", b"said")] * 3
     for broken in (b"\x30\3\0\x09A", b"\x30\0", b"\x30\6" + topic + b"\7"):
-        reader.read(broken)
-        assert reader.others.pop() == Packet(0x30, broken[2:])
+        with pytest.raises((ValueError, LookupError)):
+            reader.read(broken)
+    with pytest.raises(ValueError, match="packet 0x34"):
+        reader.read(packet("t/x", b"of QoS 2", 0x34))
     with pytest.raises(ValueError, match="more than four bytes"):
         reader.read(b"\x30" + b"\xff" * 5)
 
@@ -97,3 +103,10 @@ def test_wherever_reads_are_cut_only_whole_packets_come_and_none_is_lost() -> No
         data = data[size:]
     assert reader.messages == [each for each in said for _ in range(2)]
     assert reader.others == [PONG] * 600
+
+
+def test_topics_of_two_levels_that_differ_in_the_last_letter_are_different_senders() -> None:
+    reader = Reader()
+    topics = [f"perf/x{letter}" for letter in "abcdefghijklmnopqrstuvwxyz"]
+    reader.read(b"".join(packet(topic, b"") * PER_TOPIC for topic in topics), more_waits=True)
+    assert len(reader.messages) == len(topics) * PER_TOPIC > PER_SENDER

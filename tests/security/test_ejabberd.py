@@ -7,10 +7,9 @@ from paho.mqtt.client import Client, MQTTv5
 from paho.mqtt.enums import CallbackAPIVersion
 
 from broker.access import Principal
-from broker.bus import Disconnected, Identity
+from broker.bus import Disconnected, Identity, Inbox
 from broker.client import MqttBus
 from broker.ejabberd import ejabberd_text
-from broker.inbox import Inbox
 from broker.options import BrokerOptions, TlsFiles
 from tests.fixtures.ejabberd import Locked, locked_ejabberd
 from tests.security.secured import until

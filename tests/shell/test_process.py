@@ -8,8 +8,7 @@ from contextlib import closing, contextmanager
 
 import pytest
 
-from broker.bus import BusEvent, Delivery, Identity, Subscription
-from broker.inbox import Inbox
+from broker.bus import BusEvent, Delivery, Identity, Inbox, Subscription
 from broker.memory import MemoryBroker, MemoryBus
 from components.common.component import Component, Instant, Output
 from components.common.shell.run import ALLOCATIONS_PER_COLLECTION, END_WITHIN_S, Process

@@ -9,9 +9,8 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import Final, Self
 
-from broker.bus import BusEvent, Connected, Delivery, Disconnected, Identity, Subscription
+from broker.bus import BusEvent, Connected, Delivery, Disconnected, Identity, Inbox, Subscription
 from broker.client import MqttBus
-from broker.inbox import Inbox
 from components.common.broker_settings import BrokerSettings
 from components.common.by_hand import OpenActions
 from components.common.presence import away

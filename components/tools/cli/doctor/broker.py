@@ -6,10 +6,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from broker.bus import Connected, Disconnected, Identity
+from broker.bus import Connected, Disconnected, Identity, Inbox
 from broker.client import MqttBus
 from broker.configuration import PACKET_MAX
-from broker.inbox import Inbox
 from broker.mosquitto import BrokerError, find_mosquitto
 from broker.options import BrokerOptions
 from broker.packets import Promises
