@@ -6,6 +6,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 from functools import cache
+from graphlib import TopologicalSorter
 from pathlib import Path
 
 import pytest
@@ -22,6 +23,8 @@ PARTS = {role.value for role in Role if role is not Role.CLI} & {
     path.name for folder in ("", "tools") for path in (ROOT / "components" / folder).iterdir() if path.is_dir()
 }
 """The components proper; what else lies in components/ is common to them, or puts them together."""
+
+TOOLS = "components.tools"
 
 ASSEMBLY = "components.tools.cli"
 """The one place that knows all components: it puts them together."""
@@ -94,6 +97,21 @@ def test_imports_go_one_way() -> None:
         return imported not in ours or imported == layer or imported in LOWER_LAYERS[layer]
 
     assert strays(allowed) == []
+
+
+def test_no_modules_import_each_other_in_a_circle() -> None:
+    """Imports in functions and under TYPE_CHECKING count, too."""
+    modules = {module_of(path): path for path in CODE}
+    needs = {
+        module: {name if name in modules else name.rpartition(".")[0] for name in imports(path)} - {module}
+        for module, path in modules.items()
+    }
+    assert "broker.bus" in needs["broker.client"], "imports are found at all"
+    TopologicalSorter(needs).prepare()  # raises CycleError, which names the circle
+
+
+def test_what_components_share_knows_no_tool() -> None:
+    assert strays(lambda module, name: not (within(module, "components.common") and within(name, TOOLS))) == []
 
 
 def test_components_speak_through_messages_and_do_not_know_each_other() -> None:

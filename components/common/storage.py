@@ -61,7 +61,11 @@ class Database:
             if path is not None:
                 path.parent.mkdir(parents=True, exist_ok=True)
                 self._own(path)
-            self._connection = self._open_or_begin_anew()
+            try:
+                self._connection = self._open()
+            except _UnusableError as reason:
+                self._set_aside(str(reason))
+                self._connection = self._open()
             self._files.callback(self._connection.close)
             self._wal = None if path is None else self._descriptor(f"{path}-wal")
         except (sqlite3.Error, OSError) as error:
@@ -82,14 +86,8 @@ class Database:
             self.close()
             raise StorageError(f"{path}: another process uses it; stop that one first") from None
 
-    def _open_or_begin_anew(self) -> sqlite3.Connection:
-        try:
-            return self._open()
-        except _UnusableError as reason:
-            self._set_aside(str(reason))
-            return self._open()
-
     def _open(self) -> sqlite3.Connection:
+        """Raises _UnusableError, sqlite3.Error or OSError."""
         if self.path is not None:
             _keep_private(self.path)
         connection = sqlite3.connect(
@@ -100,13 +98,10 @@ class Database:
             connection.execute("PRAGMA synchronous = NORMAL")
             _check(connection)
             self._migrate(connection)
-        except sqlite3.DatabaseError as error:
+        except (sqlite3.DatabaseError, _UnusableError) as error:
             connection.close()
-            if isinstance(error, sqlite3.OperationalError) and not _says_corrupt(error):
-                raise
-            raise _UnusableError(f"it is corrupt: {error}") from error
-        except _UnusableError:
-            connection.close()
+            if _says_corrupt(error):
+                raise _UnusableError(f"it is corrupt: {error}") from error
             raise
         return connection
 
@@ -138,14 +133,10 @@ class Database:
         try:
             changes = self._connection.total_changes
             self._connection.execute("BEGIN IMMEDIATE")
-            yield self._connection
-            self._connection.execute("COMMIT")
-        except BaseException as error:
-            with contextlib.suppress(sqlite3.Error):  # SQLite may have rolled back by itself already
-                self._connection.execute("ROLLBACK")
-            if isinstance(error, sqlite3.Error):
-                raise self._failed(f"{self.path}: {error}; free space, or make it writable") from error
-            raise
+            with self._connection:  # commits, or rolls back after any exception
+                yield self._connection
+        except sqlite3.Error as error:
+            raise self._failed(f"{self.path}: {error}; free space, or make it writable") from error
         self.unsynced = True
         if self._connection.total_changes > changes:  # a transaction without changes succeeds on a full disk, too
             self.problem = None
@@ -208,5 +199,7 @@ def _check(connection: sqlite3.Connection) -> None:
         raise _UnusableError("it is corrupt")
 
 
-def _says_corrupt(error: sqlite3.Error) -> bool:
-    return any(word in str(error) for word in ("malformed", "not a database", "corrupt"))
+def _says_corrupt(error: Exception) -> bool:
+    if isinstance(error, sqlite3.OperationalError):
+        return any(word in str(error) for word in ("malformed", "not a database", "corrupt"))
+    return isinstance(error, sqlite3.DatabaseError)

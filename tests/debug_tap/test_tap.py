@@ -153,11 +153,10 @@ def test_a_fast_topic_is_limited_and_the_rest_is_counted() -> None:
     outputs = [say(tap, ACTION, {"n": n}) for n in range(100)]
 
     assert sum(map(len, outputs)) == PER_TOPIC_PER_S
-    assert tap.limited == 100 - PER_TOPIC_PER_S
     assert len(say(tap, "scaling/status", {"n": 1})) == 1, "other topics are shown all the same"
     assert len(say(tap, ACTION, {"n": 101}, now=1.0)) == 1
     (family,) = tap.samples()
-    assert family.samples[0].value == tap.limited
+    assert family.samples[0].value == 100 - PER_TOPIC_PER_S
 
 
 def test_a_fast_retained_topic_ends_with_its_newest_value() -> None:

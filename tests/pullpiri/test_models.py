@@ -6,8 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from components.common.pullpiri.models import Described, read_models
-from components.common.pullpiri.places import ModelError
+from components.common.pullpiri.models import Described, ModelError, read_models
 from tests.pullpiri.garage import NAVIGATION, POD, model
 
 

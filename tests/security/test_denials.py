@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 
 from broker.secured import owner_of, secured_broker
-from components.common.shell import denials, shell
+from components.common.shell import shell
+from components.common.shell import status as own_status
 from components.node_agent.store import machine_id
 from components.tools.cli.connection import Session
 from components.tools.cli.control import forget_node, release
@@ -106,7 +107,7 @@ def test_a_component_that_may_not_even_say_who_it_is_ends_with_the_reason(
 def test_a_broker_that_withholds_messages_is_noticed_although_it_grants_the_subscription(
     broker: Secured, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(denials, "ECHO_WITHIN_S", 0.5)
+    monkeypatch.setattr(own_status, "WITHHELD_S", 0.5)
     change_rules(broker, "topic read component/+/+")
     with running(Role.NODE_AGENT, settings_for(broker, tmp_path)) as agent:
         until(lambda: any("withholds component/node_agent/a" in text for text in agent.problems()), "unhealthy")
@@ -116,7 +117,7 @@ def test_a_broker_that_withholds_messages_is_noticed_although_it_grants_the_subs
 def test_nothing_is_denied_a_component_with_the_rules_as_they_are_made(
     broker: Secured, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(denials, "ECHO_WITHIN_S", 0.5)
+    monkeypatch.setattr(own_status, "WITHHELD_S", 0.5)
     caplog.set_level(logging.WARNING)
     settings = settings_for(broker, tmp_path)
     with (

@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.common.shell.deadletters import BURST
+from components.common.shell.dispatch import BURST
 from schemas.operations import DeadLetter
 from schemas.topics import TOPICS, Topic
 from tests.shell.bench import Bench

@@ -2,8 +2,7 @@
 
 from broker.bus import Delivery
 from broker.thinning import PER_TOPIC, TOPICS_MAX
-from components.common.shell.fair import CROWDED, PER_SENDER, FairQueue
-from components.common.shell.noise import LOOK_S, Noise
+from components.common.shell.fair import CROWDED, LOOK_S, PER_SENDER, FairQueue, Noise
 from tests.shell.doubles import delivery
 
 

@@ -19,23 +19,25 @@ from broker.access import Principal
 from broker.certificates import BenchAuthority
 from components.common.shell.counters import CertificateCollector, new_registry
 from components.common.shell.http import CONNECTIONS_MAX, HealthServer, PortTakenError
+from components.common.shell.shell import Shell
+from schemas.topics import Role
+from tests.shell.doubles import Probe, RecordingBus
 
 
-class Numbers:
-    """A component as far as its numbers go."""
+class Numbers(Shell):
+    """A shell that is not started, with given numbers."""
+
+    up = True
+    problem: str | None = None
 
     def __init__(self, role: str, *, up: bool = True, problem: str | None = None) -> None:
-        self.role = role
-        self.up = up
-        self.problem = problem
-        self.totals = {
-            "piriscale_messages": {"in": 3, "out": 2},
-            "piriscale_messages_rejected": {"invalid": 1},
-            "piriscale_messages_dropped": {"in": 5, "out": 6},
-            "piriscale_messages_thinned": {"metrics/n/app/x": 10, "": 11},
-            "piriscale_broker_reconnects": {"": 7},
-            "piriscale_publishes_refused": {"": 8},
-        }
+        super().__init__(lambda _post: Probe(Role(role)), RecordingBus)
+        self.up, self.problem = up, problem
+        own, bus = self.counters, self.bus.counts
+        own.received, own.sent, own.rejected["invalid"] = 3, 2, 1
+        own.posts_dropped, own.dead_letters_withheld, bus.dropped_out = 5, 2, 4
+        bus.connections, bus.negative_acks = 8, 8
+        bus.thinned.note("metrics/n/app/x")
 
     def samples(self) -> list[Metric]:
         family = GaugeMetricFamily("piriscale_own", "Own", labels=("of",))
@@ -82,6 +84,7 @@ def test_what_a_shell_counts_is_served() -> None:
         ("piriscale_messages_rejected_total", "resource_manager", "invalid"): 1,
         ("piriscale_messages_dropped_total", "resource_manager", "in"): 5,
         ("piriscale_messages_dropped_total", "resource_manager", "out"): 6,
+        ("piriscale_messages_thinned_total", "resource_manager", "metrics/n/app/x"): 1,
         ("piriscale_broker_reconnects_total", "resource_manager"): 7,
         ("piriscale_publishes_refused_total", "resource_manager"): 8,
         ("piriscale_component_up", "resource_manager"): 1,
@@ -129,7 +132,7 @@ def test_a_port_that_is_taken_is_refused_with_what_to_do() -> None:
 def test_it_listens_where_it_is_told_and_on_loopback_alone_by_default() -> None:
     for told, address in ({}, "127.0.0.1"), ({"host": "0.0.0.0"}, "0.0.0.0"):  # noqa: S104 - a test of just that
         server = HealthServer(0, new_registry([]), list, **told)
-        assert server.address == (address, server.port)
+        assert server.server_address == (address, server.port)
         server.stop()
 
 

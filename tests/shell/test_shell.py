@@ -7,8 +7,9 @@ import pytest
 
 from broker.bus import Connected, Delivery, Disconnected, Subscription
 from components.common.component import Call, CallFailed, Instant, Output
-from components.common.shell import denials, shell
-from components.common.shell.identity import client_id_of
+from components.common.shell import shell
+from components.common.shell import status as own_status
+from components.common.shell.status import client_id_of
 from schemas.codec import Frame, decode
 from schemas.enums import ConnectionState
 from schemas.operations import ComponentStatus
@@ -271,7 +272,7 @@ def test_health_follows_the_connection_and_the_component() -> None:
 
 def test_its_own_words_may_come_back_before_it_hears_that_it_is_connected(monkeypatch: pytest.MonkeyPatch) -> None:
     """The broker sends both at once; only silence on a whole connection tells that it may not read."""
-    monkeypatch.setattr(denials, "ECHO_WITHIN_S", 0.0)
+    monkeypatch.setattr(own_status, "WITHHELD_S", 0.0)
     with running(Probe()) as stage:
         birth = stage.bus.identity.birth
         assert birth is not None

@@ -79,7 +79,6 @@ def _prepare() -> None:
     """Have nothing random or of this machine, each frame read once for all, and times that fit a history."""
     numbers = itertools.count(1)  # ids of messages are part of a history
     _replace(outbox, os=SimpleNamespace(urandom=lambda _size: bytes.fromhex(f"{next(numbers):032d}")))
-    _replace(outbox, Happened=lambda _log: SimpleNamespace(sent=lambda *_: None))  # nobody reads the log
     _replace(dispatch, _decode=once, about=lambda **_: _NO_CONTEXT)
     _replace(status, version=lambda: "simulated")
     _replace(drift, AGAIN_WITHIN_S=CONTEST_S[0], QUIET_S=CONTEST_S[1])

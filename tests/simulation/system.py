@@ -15,7 +15,7 @@ from components.common.settings import (
     ResourceManagerSettings,
     Settings,
 )
-from components.common.shell.identity import client_id_of
+from components.common.shell.status import client_id_of
 from components.common.storage import Database
 from components.node_agent.agent import NodeAgent
 from components.node_agent.runtime import ContainersChanged

@@ -1,95 +1,84 @@
-"""What a shell counts, and how Prometheus reads it."""
+"""The metrics of all components of a process, for Prometheus.
+
+prometheus_client is imported only when it is needed, so an agent that serves no metrics saves its memory.
+"""
 
 import contextlib
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Final
 
+from components.common.shell.shell import Shell
 from schemas.operations import RejectReason
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry, Metric
     from prometheus_client.registry import Collector
 
-REJECTED: Final = (*RejectReason, "bad_request", "unsendable")
+_REJECTED: Final = (*RejectReason, "bad_request", "unsendable")
 
-_TOTALS: Final = {
-    "piriscale_messages": ("Messages taken from and given to the bus", "direction"),
-    "piriscale_messages_rejected": ("Messages that could not be used or sent", "reason"),
-    "piriscale_messages_dropped": ("Messages lost because a bounded queue was full", "direction"),
+_TOTALS: Final[dict[str, tuple[str, str, Callable[[Shell], Mapping[str, int]]]]] = {
+    "piriscale_messages": (
+        "Messages taken from and given to the bus",
+        "direction",
+        lambda shell: {"in": shell.counters.received, "out": shell.counters.sent},
+    ),
+    "piriscale_messages_rejected": (
+        "Messages that could not be used or sent",
+        "reason",
+        lambda shell: {reason: shell.counters.rejected[reason] for reason in _REJECTED},
+    ),
+    "piriscale_messages_dropped": (
+        "Messages lost because a bounded queue was full",
+        "direction",
+        lambda shell: {
+            "in": shell.counters.posts_dropped,
+            "out": shell.bus.counts.dropped_out + shell.counters.dead_letters_withheld,
+        },
+    ),
     "piriscale_messages_thinned": (
         "Metrics left out so that other senders get their turn, by the noisiest topics",
         "topic",
+        lambda shell: shell.noise.named,
     ),
-    "piriscale_broker_reconnects": ("Connections to the broker after the first", ""),
-    "piriscale_publishes_refused": ("Publications that the broker acknowledged with an error", ""),
+    "piriscale_broker_reconnects": (
+        "Connections to the broker after the first",
+        "",
+        lambda shell: {"": shell.bus.counts.reconnects},
+    ),
+    "piriscale_publishes_refused": (
+        "Publications that the broker acknowledged with an error",
+        "",
+        lambda shell: {"": shell.bus.counts.negative_acks},
+    ),
 }
-"""Text of each counter, and the name of its label beside the component, if it has one."""
-
-
-@dataclass
-class Counters:
-    """Numbers of one component; all only ever grow."""
-
-    received: int = 0
-    sent: int = 0
-    rejected: Counter[str] = field(default_factory=Counter)
-    """By reason: those of dead letters, and `bad_request`, `unsendable`."""
-    dead_letters_withheld: int = 0
-    """Not published, because there were too many."""
-
-
-class Counted(Protocol):
-    """A component in its shell, as far as its numbers go."""
-
-    @property
-    def role(self) -> str:
-        """Role of the component."""
-
-    @property
-    def up(self) -> bool:
-        """Whether the component runs and is connected."""
-
-    @property
-    def problem(self) -> str | None:
-        """What is wrong, in words; None when all is well."""
-
-    @property
-    def totals(self) -> Mapping[str, Mapping[str, int]]:
-        """Each counter of `_TOTALS`, by the value of its label."""
-
-    def samples(self) -> "Iterable[Metric]":
-        """Its own metric families."""
+"""Each counter's text, its label besides the component (if it has one), and its values by that label."""
 
 
 class ShellCollector:
     """A Prometheus collector over all components of this process."""
 
-    def __init__(self, shells: Iterable[Counted]) -> None:
+    def __init__(self, shells: Iterable[Shell]) -> None:
         self._shells = shells
 
     def collect(self) -> "Iterator[Metric]":
         """All families, each name once: two components of a process may offer the same family."""
-        from components.common import metrics
+        from components.common.metrics import gauges, totals
 
         shells = tuple(self._shells)
-        totals = [(shell.role, shell.totals) for shell in shells]
-        for name, (text, label) in _TOTALS.items():
+        for name, (text, label, read) in _TOTALS.items():
             sums: Counter[tuple[str, ...]] = Counter()
-            for role, told in totals:
-                for value, count in told[name].items():
-                    sums[(role, value) if label else (role,)] += count
-            yield metrics.totals(name, text, ("component", label) if label else ("component",), sums.items())
+            for shell in shells:
+                for value, count in read(shell).items():
+                    sums[(shell.role, value) if label else (shell.role,)] += count
+            yield totals(name, text, ("component", label) if label else ("component",), sums.items())
         roles = {(one.role,): [shell for shell in shells if shell.role == one.role] for one in shells}
         up = ((role, all(shell.up for shell in members)) for role, members in roles.items())
-        yield metrics.gauges(
-            "piriscale_component_up", "1 while the component runs and is connected", ["component"], up
-        )
+        yield gauges("piriscale_component_up", "1 while the component runs and is connected", ["component"], up)
         healthy = ((role, all(shell.problem is None for shell in members)) for role, members in roles.items())
         text = "1 while nothing is wrong; /healthz has the words"
-        yield metrics.gauges("piriscale_component_healthy", text, ["component"], healthy)
+        yield gauges("piriscale_component_healthy", text, ["component"], healthy)
         own: dict[str, Metric] = {}
         for family in (family for shell in shells for family in shell.samples()):
             own.setdefault(family.name, family)
@@ -102,11 +91,11 @@ class CertificateCollector:
     """A Prometheus collector over the certificates with which the components of this process connect."""
 
     def __init__(self, certificates: Mapping[str, Path]) -> None:
-        """`certificates`: the files by component; it may change, and so may the files."""
+        """`certificates` has the file of each component. The map and the files may change later."""
         self._certificates = certificates
 
     def collect(self) -> "Iterator[Metric]":
-        """One family; without a sample where there is no certificate that can be read."""
+        """One family. A component whose certificate cannot be read has no sample."""
         from prometheus_client.core import GaugeMetricFamily
 
         from broker.certificates import CertificateError, read_certificate
@@ -122,7 +111,7 @@ class CertificateCollector:
         yield family
 
 
-def new_registry(shells: Iterable[Counted], *others: "Collector") -> "CollectorRegistry":
+def new_registry(shells: Iterable[Shell], *others: "Collector") -> "CollectorRegistry":
     """A separate registry with the metrics of the components, the process, and the `others`."""
     from prometheus_client import CollectorRegistry, ProcessCollector
 

@@ -1,7 +1,7 @@
 """What happens to one incoming item: decode, handle, publish, acknowledge. No threads here.
 
-Rules: an acknowledgement comes after the effect is committed, and always comes; what cannot be used or keeps
-failing goes to the dead letters and stops nobody.
+Every message is acknowledged, but only after its effect is committed. A message that is unusable or keeps failing
+is reported in a dead letter, and blocks no other message.
 """
 
 import logging
@@ -11,18 +11,15 @@ from typing import Final
 
 from broker.bus import Bus, Connected, Delivery
 from components.common.component import Call, Clock, Component, Instant, Output
-from components.common.shell.counters import Counters
-from components.common.shell.deadletters import DeadLetters
-from components.common.shell.identity import hears
 from components.common.shell.logs import about
-from components.common.shell.outbox import Outbox
-from components.common.shell.status import OwnStatus
+from components.common.shell.outbox import Log, Outbox
+from components.common.shell.status import OwnStatus, hears
 from schemas.codec import HEAD_BYTES, BadRequest, Decoded, Malformed
 from schemas.codec import decode_once as _decode
 from schemas.enums import ConnectionState
-from schemas.message import Message, Wire
-from schemas.operations import ComponentStatus, RejectReason
-from schemas.topics import may_be_retained
+from schemas.message import NAME_LENGTH_MAX, Message, Wire
+from schemas.operations import ComponentStatus, DeadLetter, RejectReason
+from schemas.topics import may_be_retained, topic_of
 
 _log = logging.getLogger(__name__)
 
@@ -31,6 +28,10 @@ RETRY_AFTER_S: Final = (0.0, 0.01, 0.05)
 
 EARLY_MAX: Final = 64
 """The most deliveries held until the name is ours. Few, so that the broker still sends the status topic."""
+
+LETTERS_PER_S: Final = 10.0
+BURST: Final = 20.0
+"""Dead letters are limited to this rate after a burst, so that they cannot flood."""
 
 KEPT_BY_THE_BROKER: Final = (
     "published with the retain flag, so it would come again at each connection: only those who hear it live carry "
@@ -55,21 +56,21 @@ class Dispatcher:
         *,
         wire: Wire = Wire.MSGPACK,
         now: Clock = clock,
+        log: Log | None = None,
         retry_after_s: tuple[float, ...] = RETRY_AFTER_S,
     ) -> None:
-        self.counters = Counters()
         self.problem: str | None = None
         """What was wrong with the component at the last tick, in words; None when all was well."""
-        self.beside: str | None = None
-        """A problem outside the component, in words. The shell sets it."""
         self._component = component
-        self._outbox = Outbox(component, bus, submit, self.counters, wire, now)
+        self._outbox = Outbox(component, bus, submit, wire, now, log)
+        self.counters = self._outbox.counters
         self._in_turn = False
         self._status = status
         self._wants_status = hears(component, status.topic)
         self._now = now
         self._retry_after_s = retry_after_s
-        self._dead = DeadLetters(component.role)
+        self._letters_topic = topic_of(DeadLetter).address({"component": component.role})
+        self._letters_left, self._letter_at = BURST, 0.0
         self._first_outputs: list[Output] | None = []
         self._came: Instant | None = None
         self._greeting = False
@@ -117,9 +118,11 @@ class Dispatcher:
     def say_retained(self) -> None:
         """Let the component publish its retained state and open requests."""
         try:
-            self.publish(self._attempt(lambda: self._component.connected(self._now())))
-        except _GaveUpError as error:
-            _log.exception("cannot say what is retained", exc_info=error.cause)
+            outputs = self._attempt(lambda: self._component.connected(self._now()))
+        except Exception:
+            _log.exception("cannot say what is retained")
+        else:
+            self.publish(outputs)
 
     def ready(self, *, is_ready: bool = True) -> None:
         """Tell everybody whether the component can do its work."""
@@ -159,8 +162,8 @@ class Dispatcher:
         with about(action_id=_action_of(item)):
             self._handle(item, None)
 
-    def tick(self) -> None:
-        """Let the component do what is due, and mend its status topic."""
+    def tick(self, beside: str | None = None) -> None:
+        """Let the component do what is due, and mend its status topic. `beside` is a problem outside of it."""
         now = self._now()
         try:
             outputs = self._component.tick(now)
@@ -172,7 +175,7 @@ class Dispatcher:
             self.problem = problem
         else:
             self.publish(outputs)
-        self._status.tell("problem", self.problem or self.beside)
+        self._status.tell("problem", self.problem or beside)
         self._status.tell("misread", self._component.misread(now))
         self.publish(self._status.due(now))
         self._greet()
@@ -187,7 +190,7 @@ class Dispatcher:
 
     def _concerns_us(self, delivery: Delivery) -> bool:
         topic = delivery.topic
-        if topic == self._dead.topic or _only_deletes(delivery):
+        if topic == self._letters_topic or _only_deletes(delivery):
             return False
         return topic == self._status.topic or self._component.concerns(topic)
 
@@ -206,6 +209,7 @@ class Dispatcher:
                 return
             item = delivery if self._component.raw else item
         if isinstance(item, Malformed):
+            self.counters.rejected[item.reason] += 1
             self._bury(item)
             return
         if isinstance(item, BadRequest):
@@ -217,22 +221,19 @@ class Dispatcher:
     def _handle(self, item: object, delivery: Delivery | None) -> None:
         try:
             outputs = self._attempt(lambda: self._component.handle(item, self._came or self._now()))
-        except _GaveUpError as error:
-            outputs = self._give_up(item, delivery, error.cause)
+        except Exception as error:
+            outputs = self._give_up(item, delivery, error)
         self.publish(outputs)
 
     def _attempt(self, work: Callable[[], list[Output]]) -> list[Output]:
-        """The outputs of `work`, tried a bounded number of times. Raises _GaveUpError."""
-        pauses = iter(self._retry_after_s)
-        while True:
+        """The outputs of `work`, tried a bounded number of times. Raises what the last try raises."""
+        for pause_s in self._retry_after_s:
             try:
                 return work()
-            except Exception as error:
-                pause_s = next(pauses, None)
-                if pause_s is None:
-                    raise _GaveUpError(error) from error
+            except Exception:
                 _log.debug("handler failed, trying again", exc_info=True)
             time.sleep(pause_s)
+        return work()
 
     def _give_up(self, item: object, delivery: Delivery | None, error: Exception) -> list[Output]:
         self.counters.rejected[RejectReason.HANDLER_FAILED] += 1
@@ -247,28 +248,28 @@ class Dispatcher:
             return answer
         if delivery is not None:
             head = delivery.payload[:HEAD_BYTES].hex()
-            self._bury(Malformed(delivery.topic, RejectReason.HANDLER_FAILED, text, head), count=False)
+            self._bury(Malformed(delivery.topic, RejectReason.HANDLER_FAILED, text, head))
         return []
 
-    def _bury(self, malformed: Malformed, *, count: bool = True) -> None:
-        if count:
-            self.counters.rejected[malformed.reason] += 1
-        letter = self._dead.of(malformed, self._now().monotonic)
-        if letter is None:
+    def _bury(self, malformed: Malformed) -> None:
+        """Report a message in a dead letter, unless there were too many recently."""
+        now = self._now().monotonic
+        self._letters_left = min(BURST, self._letters_left + max(0.0, now - self._letter_at) * LETTERS_PER_S)
+        self._letter_at = now
+        if self._letters_left < 1:
             self.counters.dead_letters_withheld += 1
             return
-        _log.warning(
-            "dead letter: %s", malformed.text, extra={"topic": malformed.topic, "reason": malformed.reason}
+        self._letters_left -= 1
+        topic, reason = malformed.topic, malformed.reason
+        _log.warning("dead letter: %s", malformed.text, extra={"topic": topic, "reason": reason})
+        letter = DeadLetter(
+            component=self._component.role,
+            topic=topic[: 8 * NAME_LENGTH_MAX],
+            reason=reason,
+            message=malformed.text[:1024],
+            head=malformed.head,
         )
         self.publish([letter])
-
-
-class _GaveUpError(Exception):
-    """All tries failed; `cause` is what the last one raised."""
-
-    def __init__(self, cause: Exception) -> None:
-        super().__init__(str(cause))
-        self.cause = cause
 
 
 def _only_deletes(delivery: Delivery) -> bool:

@@ -1,4 +1,4 @@
-"""QoS 0 messages before they are decoded: a flood of one sender costs the others nothing but their turn."""
+"""Waiting QoS 0 messages. In a flood the senders take turns, and the noisiest topics are reported."""
 
 from collections import Counter, OrderedDict, deque
 from collections.abc import Mapping
@@ -12,14 +12,18 @@ CROWDED: Final = 512
 """With this many messages waiting, each topic keeps only its newest ones."""
 PER_SENDER: Final = 1000
 """The most waiting messages of one sender. Retained messages are exempt, because they come only once."""
+LOOK_S: Final = 10.0
+"""How often the losses are checked and reported."""
+LOSSES_MIN: Final = 100
+"""Losses are reported if at least this many messages were left out between two checks."""
+TOPICS_NAMED: Final = 3
 
 
 class FairQueue:
     """Waiting QoS 0 deliveries. Senders take turns, and so do each sender's topics. Old ones are dropped first."""
 
-    def __init__(self, most: int = WAITING_MAX) -> None:
+    def __init__(self) -> None:
         self.thinned = Thinned()
-        self._most = most
         self._senders: OrderedDict[str, OrderedDict[str, deque[Delivery]]] = OrderedDict()
         self._waiting: Counter[str] = Counter()
         self._length = 0
@@ -35,7 +39,7 @@ class FairQueue:
         victim = None
         if len(topics.get(topic, ())) >= PER_TOPIC and self._length >= CROWDED:
             victim = topics[topic]
-        elif self._length >= self._most or (self._waiting[sender] >= PER_SENDER and not delivery.retained):
+        elif self._length >= WAITING_MAX or (self._waiting[sender] >= PER_SENDER and not delivery.retained):
             victim = next(iter(topics.values()), None)
             if victim is None:
                 self.thinned.note(topic)
@@ -70,3 +74,40 @@ class FairQueue:
         self._waiting[sender] -= 1
         if not self._waiting[sender]:
             del self._waiting[sender]
+
+
+class Noise:
+    """Reports the topics that bring more messages than can be handled."""
+
+    def __init__(self, *sources: Thinned) -> None:
+        self._sources = sources
+        self._look_at = 0.0
+        self._last = (0, Counter[str]())
+        self._text: str | None = None
+
+    def heed(self, now: float) -> str | None:
+        """The current report of losses (`now` in monotonic seconds); None: too few were lost to report."""
+        if now >= self._look_at:
+            self._look_at = now + LOOK_S
+            (total, by_topic), (last_total, last_by_topic) = self._losses(), self._last
+            self._text = _report(total - last_total, by_topic - last_by_topic)
+            self._last = total, by_topic
+        return self._text
+
+    @property
+    def named(self) -> Mapping[str, int]:
+        """The losses of the noisiest topics, and the rest under an empty name. Any thread may ask."""
+        total, by_topic = self._losses()
+        found = dict(by_topic.most_common(TOPICS_NAMED))
+        return {**found, "": total - sum(found.values())}
+
+    def _losses(self) -> tuple[int, Counter[str]]:
+        by_topic = sum((Counter(dict(each.by_topic)) for each in self._sources), Counter[str]())
+        return sum(each.total for each in self._sources), by_topic
+
+
+def _report(count: int, by_topic: Counter[str]) -> str | None:
+    if count < LOSSES_MIN:
+        return None
+    most = ", ".join(f"{topic} ({lost})" for topic, lost in by_topic.most_common(TOPICS_NAMED))
+    return f"{count} messages left out in {LOOK_S:.0f} s, since more came than can be handled; most: {most}"

@@ -34,7 +34,7 @@ class about:  # noqa: N801 - used like a function; as a generator it would cost 
 
 
 def fields_of(record: logging.LogRecord) -> dict[str, Any]:
-    """What a line says, in order: time, level, text, whom it is about, and the `extra` of the call."""
+    """The fields of a line, in order: time, level, text, those of `about`, and the `extra` of the call."""
     second, fraction = divmod(record.created, 1)
     fields: dict[str, Any] = {
         "time": f"{_to_the_second(second)}.{int(fraction * 1000):03}Z",
@@ -48,33 +48,22 @@ def fields_of(record: logging.LogRecord) -> dict[str, Any]:
     return fields
 
 
-class KeyValueFormatter(logging.Formatter):
-    """key=value; values with blanks or quotes are quoted as in JSON, so that a line stays a line."""
+class _Formatter(logging.Formatter):
+    """One line: a JSON object, or key=value. Values with blanks or quotes are quoted as in JSON."""
 
-    def format(self, record: logging.LogRecord) -> str:
-        """The line."""
-        return " ".join(f"{name}={_quoted(value)}" for name, value in fields_of(record).items())
-
-
-class JsonFormatter(logging.Formatter):
-    """One JSON object a line."""
-
-    def format(self, record: logging.LogRecord) -> str:
-        """The line."""
-        return _visible(json.dumps(fields_of(record), default=str, ensure_ascii=False))
-
-
-class _JournalFormatter(logging.Formatter):
-    """A line as another formatter makes it, after its priority, which the journal takes off again."""
-
-    def __init__(self, formatter: logging.Formatter) -> None:
+    def __init__(self, stream: TextIO, *, as_json: bool) -> None:
         super().__init__()
-        self._formatter = formatter
+        self._as_json = as_json
+        self._to_journal = _is_the_journal(stream)
 
     def format(self, record: logging.LogRecord) -> str:
-        """The line."""
+        if self._as_json:  # without a priority: a line of JSON must be JSON from its first byte
+            return _visible(json.dumps(fields_of(record), default=str, ensure_ascii=False))
+        line = " ".join(f"{name}={_quoted(str(value))}" for name, value in fields_of(record).items())
+        if not self._to_journal:
+            return line
         priority = next(number for level, number in _PRIORITIES if record.levelno >= level)
-        return f"<{priority}>{self._formatter.format(record)}"
+        return f"<{priority}>{line}"  # the journal removes the priority again
 
 
 @lru_cache(maxsize=2)
@@ -82,12 +71,8 @@ def _to_the_second(epoch_s: float) -> str:
     return f"{datetime.fromtimestamp(epoch_s, UTC):%Y-%m-%dT%H:%M:%S}"
 
 
-def _quoted(value: Any) -> str:
-    return _quoted_text(value if isinstance(value, str) else str(value))
-
-
 @lru_cache(maxsize=512)
-def _quoted_text(text: str) -> str:
+def _quoted(text: str) -> str:
     plain = _PLAIN.fullmatch(text) and text.isprintable()
     return text if plain else _visible(json.dumps(text, ensure_ascii=False))
 
@@ -111,9 +96,7 @@ def start_logging(level: str = "info", *, as_json: bool = False, stream: TextIO 
     if level not in LEVELS:
         raise ValueError(f"{level!r} is no log level; allowed: {', '.join(LEVELS)}")
     handler = logging.StreamHandler(stream or sys.stderr)
-    formatter = JsonFormatter() if as_json else KeyValueFormatter()
-    told_apart = not as_json and _is_the_journal(handler.stream)  # JSON is JSON from its first byte
-    handler.setFormatter(_JournalFormatter(formatter) if told_apart else formatter)
+    handler.setFormatter(_Formatter(handler.stream, as_json=as_json))
     # Nobody shows threads, processes and source lines, so they are not looked up for each line.
     logging.logThreads = logging.logProcesses = logging.logMultiprocessing = False
     logging._srcfile = None  # noqa: SLF001 # the way that the library's HOWTO names

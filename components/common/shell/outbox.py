@@ -2,16 +2,32 @@
 
 import logging
 import os
+from collections import Counter
 from collections.abc import Callable
+from dataclasses import dataclass, field
 
 from broker.bus import Bus, Delivery
 from components.common.component import Call, Clock, Component, Output
-from components.common.shell.counters import Counters
-from components.common.shell.happened import Happened
 from schemas.codec import Cleared, Frame, clear, encode
 from schemas.message import Message, Wire
 
 _log = logging.getLogger(__name__)
+
+Log = Callable[[Message, str], None]
+"""Logs a message that was sent, with its topic."""
+
+
+@dataclass
+class Counters:
+    """What a shell counts. Plain numbers, so that only a process that serves metrics loads prometheus_client."""
+
+    received: int = 0
+    sent: int = 0
+    rejected: Counter[str] = field(default_factory=Counter)
+    """By reason: those of dead letters, and `bad_request`, `unsendable`."""
+    dead_letters_withheld: int = 0
+    """Not published, because there were too many."""
+    posts_dropped: int = 0
 
 
 class Outbox:
@@ -22,20 +38,20 @@ class Outbox:
         component: Component,
         bus: Bus,
         submit: Callable[[Call], None],
-        counters: Counters,
         wire: Wire,
         now: Clock,
+        log: Log | None,
     ) -> None:
+        self.counters = Counters()
         self.outputs: list[Output] = []
         self.handled: list[Delivery] = []
         self._component = component
         self._bus = bus
         self._submit = submit
-        self._counters = counters
         self._wire = wire
         self._now = now
         self._source = f"{component.role}/{component.instance}"
-        self._happened = Happened(_log)
+        self._log = log
 
     def send(self) -> None:
         """One sync of the disk, then one write to the broker, then calls and the log.
@@ -54,16 +70,16 @@ class Outbox:
         for output, topic in zip(outputs, topics, strict=True):
             if isinstance(output, Call):
                 self._submit(output)
-            elif topic and isinstance(output, Message):
-                self._happened.sent(output, topic)
+            elif self._log and topic and isinstance(output, Message):
+                self._log(output, topic)
 
     def _publish(self, output: Message | Cleared | Frame) -> str | None:
         """Returns the topic. What cannot be sent has none; it is logged and counted."""
         try:
             frame = self._frame_of(output)
-            self._counters.sent += self._bus.publish(frame)
+            self.counters.sent += self._bus.publish(frame)
         except Exception as error:
-            self._counters.rejected["unsendable"] += 1
+            self.counters.rejected["unsendable"] += 1
             bug = not isinstance(error, ValueError)
             _log.error("cannot be sent: %s", error, exc_info=bug, extra={"type": type(output).__name__})
             return None

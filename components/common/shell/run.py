@@ -1,15 +1,17 @@
-"""Several components in one process: each its own connection, one loop and one end for all."""
+"""Several components in one process: each has its own connection. They share one loop, and end together."""
 
 import gc
 import logging
 import queue
 import time
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from components.common.component import Component
 from components.common.shell.counters import new_registry
 from components.common.shell.http import LOOPBACK, HealthServer
+from components.common.shell.outbox import Log
 from components.common.shell.shell import Build, Connect, Shell
 from schemas.message import Wire
 
@@ -42,19 +44,20 @@ class Process:
         metrics_host: str = LOOPBACK,
         collectors: Iterable["Collector"] = (),
         configuration: str | None = None,
+        new_log: Callable[[], Log | None] = lambda: None,
         also: Callable[[], str | None] = lambda: None,
     ) -> None:
         """`metrics_port` 0 takes a free one, None serves nothing. `also` reports trouble outside the components.
 
         `configuration`: the hash of the rules by which the components work.
-        `collectors` add further metrics.
+        `new_log` makes the log of one component's messages. `collectors` add further metrics.
         Raises PortTakenError.
         """
         self.shells: list[Shell] = []
-        self._connect = connect
-        self._topic_prefix = topic_prefix
-        self._wire = wire
-        self._configuration = configuration
+        self._new_shell = partial(
+            Shell, connect=connect, topic_prefix=topic_prefix, wire=wire, configuration=configuration
+        )
+        self._new_log = new_log
         self._also = also
         self._stopping = False
         self._ends: queue.SimpleQueue[str | None] = queue.SimpleQueue()
@@ -78,13 +81,8 @@ class Process:
         return self.shells[-1].component
 
     def _made(self, build: Build, *, needed: bool) -> Shell:
-        shell = Shell(
-            build,
-            self._connect,
-            topic_prefix=self._topic_prefix,
-            wire=self._wire,
-            configuration=self._configuration,
-            on_end=lambda: self._ended(shell, build, needed=needed),
+        shell: Shell = self._new_shell(
+            build, log=self._new_log(), on_end=lambda: self._ended(shell, build, needed=needed)
         )
         return shell
 

@@ -5,22 +5,19 @@ import logging
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from broker.bus import Bus, BusEvent, Connected, Delivery, Disconnected, Identity
 from broker.loop import apart, loop, on_loop, soon
-from components.common.component import Clock, Component, Instant
+from components.common.component import Component, Instant
 from components.common.shell.calls import Calls
-from components.common.shell.counters import REJECTED, Counters
-from components.common.shell.denials import Denials
 from components.common.shell.dispatch import Dispatcher, clock
-from components.common.shell.fair import FairQueue
-from components.common.shell.identity import identity_of, status_frame
+from components.common.shell.fair import FairQueue, Noise
 from components.common.shell.logs import about
-from components.common.shell.noise import Noise
-from components.common.shell.status import OwnStatus
+from components.common.shell.outbox import Log
+from components.common.shell.status import OwnStatus, identity_of
 from schemas.enums import ConnectionState
 from schemas.message import Wire
 from schemas.topics import Role
@@ -70,7 +67,7 @@ class Shell:
         topic_prefix: str = "",
         wire: Wire = Wire.MSGPACK,
         configuration: str | None = None,
-        now: Clock = clock,
+        log: Log | None = None,
         on_end: Callable[[], None] = lambda: None,
     ) -> None:
         self.fatal: str | None = None
@@ -79,31 +76,29 @@ class Shell:
         """Whether the component ended because another instance does its work."""
         self.beside: str | None = None
         """A problem outside the component that nobody else reports. Any thread may set it."""
-        self._posts = self._dropped_posts = 0
+        self._posts = 0
         self.component = component = build(self.post)
         self._on_end = on_end
         self._wire = wire
-        self._now = now
-        boot_id = component.boot_id or now().epoch_ms
+        boot_id = component.boot_id or clock().epoch_ms
         self._status = OwnStatus(component.role, component.instance, boot_id, component.machine, configuration)
-        self._bus = connect(identity_of(component, self._status, wire, topic_prefix), self._arrived)
+        self.bus = connect(identity_of(component, self._status, wire, topic_prefix), self._arrived)
         self._calls = Calls(lambda result: self._turn(self._returned, result), component.calls_at_once)
-        self._dispatcher = Dispatcher(component, self._bus, self._status, self._calls.begin, wire=wire, now=now)
-        self.counters: Counters = self._dispatcher.counters
+        self._dispatcher = Dispatcher(component, self.bus, self._status, self._calls.begin, wire=wire, log=log)
+        self.counters = self._dispatcher.counters
         self._metrics = FairQueue()
         self._events: deque[tuple[BusEvent, Instant | None]] = deque()
         self._turn_due = False
-        self._noise = Noise(self._bus.counts.thinned, self._metrics.thinned)
+        self.noise = Noise(self.bus.counts.thinned, self._metrics.thinned)
         self._pause_s = TICK_S
         self._next_tick: asyncio.TimerHandle | None = None
-        self._busy_since: float | None = None
+        self.busy_since: float | None = None
         self._started = self._stopping = False
         self._has_voice = False
         """Whether the shell may publish under its name: not before it starts, nor after it was expelled."""
         self._ending: asyncio.Task[None] | None = None
         self._ended = threading.Event()
         self._disconnected: str | None = "not connected to the broker yet"
-        self._denials = Denials(self._status.topic, self._bus.counts.refused)
         self._denied: str | None = None
         self._again_at = 0.0
 
@@ -124,30 +119,14 @@ class Shell:
         return self._disconnected is None
 
     @property
-    def totals(self) -> Mapping[str, Mapping[str, int]]:
-        """What became of messages; see `counters.Counted`."""
-        bus, own = self._bus.counts, self.counters
-        return {
-            "piriscale_messages": {"in": own.received, "out": own.sent},
-            "piriscale_messages_rejected": {reason: own.rejected[reason] for reason in REJECTED},
-            "piriscale_messages_dropped": {
-                "in": self._dropped_posts,
-                "out": bus.dropped_out + own.dead_letters_withheld,
-            },
-            "piriscale_messages_thinned": self._noise.named,
-            "piriscale_broker_reconnects": {"": bus.reconnects},
-            "piriscale_publishes_refused": {"": bus.negative_acks},
-        }
-
-    @property
     def problem(self) -> str | None:
         """What is wrong, in words; None when all is well. May be asked from any thread."""
         if self.fatal or not self._started or self._ended.is_set():
             return f"{self.name}: {self.fatal or 'not running'}"
-        busy_since = self._busy_since
+        busy_since = self.busy_since
         if busy_since is not None and (busy_s := time.monotonic() - busy_since) > STALLED_S:
             return f"{self.name}: busy with one message for {busy_s:.0f} s"
-        wrong = self._disconnected or self._status.contest or self._dispatcher.problem or self._denials.problem
+        wrong = self._disconnected or self._status.contest or self._dispatcher.problem or self._denial()
         return f"{self.name}: {wrong}" if wrong else None
 
     def samples(self) -> "Iterable[Metric]":
@@ -168,7 +147,7 @@ class Shell:
     def post(self, item: object) -> None:
         """Give the component an item, from any thread. It is dropped and counted when too many wait."""
         if self._posts >= POSTED_MAX:
-            self._dropped_posts += 1
+            self.counters.posts_dropped += 1
         else:
             self._posts += 1
             soon(self._turn, self._posted, item)
@@ -184,7 +163,7 @@ class Shell:
 
     def _turn(self, work: Callable[..., None], *given: object) -> None:
         """Do some work, then send its output. An exception ends the component."""
-        self._busy_since = time.monotonic()
+        self.busy_since = time.monotonic()
         with about(component=self.name):
             try:
                 self._dispatcher.turn(work, *given)
@@ -192,17 +171,17 @@ class Shell:
                 _log.exception("ended by a bug or a broken machine")
                 self.fatal = f"{type(error).__name__}: {error}"
                 self._end()
-        self._busy_since = None
+        self.busy_since = None
 
     def _begin(self) -> None:
         self._dispatcher.start()
         self._has_voice = True
-        self._bus.start()
+        self.bus.start()
         self._tick_within(0)
 
     def _arrived(self, event: BusEvent) -> None:
         later = self.component.onlooker
-        self._events.append((event, self._now() if later else None))
+        self._events.append((event, clock() if later else None))
         self._want_turn(ONLOOKER_S if later else 0.0)
         if later and len(self._events) == ONLOOKER_WAITING:
             soon(self._turn, self._take_all)
@@ -214,7 +193,7 @@ class Shell:
             soon(partial(loop().call_later, after_s, turn) if after_s else turn)
 
     def _take_all(self) -> None:
-        """Handle what has arrived, in its order. Messages of QoS 0 for which the turn is too short wait."""
+        """Handle what has arrived, in its order. When the turn's time is over, QoS 0 messages wait."""
         self._turn_due = False
         until = time.monotonic() + (ONLOOKER_S if self.component.onlooker else TURN_S)
         for _ in range(len(self._events)):
@@ -228,7 +207,6 @@ class Shell:
                     self._take(event, came)
                 case Connected():
                     self._disconnected = self._denied = None
-                    self._denials.connected()
                     self._dispatcher.connected(event)
                 case Disconnected():
                     self._lost(event)
@@ -243,7 +221,6 @@ class Shell:
             self._take(self._metrics.take())
 
     def _take(self, delivery: Delivery, came: Instant | None = None) -> None:
-        self._denials.heard(delivery.topic)
         self._dispatcher.delivered(delivery, came)
         if self._status.gives_way is not None:
             self._expel(self._status.gives_way, replaced=True)
@@ -279,16 +256,25 @@ class Shell:
         if self._stopping:
             return
         now = time.monotonic()
-        self._dispatcher.beside = self._denials.problem or self.beside
-        self._dispatcher.tick()
-        self._status.tell("noisy", self._noise.heed(now))
+        self._dispatcher.tick(self._denial() or self.beside)
+        self._status.tell("noisy", self.noise.heed(now))
         self._heed_denial(now)
         self._tick_within(self._pause_s)
         self._pause_s = min(self._pause_s * GROWTH, IDLE_TICK_S)
 
+    def _denial(self) -> str | None:
+        """What the broker's access rules deny the component, as far as it can notice. Any thread may ask."""
+        if refused := list(self.bus.counts.refused.items()):
+            topic, reason = refused[0]
+            more = f" and {len(refused) - 1} more topics" if len(refused) > 1 else ""
+            return f"the broker does not let it publish on {topic}{more}: {reason}"
+        if self._status.withheld(time.monotonic()):
+            return f"the broker withholds {self._status.topic} from it, and perhaps more: it may not read"
+        return None
+
     def _heed_denial(self, now: float) -> None:
-        """A component that is denied something is not ready, and says so; now and then it tries again."""
-        denied = self._denials.problem if self._disconnected is None else None
+        """Report the component as not ready while the broker denies it something. Try again now and then."""
+        denied = self._denial() if self._disconnected is None else None
         if denied != self._denied:
             self._denied = denied
             if denied is not None:
@@ -301,7 +287,6 @@ class Shell:
 
     def _lost(self, event: Disconnected) -> None:
         self._disconnected = f"not connected to the broker: {event.reason}"
-        self._denials.disconnected()
         self._dispatcher.disconnected()
         if event.fatal:
             self._expel(event.reason, replaced=event.taken_over)
@@ -327,9 +312,8 @@ class Shell:
 
     def _let_go(self) -> None:
         """Say goodbye, disconnect, close. Errors are only logged, since no caller is left to handle them."""
-        self._status.state = ConnectionState.DISCONNECTED
-        last = status_frame(self._status, self._status.state, self._wire) if self._has_voice else None
-        for step in (partial(self._bus.stop, last), self.component.close):
+        last = self._status.frame(ConnectionState.DISCONNECTED, self._wire) if self._has_voice else None
+        for step in (partial(self.bus.stop, last), self.component.close):
             try:
                 step()
             except Exception:

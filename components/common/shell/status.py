@@ -1,4 +1,4 @@
-"""A component's own status topic: birth, will, goodbye, and repair when the topic is wrong.
+"""A component's presence at the broker: its client id, and its status topic with birth, will and repair.
 
 Only one machine may publish under a node's name. So on each connection an agent reads its status topic, publishes
 `init` there, and does nothing else until that message comes back. By then the agent knows whether another
@@ -9,10 +9,14 @@ import importlib.metadata
 from math import inf
 from typing import Final, Literal
 
-from components.common.component import Instant
+from broker.access import component_identity
+from broker.bus import Identity, Subscription
+from broker.frames import matches
+from components.common.component import Component, Instant
 from components.common.presence import away, is_rival, yields
-from schemas.codec import Decoded
+from schemas.codec import Decoded, Frame, encode
 from schemas.enums import ConnectionState
+from schemas.message import Wire
 from schemas.operations import ComponentStatus
 from schemas.topics import Role, topic_of
 
@@ -20,6 +24,8 @@ HEAL_INTERVAL_S: Final = 1.0
 """A wrong status is overwritten at most once in this time, so that two conflicting writers cannot flood."""
 ECHO_S: Final = 3.0
 """How long an agent waits for the echo of its own status; a broker may withhold it."""
+WITHHELD_S: Final = 10.0
+"""If a component's own status does not come back within this time, the broker's rules withhold it."""
 PROBLEM_MAX: Final = 1024
 CONTEST_S: Final = 30.0
 """How long another machine's agent may take to show that it is alive. A dead agent's will comes within 23 s."""
@@ -67,21 +73,34 @@ class OwnStatus:
         self._held_at = inf
         self._untrue = False
         self._heal_from = 0.0
+        self._echoed = False
+        """Whether anything came on the status topic on this connection."""
+        self._connected_at = inf
 
     def now(self, state: ConnectionState | None = None) -> ComponentStatus:
         """The status message; of the present state, unless another is given."""
         return self._template.model_copy(update={"state": state or self.state, **self._told})
 
+    def frame(self, state: ConnectionState, wire: Wire) -> Frame:
+        """A status that the bus or the broker publishes for the component."""
+        return encode(self.now(state), wire, {"id": f"{self._template.boot_id}-{state}"})
+
+    def withheld(self, monotonic: float) -> bool:
+        """Whether the broker's rules keep the component's own status from it. Any thread may ask."""
+        return not self._echoed and monotonic > self._connected_at + WITHHELD_S
+
     def connected(self, now: Instant) -> None:
-        """A new connection: the name counts as ours in a while even if our status does not come back.
+        """Note a new connection. After `ECHO_S` the name counts as ours, even if our status does not come back.
 
         That status, or a rival's, may have arrived before the `Connected` event.
         """
+        self._connected_at = now.monotonic
         if not self.held and self.contest is None:
             self._held_at = now.monotonic + ECHO_S
 
     def disconnected(self) -> None:
         """Others may take the name now. A component that is tied to a machine must claim it again."""
+        self._connected_at, self._echoed = inf, False
         if self._template.machine is not None:
             self.held, self.state, self.contest = False, ConnectionState.INIT, None
             self._held_at = inf
@@ -95,6 +114,7 @@ class OwnStatus:
 
     def heard(self, said: Decoded, now: Instant, *, retained: bool = False) -> None:
         """Check a message on the own status topic. It is wrong unless it shows this process run as present."""
+        self._echoed = True
         if not isinstance(said, ComponentStatus):
             self._untrue = True  # cleared, or unreadable, while we live
             return
@@ -127,3 +147,33 @@ class OwnStatus:
         self._untrue = False
         self._heal_from = now.monotonic + HEAL_INTERVAL_S
         return [self.now()]
+
+
+def identity_of(
+    component: Component, status: OwnStatus, wire: Wire = Wire.MSGPACK, topic_prefix: str = ""
+) -> Identity:
+    """How a component connects. The shell always subscribes to the component's own status."""
+    own = () if hears(component, status.topic) else (Subscription(status.topic),)
+    return Identity(
+        client_id=client_id_of(component.role, component.instance, topic_prefix, component.machine),
+        subscriptions=(*component.subscriptions(), *own),
+        persistent=component.persistent,
+        will=status.frame(ConnectionState.LOST, wire),
+        birth=status.frame(ConnectionState.INIT, wire),
+        looks_first=component.machine is not None,
+        principal=component_identity(component.role, component.instance),
+    )
+
+
+def hears(component: Component, topic: str) -> bool:
+    """Whether a component subscribes to a topic."""
+    return any(matches(one.filter, topic) for one in component.subscriptions())
+
+
+def client_id_of(role: Role, instance: str, topic_prefix: str = "", machine: str | None = None) -> str:
+    """The MQTT client id: one per component and vehicle, so that a second instance takes over the first.
+
+    An agent's id includes its machine: an agent on another machine must see the conflict, not evict this one.
+    """
+    vehicle = f"{topic_prefix.replace('/', ':')}-" if topic_prefix else ""
+    return f"piriscale-{vehicle}{role}-{instance}{f'-{machine}' if machine else ''}"

@@ -7,7 +7,7 @@ from pydantic import BaseModel
 from rich.console import Console
 
 from components.common.labelled import policy_for, thresholds_for
-from components.common.pullpiri.places import ModelError
+from components.common.pullpiri.models import ModelError
 from components.common.pullpiri.policies import with_models
 from components.common.settings import PolicySettings, Settings
 from components.tools.cli.screen import printable, show_table

@@ -19,14 +19,14 @@ from broker.statistics import BrokerStatistics
 from components.common.settings import Settings, state_directory
 from components.common.shell.counters import CertificateCollector
 from components.common.shell.http import PortTakenError
-from components.common.shell.identity import client_id_of
 from components.common.shell.logs import start_logging
 from components.common.shell.run import Process
-from components.common.shell.status import version
+from components.common.shell.status import client_id_of, version
 from components.tools.cli.assembly import OPTIONAL, ROLES, builder_of, place_of, role_of, roles_of, temporary_name
 from components.tools.cli.errors import BEGIN_ANEW, EXIT_FAILURE, EXIT_OK, CliError, UsageError
 from components.tools.cli.identity import connector_for, options_of
 from components.tools.cli.options import Configured, load
+from components.tools.overview.happened import Happened
 from schemas.topics import Role
 
 if TYPE_CHECKING:
@@ -129,6 +129,7 @@ def _serve(
             metrics_host=settings.metrics.host,
             collectors=(CertificateCollector(certificates), *((statistics,) if statistics else ())),
             configuration=settings.fingerprint,
+            new_log=Happened,
             also=lambda: f"broker: {managed.problem}" if managed and managed.problem else None,
         )
     except PortTakenError as error:

@@ -2,17 +2,17 @@
 
 import json
 import math
-from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final, Protocol
 
 from prometheus_client import Metric
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
+from prometheus_client.core import GaugeMetricFamily
 
 from broker.bus import Delivery, Subscription
 from components.common.by_hand import action_of
 from components.common.component import Component, Instant, Output
 from components.common.http_settings import FormUse
+from components.common.metrics import counter, from_zero
 from components.tools.dashboard.items import Document, Query, QueryError, Viewer
 from components.tools.dashboard.picture import Sections, difference, sections_of, timeline_row
 from components.tools.dashboard.requested import Requested
@@ -30,25 +30,25 @@ LARGE: Final = 500
 """With more workloads changes are shown less often, since each picture is more work."""
 
 BEAT_EVERY_S: Final = 5.0
-"""A sign of life when nothing changes, so that a page knows that its picture is of now."""
+"""How often a heartbeat is sent while nothing changes, so that a page knows that its picture is current."""
 
 MARKS_MAX: Final = 20
 """Scalings marked in one chart."""
 
 CLOCK_SET_MS: Final = 1000
-"""From this difference on the machine's clock was set, and is followed."""
+"""A difference of this size means that the machine's clock was set."""
 
 _WANTED: Final = frozenset((*HEARD, *CHAIN))
 
 
 class FineClock:
-    """UTC epoch ms with fractions, in order: for what comes less than a ms apart."""
+    """UTC epoch ms with fractions. They keep messages in order that come less than a ms apart."""
 
     def __init__(self) -> None:
         self._offset_ms = math.inf
 
     def epoch_ms(self, now: Instant) -> float:
-        """The moment; set anew when the clock of the machine was set."""
+        """The present moment. It follows the machine's clock when that is set."""
         fine_ms = now.monotonic * 1000 + self._offset_ms
         if not abs(fine_ms - now.epoch_ms) <= CLOCK_SET_MS:
             self._offset_ms = now.epoch_ms - now.monotonic * 1000
@@ -75,14 +75,14 @@ class Dashboard(Component):
 
     role = Role.DASHBOARD
     onlooker = True
-    raw = True  # to tell what is retained from what happens now, and to leave dead letters to those concerned
+    raw = True  # it needs each delivery's retain flag, and leaves dead letters to the other components
 
     def __init__(
         self, server: Server, new_id: Callable[[], str], *, form_use: FormUse, signs: bool = False
     ) -> None:
         """With `signs` it publishes actions below its own name, as a locked broker demands."""
-        self.asked_total: Counter[str] = Counter()
-        """Forms sent as actions, by kind: dry_run, scaling."""
+        self.handlers = {Delivery: self._hear, Viewer: self._watch, Query: self._answer}
+        self._asked = counter("piriscale_dashboard_actions", "Actions that were asked for on the web page", "kind")
         self._server = server
         self._new_id = new_id
         self._form_use = form_use
@@ -108,7 +108,6 @@ class Dashboard(Component):
 
     def start(self, now: Instant) -> list[Output]:
         """Open the page."""
-        del now
         self._server.start()
         return []
 
@@ -121,29 +120,13 @@ class Dashboard(Component):
         return list(self._requested.again(now.monotonic))
 
     def disconnected(self, now: Instant) -> None:
-        """What is shown is of the past, and says so with the next tick."""
+        """Mark the picture as outdated. The next tick shows that."""
         if self._connections:
             self._seen.disconnected(now.epoch_ms)
             self._show_at = now.monotonic
 
-    def handle(self, item: Any, now: Instant) -> list[Output]:
-        """Take in a message, a browser that comes or goes, or a question."""
-        match item:
-            case Delivery():
-                self._hear(item, now)
-            case Viewer(send, watches=True):
-                self._show(now)  # so that all others are where the newcomer begins
-                self._viewers.add(send)
-                send(self._frame("picture", {"put": self._shown}, now))
-            case Viewer(send):
-                self._viewers.discard(send)
-            case Query() if not item.answer.done():  # else nobody waits any more
-                return self._answer(item, now)
-        return []
-
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
-        """A message that cannot be shown troubles nobody else; a question gets its answer."""
-        del now
+        """Answer a query with an error. A message that cannot be shown causes no dead letter."""
         if isinstance(item, Query) and not item.answer.done():
             item.answer.set_exception(QueryError(f"that failed: {type(error).__name__}: {error}", 500))
         return []
@@ -163,25 +146,30 @@ class Dashboard(Component):
         yield GaugeMetricFamily(
             "piriscale_dashboard_watching", "Browsers that watch the web page now", len(self._viewers)
         )
-        asked = CounterMetricFamily(
-            "piriscale_dashboard_actions", "Actions that were asked for on the web page", labels=("kind",)
-        )
-        for kind in ("dry_run", "scaling"):
-            asked.add_metric([kind], self.asked_total[kind])
-        yield asked
+        yield from from_zero(self._asked, (["dry_run"], ["scaling"]))
 
-    def _hear(self, delivery: Delivery, now: Instant) -> None:
+    def _hear(self, delivery: Delivery, now: Instant) -> list[Output]:
         message: Decoded | None = decode_once(delivery.topic, delivery.payload)
         if self._signs and isinstance(message, ScalingAction):
             message = proved(message)
         if message is None:
-            return
+            return []
         retained = delivery.retained
         self._seen.hear(message, now.epoch_ms, retained=retained)
         self._timelines.hear(message, self._clock.epoch_ms(now), retained=retained)
         if isinstance(message, ScalingStatus):
             self._requested.hear(message)
         self._heard_ms = now.epoch_ms
+        return []
+
+    def _watch(self, viewer: Viewer, now: Instant) -> list[Output]:
+        if viewer.watches:
+            self._show(now)  # so that all browsers have the picture with which the new one begins
+            self._viewers.add(viewer.send)
+            viewer.send(self._frame("picture", {"put": self._shown}, now))
+        else:
+            self._viewers.discard(viewer.send)
+        return []
 
     def _show(self, now: Instant) -> None:
         self._show_at = now.monotonic + SHOW_EVERY_S * max(1, len(self._seen.workloads) / LARGE)
@@ -201,6 +189,8 @@ class Dashboard(Component):
         return f"event: {event}\ndata: {text}\n\n".encode(errors="replace")
 
     def _answer(self, query: Query, now: Instant) -> list[Output]:
+        if query.answer.done():  # nobody waits any more
+            return []
         try:
             if query.kind == "scale":
                 action = self._scale(now, *query.arguments)
@@ -249,5 +239,5 @@ class Dashboard(Component):
         if self._signs:
             action = signed(action, f"{self.role}/{self.instance}")
         self._requested.send(action, now)
-        self.asked_total["dry_run" if action.dry_run else "scaling"] += 1
+        self._asked.labels("dry_run" if action.dry_run else "scaling").inc()
         return action

@@ -24,7 +24,7 @@ HEADERS: Final = {
     "X-Content-Type-Options": "nosniff",
     "X-Frame-Options": "DENY",
 }
-"""On every answer: nothing from elsewhere is loaded, and nobody shows our page within theirs."""
+"""On every answer: the browser loads nothing from elsewhere, and no other page may embed ours."""
 
 Denial = tuple[HTTPStatus, str]
 
@@ -59,7 +59,7 @@ class Gate:
         name = _plain(_without_port(host))
         if name in self._names:
             return True
-        return self._any_address and _is_address(name)  # no name, so no foreign name that points here
+        return self._any_address and _is_address(name)  # an address cannot be rebound
 
 
 def _refusal_of_post(host: str, headers: Mapping[str, str]) -> Denial | None:

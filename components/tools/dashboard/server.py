@@ -15,7 +15,7 @@ from components.tools.dashboard.web import Application
 
 CONNECTIONS_MAX: Final = 128
 SPARE: Final = 16
-"""So many of them stay free for new clients."""
+"""This many connections stay free for new clients."""
 REQUEST_WITHIN_S: Final = 5.0
 """From the first byte, or the connection, to the end of a request's headers."""
 HEADER_BYTES_MAX: Final = 16 * 1024
@@ -59,7 +59,7 @@ class _Connection(H11Protocol):
 
     @property
     def idle(self) -> bool:
-        """Whether no request of it is complete and under way."""
+        """Whether no complete request is being answered."""
         return self.cycle is None or self.cycle.response_complete
 
     def _await_request(self) -> None:
@@ -127,11 +127,11 @@ class PageServer:
 
     def start(self) -> None:
         """Answer requests from now on."""
-        logging.getLogger("uvicorn").setLevel(logging.WARNING)  # its starts and ends are no events of ours
+        logging.getLogger("uvicorn").setLevel(logging.WARNING)  # do not log its start and end
         self._thread.start()
 
     def stop(self) -> None:
-        """Let go of all browsers, and close the port."""
+        """Disconnect all browsers, and close the port."""
         if not self._server.ended.done():
             self._server.ended.set_result(None)
         if self._thread.is_alive():
@@ -157,7 +157,7 @@ def _unix_socket(path: Path) -> socket.socket:
     opened = socket.socket(socket.AF_UNIX)
     try:
         if path.is_socket() and not _listens(path):
-            path.unlink()  # of a process that was killed
+            path.unlink()  # a killed process left it
         opened.bind(str(path))
         path.chmod(SOCKET_MODE)
         opened.listen(BACKLOG)  # from here on it can be opened

@@ -12,7 +12,7 @@ JSON_BYTES_MAX: Final = 18_000
 
 
 def render(payload: bytes) -> bytes:
-    """The payload's map as JSON of at most 18 kB; what cannot be read says so and how it begins."""
+    """The payload's map as JSON of at most 18 kB. For an unreadable payload: why, and its first bytes."""
     if len(payload) > MESSAGE_BYTES_MAX:
         return to_json(_unreadable(payload, f"a message has at most {MESSAGE_BYTES_MAX} bytes"))
     return fit(body_of(payload), JSON_BYTES_MAX)
@@ -27,9 +27,9 @@ def body_of(payload: bytes) -> dict[str, Any]:
 
 
 def fit(body: dict[str, Any], most: int) -> bytes:
-    """JSON of at most `most` bytes, 16 or more: cut, if it must be, by dropping the last members of long lists.
+    """JSON of at most `most` bytes (16 or more). If needed, long lists lose their last members.
 
-    Where that is not enough, maps lose their last entries, too.
+    If that is not enough, maps lose their last entries, too.
     """
     text = to_json(body)
     kept = max((len(one) for one in body.values() if isinstance(one, list)), default=0)

@@ -1,14 +1,14 @@
-"""The tap: what was said on a topic is said again as JSON on `debug/<topic>`, not too often."""
+"""The tap: repeats each message as JSON on `debug/<topic>`, at a limited rate."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
 from prometheus_client import Metric
-from prometheus_client.core import CounterMetricFamily
 
 from broker.bus import Delivery, Subscription
 from components.common.component import Component, Instant, Output
+from components.common.metrics import counter
 from components.tools.debug_tap.rendering import render
 from schemas.codec import Frame
 from schemas.topics import DEBUG_PREFIX, TOPICS, Role, lookup
@@ -20,12 +20,10 @@ TOPICS_MAX: Final = 20_000
 
 @dataclass
 class _Second:
-    """What was repeated of one topic in the second that began at `since`."""
+    """How many messages of one topic were offered in the second that began at `since`."""
 
     since: float
-    repeated: int = 0
-    withheld: bytes | None = None
-    """Newest payload of a retained topic, to be shown when the second is over."""
+    offered: int = 0
 
 
 class DebugTap(Component):
@@ -36,72 +34,60 @@ class DebugTap(Component):
     onlooker = True
 
     def __init__(self) -> None:
+        self.handlers = {Delivery: self._hear}
         self._seconds: dict[str, _Second] = {}
-        self._withheld: set[str] = set()
-        self.limited = 0
+        self._withheld: dict[str, bytes] = {}
+        """The newest payloads of retained topics, to be shown when their second is over."""
+        self._limited = counter(
+            "piriscale_debug_limited", "Messages not repeated under debug/: too many on one topic"
+        )
 
     def subscriptions(self) -> Sequence[Subscription]:
-        """Everything of the registry, and so nothing of `debug/`. A lost retained value would stay wrong."""
+        """All topics of the registry. Retained ones need QoS 1, because a lost value would stay wrong."""
         return [Subscription(topic.filter(), 1 if topic.retained else 0) for topic in TOPICS]
 
-    def handle(self, item: Any, now: Instant) -> list[Output]:
-        """Repeat a delivery, unless its topic had its share of this second."""
-        if not isinstance(item, Delivery) or item.topic.startswith(DEBUG_PREFIX):
-            return []
-        second = self._second_of(item.topic, now)
-        if second.repeated < PER_TOPIC_PER_S:
-            second.repeated += 1
-            return self._repeat(item.topic, item.payload)
-        self.limited += 1
-        if _retained(item.topic):
-            second.withheld = item.payload
-            self._withheld.add(item.topic)
-        return []
-
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
-        """Nothing to answer, and no letter about a message that was only copied."""
-        del item, error, now
+        """Send no dead letter about a message that was only to be copied."""
         return []
 
     def tick(self, now: Instant) -> list[Output]:
         """Show the newest values of retained topics that changed too fast."""
-        outputs: list[Output] = []
-        for topic in [one for one in self._withheld if now.monotonic >= self._seconds[one].since + 1]:
-            self._withheld.discard(topic)
-            payload = self._seconds[topic].withheld
-            second = self._second_of(topic, now)
-            if payload is not None:
-                second.repeated += 1
-                outputs += self._repeat(topic, payload)
-        return outputs
+        due = [topic for topic in self._withheld if self._has_room(topic, now)]
+        return [frame for topic in due for frame in _repeat(topic, self._withheld.pop(topic))]
 
     def samples(self) -> Iterable[Metric]:
         """How many messages were not repeated."""
-        yield CounterMetricFamily(
-            "piriscale_debug_limited", "Messages not repeated under debug/: too many on one topic", self.limited
-        )
+        return self._limited.collect()
 
-    def _second_of(self, topic: str, now: Instant) -> _Second:
+    def _hear(self, delivery: Delivery, now: Instant) -> list[Output]:
+        """Repeat a delivery, unless its topic had its share of this second."""
+        topic = delivery.topic
+        if topic.startswith(DEBUG_PREFIX):
+            return []
+        if self._has_room(topic, now):
+            self._withheld.pop(topic, None)
+            return _repeat(topic, delivery.payload)
+        self._limited.inc()
+        if _retained(topic):
+            self._withheld[topic] = delivery.payload
+        return []
+
+    def _has_room(self, topic: str, now: Instant) -> bool:
+        """Count a message of this topic. Returns whether it may be repeated in this second."""
         second = self._seconds.get(topic)
         if second is None or now.monotonic >= second.since + 1:
             if len(self._seconds) >= TOPICS_MAX:
-                self._forget_silent(now)
+                self._seconds = {name: one for name, one in self._seconds.items() if now.monotonic < one.since + 1}
             second = self._seconds[topic] = _Second(now.monotonic)
-        return second
+        second.offered += 1
+        return second.offered <= PER_TOPIC_PER_S
 
-    def _forget_silent(self, now: Instant) -> None:
-        self._seconds = {
-            topic: second
-            for topic, second in self._seconds.items()
-            if topic in self._withheld or now.monotonic < second.since + 1
-        }
 
-    @staticmethod
-    def _repeat(topic: str, payload: bytes) -> list[Output]:
-        retained = _retained(topic)
-        if not payload:
-            return [Frame(DEBUG_PREFIX + topic, b"", 0, retain=True)] if retained else []
-        return [Frame(DEBUG_PREFIX + topic, render(payload), 0, retain=retained)]
+def _repeat(topic: str, payload: bytes) -> list[Output]:
+    retained = _retained(topic)
+    if not payload:
+        return [Frame(DEBUG_PREFIX + topic, b"", 0, retain=True)] if retained else []
+    return [Frame(DEBUG_PREFIX + topic, render(payload), 0, retain=retained)]
 
 
 def _retained(topic: str) -> bool:

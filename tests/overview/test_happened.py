@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from components.common.shell.happened import SUBJECTS_MAX, Happened
+from components.tools.overview.happened import SUBJECTS_MAX, Happened
 from schemas.enums import (
     ActionOutcome,
     CauseType,
@@ -47,7 +47,7 @@ def state(sync_state: SyncState, **told: Any) -> ResourceState:
 
 @pytest.fixture
 def happened() -> Happened:
-    return Happened(logging.getLogger("told"))
+    return Happened()
 
 
 def told(
@@ -55,9 +55,9 @@ def told(
 ) -> list[tuple[str, str]]:
     """What the log says of these messages, each with its level."""
     caplog.clear()
-    with caplog.at_level(level, logger="told"):
+    with caplog.at_level(level):
         for message in messages:
-            happened.sent(message, "a/topic")
+            happened(message, "a/topic")
     return [(record.levelname, record.getMessage()) for record in caplog.records]
 
 

@@ -2,13 +2,15 @@
 
 import logging
 from collections import OrderedDict
-from typing import Any, Final
+from typing import Final
 
 from components.tools.overview.events import Event, Level
 from components.tools.overview.steps import event_of
 from schemas.message import Message
 from schemas.operations import DeadLetter
 from schemas.resources import ResourceState
+
+_log = logging.getLogger(__name__)
 
 SUBJECTS_MAX: Final = 1000
 """The newest line is remembered for this many workloads, nodes and components, to detect repeats."""
@@ -20,20 +22,19 @@ _TROUBLE: Final = (Level.WARN, Level.BAD)
 class Happened:
     """Logs each event in a component's messages once, even if repeated. The rest is logged at debug level."""
 
-    def __init__(self, logger: logging.Logger) -> None:
-        self._log = logger
-        self._newest: OrderedDict[tuple[str, str | None, str | None], tuple[str, Any]] = OrderedDict()
+    def __init__(self) -> None:
+        self._newest: OrderedDict[tuple[str, str | None, str | None], tuple[str, str | None]] = OrderedDict()
 
-    def sent(self, message: Message, topic: str) -> None:
-        """A message is on its way."""
+    def __call__(self, message: Message, topic: str) -> None:
+        """Log a message that was sent."""
         fields = vars(message)
         event = self._news(message, fields.get("action_id") or fields.get("event_id"))
         level = logging.DEBUG
         if event is not None:
             level = logging.WARNING if event.level in _TROUBLE else logging.INFO
-        if self._log.isEnabledFor(level):
+        if _log.isEnabledFor(level):
             gist = {name: fields[name] for name in _GIST if fields.get(name) is not None}
-            self._log.log(level, "%s", event.text if event else "sent", extra={"topic": topic, **gist})
+            _log.log(level, "%s", event.text if event else "sent", extra={"topic": topic, **gist})
 
     def _news(self, message: Message, cause: str | None) -> Event | None:
         event = None if isinstance(message, DeadLetter) else event_of(message, 0)
