@@ -293,6 +293,8 @@ ROOMS: Final = MappingProxyType({name: kind for name, kind in KINDS.items() if k
 """The kinds that use up a node's capacity."""
 SETTINGS: Final = MappingProxyType({name: kind.setting for name, kind in KINDS.items() if kind.setting})
 """The kinds that a policy can bound, with their keys in the configuration."""
+SHORTAGES: Final = MappingProxyType({kind.shortage: kind for kind in ROOMS.values()})
+"""The same kinds, by the reason that says there is no room for them."""
 
 
 def rooms(amount: Amount) -> dict[str, int]:

@@ -182,3 +182,12 @@ class NodeInfo(Message):
     rootless: bool = False
     simulated: bool = False
     capabilities: dict[str, Capability] = Field(default_factory=dict)
+
+    @property
+    def unsupported(self) -> dict[str, str]:
+        """The limits that cannot be changed on this node, each with the reason."""
+        return {
+            name: one.reason or "not supported there"
+            for name, one in self.capabilities.items()
+            if not one.supported
+        }

@@ -52,6 +52,11 @@ class ValidateRequest(Request):
     reserve: bool = False
     keeps_room: bool = Field(False, description="if it lacks room: what comes free is kept for it, 10 s")
 
+    @property
+    def wanted(self) -> Limits:
+        """The limits asked for."""
+        return Limits(cpu_limit=self.requested_cpu, memory_limit=self.requested_memory)
+
 
 class ValidateReply(Reply):
     """Whether the limits may be given, and why not."""

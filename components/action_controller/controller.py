@@ -2,8 +2,9 @@
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator
-from typing import Any, Final
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from typing import Any, Final, TypeVar
 
 from prometheus_client.core import Metric
 
@@ -19,6 +20,7 @@ from components.common.settings import ActionControllerSettings
 from components.common.storage import StorageError
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import ActionOutcome, Reason
+from schemas.message import Reply
 from schemas.node import NodeInfo, NodeSnapshot, UpdateReply
 from schemas.resources import ActualReply, DesiredReply, NodeCapacity, Reconcile, ValidateReply, credible
 from schemas.scaling import OURS, ScalingAction, ScalingStatus, SignedAction, proved
@@ -27,6 +29,7 @@ from schemas.topics import Role
 SUPERSEDED: Final = "a newer action for this workload took its place"
 SAID_AFTER_S: Final = 5.0
 """A final status counts as published after so long on one connection."""
+_Reply = TypeVar("_Reply", bound=Reply)
 
 
 class ActionController(Durable):
@@ -60,10 +63,10 @@ class ActionController(Durable):
             ScalingAction: self._asked,
             SignedAction: self._asked,
             Reconcile: self._reconcile,
-            ValidateReply: self._reply,
-            DesiredReply: self._reply,
-            UpdateReply: self._reply,
-            ActualReply: self._reply,
+            ValidateReply: self._validated,
+            DesiredReply: partial(self._reply, self._workflow.recorded),
+            UpdateReply: partial(self._reply, self._workflow.updated),
+            ActualReply: partial(self._reply, self._workflow.confirmed),
             NodeCapacity: self._capacity,
             NodeInfo: self._info,
             NodeSnapshot: self._snapshot,
@@ -162,7 +165,7 @@ class ActionController(Durable):
     def _refuse(self, action: ScalingAction, reason: Reason, text: str, now: Instant) -> ScalingStatus:
         """Refuse an action without accepting it."""
         task = Task(action, now)
-        return self._note_refusal(task.status(outcome=ActionOutcome.REJECTED, reason=reason, message=text))
+        return self._note_refusal(task.final(ActionOutcome.REJECTED, reason, text, None))
 
     def _note_refusal(self, final: ScalingStatus) -> ScalingStatus:
         self._exposition.ended(final)
@@ -205,17 +208,17 @@ class ActionController(Durable):
         lane = self._lanes.get(key)
         return lane is not None and lane[0].waits_for_turn
 
-    def _reconcile(self, told: Reconcile, now: Instant) -> list[Output]:
+    def _reconcile(self, reconcile: Reconcile, now: Instant) -> list[Output]:
         """Begin a reconcile, unless an action is running. An action that waits for room does not count."""
-        if told.action_id in self._tasks:
+        if reconcile.action_id in self._tasks:
             return []
-        key = (told.node, told.workload_id)
+        key = (reconcile.node, reconcile.workload_id)
         at_work = key in self._lanes and not self._lanes[key][0].waits_for_room
-        if at_work or self._journal.final_of(told.action_id) is not None:
-            return [give_back(told)]
+        if at_work or self._journal.final_of(reconcile.action_id) is not None:
+            return [give_back(reconcile)]
         if key in self._reconciling or len(self._tasks) >= OPEN_MAX:
             return []  # an earlier reconcile is about to end; this one is repeated
-        task = task_of_reconcile(told, now)
+        task = task_of_reconcile(reconcile, now)
         self._tasks[task.id] = self._reconciling[key] = task
         return [task.status(), *self._follow(task, self._workflow.begin(task, now), now)]
 
@@ -226,15 +229,23 @@ class ActionController(Durable):
             return []
         return self._follow(task, self._workflow.give_way(task, now), now)
 
-    def _reply(self, reply: Any, now: Instant) -> list[Output]:
+    def _reply(self, step: Callable[[Task, _Reply, Instant], Step], reply: _Reply, now: Instant) -> list[Output]:
+        """Go on with the task that waits for this reply."""
         task = self._workflow.waiting_for(reply.in_reply_to)
         if task is None:
             return []  # answered before, given up, or somebody else's
-        unnamed = isinstance(reply, ValidateReply) and reply.verdict is None and reply.workload_id != task.key[1]
-        if unnamed and task in self._lanes.get(task.key, []):
+        return self._follow(task, step(task, reply, now), now) + self._let_by(task.key, now)
+
+    def _validated(self, reply: ValidateReply, now: Instant) -> list[Output]:
+        task = self._workflow.waiting_for(reply.in_reply_to)
+        if (
+            task
+            and reply.verdict is None
+            and reply.workload_id != task.key[1]
+            and task in self._lanes.get(task.key, [])
+        ):
             return self._move(task, reply, now)
-        out = self._follow(task, self._workflow.answered(task, reply, now), now)
-        return out + self._let_by(task.key, now)
+        return self._reply(self._workflow.validated, reply, now)
 
     def _move(self, task: Task, reply: ValidateReply, now: Instant) -> list[Output]:
         """Move an action to its container's lane. The action gave an id that no node had reported yet."""
@@ -244,34 +255,34 @@ class ActionController(Durable):
             return self._end(task, Reason.SUPERSEDED, SUPERSEDED, now)
         self._leave(task)
         if key in self._lanes or key in self._reconciling:
-            self._workflow.forget(task)
+            self._workflow.stop_asking(task)
             out = self._admit(task_resumed(named, task.accepted.epoch_ms, now), now)
         else:
             task.action, self._lanes[key] = named, [task]
-            out = self._follow(task, self._workflow.answered(task, reply, now), now)
+            out = self._follow(task, self._workflow.validated(task, reply, now), now)
         return out + self._begin_next(before, now)
 
-    def _capacity(self, told: NodeCapacity, now: Instant) -> list[Output]:
+    def _capacity(self, capacity: NodeCapacity, now: Instant) -> list[Output]:
         """Let every action that waits for room on this node try again, the most urgent first."""
-        node = self._nodes[told.node]
-        before, node.available = node.available, told.available
-        node.term = told.term
+        node = self._nodes[capacity.node]
+        before, node.available = node.available, capacity.available
+        node.term = capacity.term
         out: list[Output] = []
-        if told.available.cpu <= before.cpu and told.available.memory <= before.memory:
+        if capacity.available.cpu <= before.cpu and capacity.available.memory <= before.memory:
             return out
-        waiting = [one for one in self._tasks.values() if one.waits_for_room and one.action.node == told.node]
+        waiting = [one for one in self._tasks.values() if one.waits_for_room and one.action.node == capacity.node]
         for task in sorted(waiting, key=lambda one: -one.urgency(now.monotonic)):
             out += self._follow(task, self._workflow.wake(task, now), now)
         return out
 
-    def _info(self, told: NodeInfo, now: Instant) -> list[Output]:
+    def _info(self, info: NodeInfo, now: Instant) -> list[Output]:
         """Repeat unanswered updates when an agent restarts: they may have been sent before it subscribed."""
-        if not credible(told.boot_id, now.epoch_ms) or not self._nodes[told.node].heard(told):
+        if not credible(info.boot_id, now.epoch_ms) or not self._nodes[info.node].heard(info):
             return []
-        return [*self._workflow.unanswered_updates(told.node, now)]
+        return [*self._workflow.unanswered_updates(info.node, now)]
 
-    def _snapshot(self, told: NodeSnapshot, _now: Instant) -> list[Output]:
-        self._nodes[told.node].aliases.learn(told)
+    def _snapshot(self, snapshot: NodeSnapshot, _now: Instant) -> list[Output]:
+        self._nodes[snapshot.node].aliases.learn(snapshot)
         return []
 
     def _cleared(self, item: Cleared, _now: Instant) -> list[Output]:
@@ -292,11 +303,11 @@ class ActionController(Durable):
         return out
 
     def _end(self, task: Task, reason: Reason, text: str, now: Instant) -> list[Output]:
-        return self._close(task, self._workflow.ended(task, ActionOutcome.REJECTED, reason, text, now), now)
+        return self._close(task, task.final(ActionOutcome.REJECTED, reason, text, now), now)
 
     def _close(self, task: Task, final: ScalingStatus, now: Instant) -> list[Output]:
         """Store the final status first. Only then publish it and free the workload for the next action."""
-        self._workflow.forget(task)
+        self._workflow.stop_asking(task)
         final = task.ending or final
         try:
             self._journal.end(task.action, final, task.accepted.epoch_ms, now.epoch_ms)

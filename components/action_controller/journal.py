@@ -105,10 +105,6 @@ class Journal:
                 (now_ms - KEEP_FINAL_MS, keep - 1),
             )
 
-    def close(self) -> None:
-        """Close the file."""
-        self.database.close()
-
 
 @dataclass(frozen=True)
 class Ending:

@@ -18,19 +18,15 @@ class Node:
     """ResourceManager's term in its latest capacity message."""
     boot_id: int = 0
     """The boot id of the agent's latest process run."""
-    lacking: dict[str, str] = field(default_factory=dict)
+    unsupported: dict[str, str] = field(default_factory=dict)
     """Limits that cannot be changed there, and why."""
 
-    def heard(self, told: NodeInfo) -> bool:
+    def heard(self, info: NodeInfo) -> bool:
         """Store an agent's info, unless a later boot is already known. Returns whether the boot is new."""
-        if told.boot_id < self.boot_id:
+        if info.boot_id < self.boot_id:
             return False
-        is_new, self.boot_id = told.boot_id > self.boot_id, told.boot_id
-        self.lacking = {
-            name: capability.reason or "not supported there"
-            for name, capability in told.capabilities.items()
-            if not capability.supported
-        }
+        is_new, self.boot_id = info.boot_id > self.boot_id, info.boot_id
+        self.unsupported = info.unsupported
         return is_new
 
     def seems_to_fit(self, action: ScalingAction) -> bool:
@@ -42,5 +38,5 @@ class Node:
 
     def refusal(self, action: ScalingAction) -> str:
         """Why an action cannot be carried out here; empty: no reason is known."""
-        refused = (name for name in action.target.asked if name in self.lacking)
-        return "; ".join(f"{name} on {action.node}: {self.lacking[name]}" for name in refused)
+        refused = (name for name in action.target.asked if name in self.unsupported)
+        return "; ".join(f"{name} on {action.node}: {self.unsupported[name]}" for name in refused)

@@ -46,17 +46,17 @@ def unreadable(bad: BadRequest) -> ScalingStatus:
     )
 
 
-def give_back(told: Reconcile) -> ActualReport:
+def give_back(reconcile: Reconcile) -> ActualReport:
     """The report of a reconcile that is not begun: an action has precedence, or it ended before."""
     return ActualReport(
-        id=request_id(told.action_id, "report", told.attempt),
-        action_id=told.action_id,
-        attempt=told.attempt,
-        node=told.node,
-        workload_id=told.workload_id,
-        generation=told.generation,
+        id=request_id(reconcile.action_id, "report", reconcile.attempt),
+        action_id=reconcile.action_id,
+        attempt=reconcile.attempt,
+        node=reconcile.node,
+        workload_id=reconcile.workload_id,
+        generation=reconcile.generation,
         result=UpdateResult.FAILED,
         reason=Reason.SUPERSEDED,
         message="an action on this workload is under way, or this reconcile has ended",
-        boot_id=told.boot_id,
+        boot_id=reconcile.boot_id,
     )

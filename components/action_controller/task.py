@@ -1,7 +1,7 @@
 """One scaling task: how far it is, and the moves that are allowed."""
 
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Final
 
 from components.common.component import Instant
 from schemas.enums import ActionOutcome, CauseType, Phase, Reason, TaskState
@@ -122,26 +122,18 @@ class Task:
         """Move to another phase, and account for the time spent in the one that ends. Raises IllegalMoveError."""
         if phase not in MOVES[self.phase]:
             raise IllegalMoveError(f"{phase} cannot follow {self.phase}")
-        spent = (now - self.entered) * 1000
-        self.timings[self.phase] = round(self.timings.get(self.phase, 0.0) + spent, 3)
-        self.phase, self.entered = phase, now
+        self.timings, self.phase, self.entered = self._timings_at(now), phase, now
 
-    def status(self, **final: Any) -> ScalingStatus:
-        """The status to publish; `final` holds outcome and what goes with it."""
-        outcome: ActionOutcome | None = final.get("outcome")
-        if outcome is not None:
-            state = TaskState.SUCCEEDED if outcome is ActionOutcome.COMPLETED else TaskState.FAILED
-        elif self.phase in (Phase.ACCEPTED, Phase.WAITING):
-            state = TaskState.PENDING
-        else:
-            state = TaskState.RUNNING
-        body: dict[str, Any] = {"reason": self.reason, "message": self.message, **final}
+    def status(self) -> ScalingStatus:
+        """The status of the task while it is under way."""
         return ScalingStatus(
             action_id=self.id,
             node=self.action.node,
             workload_id=self.name,
-            state=state,
-            phase=Phase.DONE if outcome is not None else self.phase,
+            state=TaskState.PENDING if self.phase in (Phase.ACCEPTED, Phase.WAITING) else TaskState.RUNNING,
+            phase=self.phase,
+            reason=self.reason,
+            message=self.message,
             desired=self.desired,
             actual=self.actual,
             generation=self.generation,
@@ -150,8 +142,23 @@ class Task:
             asked_by=self.action.asked_by,
             timings_ms=dict(self.timings),
             wire=self.action.wire,
-            **body,
         )
+
+    def final(
+        self, outcome: ActionOutcome, reason: Reason | None, text: str, now: Instant | None
+    ) -> ScalingStatus:
+        """The final status. The task stays as it is, in case the disk is full. `now` is None if it never began."""
+        state = TaskState.SUCCEEDED if outcome is ActionOutcome.COMPLETED else TaskState.FAILED
+        ending = {"state": state, "phase": Phase.DONE, "outcome": outcome, "reason": reason, "message": text}
+        timings = self._timings_at(now.monotonic) if now else {}
+        return ScalingStatus.model_validate(vars(self.status()) | ending | {"timings_ms": timings})
+
+    def _timings_at(self, now: float) -> dict[Phase, float]:
+        """The milliseconds spent in each phase, the present one included."""
+        return {
+            **self.timings,
+            self.phase: round(self.timings.get(self.phase, 0.0) + (now - self.entered) * 1000, 3),
+        }
 
 
 def task_resumed(action: ScalingAction, accepted_ms: int, now: Instant) -> Task:
@@ -161,23 +168,23 @@ def task_resumed(action: ScalingAction, accepted_ms: int, now: Instant) -> Task:
     return Task(action, accepted, resumed_ms=now.epoch_ms, entered=now.monotonic)
 
 
-def task_of_reconcile(told: Reconcile, now: Instant) -> Task:
+def task_of_reconcile(reconcile: Reconcile, now: Instant) -> Task:
     """A task that restores a desired state; it begins at `updating`."""
     action = ScalingAction(
-        action_id=told.action_id,
-        node=told.node,
-        workload_id=told.workload_id,
-        target=told.desired,
+        action_id=reconcile.action_id,
+        node=reconcile.node,
+        workload_id=reconcile.workload_id,
+        target=reconcile.desired,
         cause=Cause(type=CauseType.RECONCILE),
     )
     return Task(
         action,
         accepted=now,
-        reconcile=told,
-        attempt=told.attempt,
-        generation=told.generation,
-        desired=told.desired,
-        runtime_id=told.runtime_id,
-        boot_id=told.boot_id,
+        reconcile=reconcile,
+        attempt=reconcile.attempt,
+        generation=reconcile.generation,
+        desired=reconcile.desired,
+        runtime_id=reconcile.runtime_id,
+        boot_id=reconcile.boot_id,
         entered=now.monotonic,
     )

@@ -5,13 +5,14 @@ final status when the task ends with it.
 """
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from components.action_controller.task import Task
 from components.common.component import Instant
 from components.common.repeater import FIRST_REPEAT_S, Repeater, request_id
 from components.common.settings import ActionControllerSettings
 from schemas.enums import ActionOutcome, DesiredOperation, OnShortage, Phase, Reason, UpdateResult, Verdict
+from schemas.limits import SHORTAGES
 from schemas.message import Message, Request
 from schemas.node import UpdateReply, UpdateRequest
 from schemas.resources import (
@@ -27,7 +28,6 @@ from schemas.units import format_cpu, format_memory
 
 Step = Sequence[Message] | ScalingStatus
 
-SHORTAGE: Final = frozenset({Reason.INSUFFICIENT_CPU, Reason.INSUFFICIENT_MEMORY})
 PASSING: Final = frozenset({Reason.OVERLOADED, Reason.STORAGE_ERROR})
 """What ResourceManager answers when it could neither grant nor refuse."""
 MISMATCH: Final = frozenset({Reason.PARTIAL, Reason.VERIFY_FAILED})
@@ -36,6 +36,8 @@ ANSWER_GRACE_S: Final = 1.0
 """How long after an update's deadline its answer may still come."""
 LOOK_AGAIN_S: Final = 5.0
 """How often an action that waits for room retries by itself, in case a capacity message is lost."""
+_OBSERVED: Final = ("actual", "boot_id", "seq", "fence", "written")
+"""The fields of an agent's answer that the report passes on."""
 
 
 class Workflow:
@@ -74,7 +76,8 @@ class Workflow:
         )
         return self._ask(task, Phase.VALIDATING, request, now)
 
-    def _validated(self, task: Task, reply: ValidateReply, now: Instant) -> Step:
+    def validated(self, task: Task, reply: ValidateReply, now: Instant) -> Step:
+        """Go on after the validation: record, wait, ask again, or end."""
         task.workload = reply.workload_id
         if reply.verdict is not None:
             return self._judged(task, reply, now)
@@ -85,7 +88,7 @@ class Workflow:
             return self.wake(task, now)  # an earlier process run had reached a higher attempt
         if reply.reason in PASSING:
             return self._validate_later(task, now)
-        if reply.reason in SHORTAGE and task.action.on_shortage is OnShortage.WAIT and not task.action.dry_run:
+        if reply.reason in SHORTAGES and task.action.on_shortage is OnShortage.WAIT and not task.action.dry_run:
             return self._wait(task, now)
         return self._give_up(task, now)
 
@@ -95,7 +98,7 @@ class Workflow:
         if free is not None:
             text += f"; available now: {format_cpu(free.cpu)} CPU, {format_memory(free.memory)} memory"
         task.desired, task.generation = task.action.target, reply.generation
-        return self.ended(task, ActionOutcome.COMPLETED, None, text, now)
+        return task.final(ActionOutcome.COMPLETED, None, text, now)
 
     def _validate_later(self, task: Task, now: Instant, *, at_once: bool = False) -> Step:
         """Retry after a temporary refusal, a bounded number of times."""
@@ -104,16 +107,16 @@ class Workflow:
             return self._give_up(task, now)
         if at_once:
             return self.wake(task, now)
-        self._stop_asking(task)
+        self.stop_asking(task)
         task.due = now.monotonic + self._settings.retry_interval_s
         return []
 
     def _wait(self, task: Task, now: Instant) -> Step:
         """Wait for room without holding any: freed capacity wakes the task, its deadline ends it."""
-        self._stop_asking(task)
+        self.stop_asking(task)
         if now.monotonic >= task.wait_until:
             text = f"no room came within {task.action.wait_s:g} s: {task.message}"
-            return self.ended(task, ActionOutcome.REJECTED, Reason.EXPIRED, text, now)
+            return task.final(ActionOutcome.REJECTED, Reason.EXPIRED, text, now)
         task.enter(Phase.WAITING, now.monotonic)
         task.due = min(task.wait_until, now.monotonic + LOOK_AGAIN_S)
         return [task.status()]
@@ -128,7 +131,7 @@ class Workflow:
         if task.reason is Reason.STORAGE_ERROR and task.record_sent:
             task.abandoned = True
             return self._ask(task, Phase.RECORDING, self._desired_request(task, DesiredOperation.ABANDON), now)
-        return self.ended(task, ActionOutcome.REJECTED, task.reason, task.message, now)
+        return task.final(ActionOutcome.REJECTED, task.reason, task.message, now)
 
     def _record(self, task: Task, now: Instant) -> Step:
         task.record_sent = True
@@ -154,12 +157,13 @@ class Workflow:
             term=term,
         )
 
-    def _recorded(self, task: Task, reply: DesiredReply, now: Instant) -> Step:
+    def recorded(self, task: Task, reply: DesiredReply, now: Instant) -> Step:
+        """Go on after RECORD or ABANDON: update, validate again, or end."""
         ahead, task.record_ahead = task.record_ahead, None
         if ahead and not reply.success:
             return self._record(task, now)
         if task.abandoned and reply.generation == 0:
-            return self.ended(task, ActionOutcome.REJECTED, task.reason, task.message, now)
+            return task.final(ActionOutcome.REJECTED, task.reason, task.message, now)
         if reply.success and reply.desired is not None:
             task.refusals = 0
             task.generation, task.desired = reply.generation, reply.desired
@@ -191,7 +195,8 @@ class Workflow:
         task.due = now.monotonic + self._settings.deadline_ms / 1000 + ANSWER_GRACE_S
         return said
 
-    def _updated(self, task: Task, reply: UpdateReply, now: Instant) -> Step:
+    def updated(self, task: Task, reply: UpdateReply, now: Instant) -> Step:
+        """Report the agent's answer to ResourceManager, which judges it."""
         ahead = reply.fence is not None and reply.fence.generation == task.generation
         superseded = reply.reason is Reason.SUPERSEDED and task.reconcile is None
         if superseded and ahead and reply.fence and reply.fence.attempt > task.attempt:
@@ -202,9 +207,7 @@ class Workflow:
         if reply.success:
             result = UpdateResult.SUCCESS
         task.actual = reply.actual
-        told = {"actual": reply.actual, "boot_id": reply.boot_id, "seq": reply.seq, "fence": reply.fence}
-        why = {"reason": reply.reason, "message": reply.message, "written": reply.written}
-        return self._report(task, now, result=result, **why, **told)
+        return self._report(task, now, result, reply.reason, reply.message, reply)
 
     def _update_again(self, task: Task, now: Instant) -> Step:
         task.enter(Phase.CONFIRMING, now.monotonic)
@@ -221,8 +224,7 @@ class Workflow:
         waited = self._settings.deadline_ms / 1000 + ANSWER_GRACE_S
         text = f"the agent of {task.action.node} did not answer within {waited:g} s; is it running and connected?"
         task.actual = None
-        failed = UpdateResult.FAILED
-        return self._report(task, now, result=failed, reason=Reason.NODE_UNAVAILABLE, message=text)
+        return self._report(task, now, UpdateResult.FAILED, Reason.NODE_UNAVAILABLE, text)
 
     def give_way(self, task: Task, now: Instant) -> Step:
         """End a reconcile because an action arrived."""
@@ -232,10 +234,17 @@ class Workflow:
             task.attempt += 1
         elif task.phase is not Phase.UPDATING:
             return []
-        text = "an action took its place"
-        return self._report(task, now, result=UpdateResult.FAILED, reason=Reason.SUPERSEDED, message=text)
+        return self._report(task, now, UpdateResult.FAILED, Reason.SUPERSEDED, "an action took its place")
 
-    def _report(self, task: Task, now: Instant, **told: Any) -> Step:
+    def _report(
+        self,
+        task: Task,
+        now: Instant,
+        result: UpdateResult,
+        reason: Reason | None,
+        text: str,
+        reply: UpdateReply | None = None,
+    ) -> Step:
         report = ActualReport(
             id=request_id(task.id, "report", task.attempt),
             action_id=task.id,
@@ -243,18 +252,23 @@ class Workflow:
             node=task.action.node,
             workload_id=task.name,
             generation=task.generation or 0,
-            **told,
+            result=result,
+            reason=reason,
+            message=text,
         )
-        task.reason, task.message = told.get("reason"), told.get("message", "")
+        if reply is not None:
+            report = report.model_copy(update={name: getattr(reply, name) for name in _OBSERVED})
+        task.reason, task.message = reason, text
         return self._ask(task, Phase.CONFIRMING, report, now)
 
-    def _confirmed(self, task: Task, reply: ActualReply, now: Instant) -> Step:
+    def confirmed(self, task: Task, reply: ActualReply, now: Instant) -> Step:
+        """End with the verdict, or try again later."""
         if reply.verdict is not Verdict.RETRY:
             if reply.desired is not None:
                 task.desired, task.generation = reply.desired, reply.generation
             return self._judged(task, reply, now)
         task.reason, task.message = reply.reason, reply.message
-        self._stop_asking(task)
+        self.stop_asking(task)
         task.due = now.monotonic + self._settings.retry_interval_s
         return [task.status()]
 
@@ -263,21 +277,10 @@ class Workflow:
     ) -> ScalingStatus:
         """End with ResourceManager's verdict."""
         if reply.verdict is Verdict.SYNCHRONIZED:
-            return self.ended(task, ActionOutcome.COMPLETED, None, reply.message, now)
+            return task.final(ActionOutcome.COMPLETED, None, reply.message, now)
         inconsistent = reply.reason in MISMATCH
         outcome = ActionOutcome.INCONSISTENT if inconsistent else ActionOutcome.FAILED
-        return self.ended(task, outcome, reply.reason, reply.message, now)
-
-    def answered(self, task: Task, reply: Any, now: Instant) -> Step:
-        """Go on with the answer to the request that a task waits for."""
-        steps: dict[type, Any] = {
-            ValidateReply: self._validated,
-            DesiredReply: self._recorded,
-            UpdateReply: self._updated,
-            ActualReply: self._confirmed,
-        }
-        step: Step = steps[type(reply)](task, reply, now)
-        return step
+        return task.final(outcome, reply.reason, reply.message, now)
 
     def due(self, task: Task, now: Instant) -> Step:
         """Continue a task that is due: for a retry, a check for room, or a timeout."""
@@ -285,39 +288,26 @@ class Workflow:
         if task.phase is Phase.UPDATING:
             return self._no_answer(task, now)
         if task.phase is Phase.WAITING and now.monotonic >= task.wait_until:
-            text = f"no room came within {task.action.wait_s:g} s: {task.message}"
-            return self.ended(task, ActionOutcome.REJECTED, Reason.EXPIRED, text, now)
+            return self._wait(task, now)
         if task.phase is not Phase.CONFIRMING:
             return self.wake(task, now)
         task.attempt += 1
         return self._update(task, now) if task.reconcile is not None else self._record(task, now)
 
-    def ended(
-        self, task: Task, outcome: ActionOutcome, reason: Reason | None, text: str, now: Instant
-    ) -> ScalingStatus:
-        """The final status. The task is not changed, so that an ending that cannot be written is repeated."""
-        spent = round(task.timings.get(task.phase, 0.0) + (now.monotonic - task.entered) * 1000, 3)
-        status = task.status(outcome=outcome, reason=reason, message=text)
-        return status.model_copy(update={"timings_ms": {**task.timings, task.phase: spent}})
-
     def waiting_for(self, request_id: str) -> Task | None:
         """The task that waits for the answer to a request."""
         return self._waiting.get(request_id)
 
-    def forget(self, task: Task) -> None:
-        """Stop asking for a task that ended, or waits for its turn."""
-        self._stop_asking(task)
-        task.due = None
-
     def _ask(self, task: Task, phase: Phase, request: Request, now: Instant) -> list[Message]:
-        self._stop_asking(task)
+        self.stop_asking(task)
         if phase is not task.phase or phase is Phase.VALIDATING:
             task.enter(phase, now.monotonic)
         task.request_id = request.id
         self._waiting[request.id] = task
         return [task.status(), self._repeater.repeat(request.id, request, now.monotonic)]
 
-    def _stop_asking(self, task: Task) -> None:
+    def stop_asking(self, task: Task) -> None:
+        """Stop repeating the task's request, and forget its deadline."""
         task.due = None
         if task.request_id is not None:
             self._repeater.answered(task.request_id)

@@ -20,20 +20,20 @@ SNAPSHOTS_TO_VANISH: Final = 2
 """A container counts as gone after this many complete snapshots without it. After an event, one is enough."""
 
 
-def missed(turn: Turn, told: NodeSnapshot) -> None:
+def missed(turn: Turn, report: NodeSnapshot) -> None:
     """Notice containers missing from a complete snapshot. Each snapshot counts once; an event counts even late."""
-    stamp, event = (told.boot_id, told.seq), told.trigger is SnapshotTrigger.CONTAINER
-    agent = turn.agent(told.node)
+    stamp, event = (report.boot_id, report.seq), report.trigger is SnapshotTrigger.CONTAINER
+    agent = turn.agent(report.node)
     if stamp <= agent.counted and not event:
         return
-    turn.live.agents[told.node] = replace(agent, counted=max(stamp, agent.counted))
-    named = {container.workload_id for container in told.containers}
-    for record in turn.ledger.workloads_of(told.node):
+    turn.live.agents[report.node] = replace(agent, counted=max(stamp, agent.counted))
+    named = {container.workload_id for container in report.containers}
+    for record in turn.ledger.workloads_of(report.node):
         if record.name in named or record.stamp >= stamp:
             continue
         turn.live.missing[record.key] += 1
         if not record.managed and (record.dormant or not record.running):
-            _let_go(turn, record)
+            _end_hold(turn, record)
         elif record.running and (event or turn.live.missing[record.key] >= SNAPSHOTS_TO_VANISH):
             note(turn, turn.keep(replace(record, running=False, stamp=stamp)))
 
@@ -42,7 +42,7 @@ def note(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
     """Publish at once that a container does not run. An unmanaged container that is gone is forgotten."""
     gone = turn.live.missing[record.key] > 0
     if gone and not record.managed:
-        _let_go(turn, record)
+        _end_hold(turn, record)
         return record
     noted = record.key in turn.live.absent
     turn.live.absent.setdefault(record.key, turn.now.monotonic + turn.rules.absent_hold_s)
@@ -58,7 +58,7 @@ def note(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
     return turn.keep(replace(record, reason=reason, message=f"{word}; {kept}"), SyncEvent.STOPPED)
 
 
-def look(turn: Turn) -> None:
+def check_holds(turn: Turn) -> None:
     """Free the room of workloads that stopped or vanished longer ago than the hold."""
     for record in list(turn.ledger.workloads.values()):
         if record.running or record.dormant:
@@ -69,10 +69,10 @@ def look(turn: Turn) -> None:
         noted = note(turn, record)
         until = turn.live.absent.get(record.key)
         if until is not None and until <= turn.now.monotonic:
-            _let_go(turn, noted)
+            _end_hold(turn, noted)
 
 
-def _let_go(turn: Turn, record: WorkloadRecord) -> None:
+def _end_hold(turn: Turn, record: WorkloadRecord) -> None:
     turn.live.absent.pop(record.key, None)
     current = container_gone(turn, record, f"{record.name} is gone")
     still_there = turn.live.missing[record.key] == 0
@@ -89,7 +89,7 @@ def admit_again(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
     waited = record.withheld
     if not waited:
         record = turn.keep(replace(record, withheld=True))  # else the limits would count as already allocated
-    if not turn.node(record.node).told_all:
+    if not turn.node(record.node).reported:
         return record  # judged when its agent has reported
     refusal = why_no_room(turn, record, _new(record))
     if refusal is None:

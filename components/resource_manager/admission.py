@@ -9,11 +9,21 @@ from typing import Final
 from components.common.component import Refusal
 from components.common.labelled import policy_for
 from components.resource_manager.ending import end_reconcile, free
-from components.resource_manager.records import ActionRow, Ended, Stage, WorkloadRecord, replace
+from components.resource_manager.live import Kept
+from components.resource_manager.records import (
+    ActionRow,
+    Granted,
+    Result,
+    Stage,
+    WorkloadRecord,
+    failed,
+    replace,
+    verdict_of,
+)
 from components.resource_manager.room import allocated, judge, share
-from components.resource_manager.turn import Kept, Turn
-from schemas.enums import Reason, Verdict
-from schemas.limits import ROOMS, Amount, Limits
+from components.resource_manager.turn import Turn
+from schemas.enums import Reason
+from schemas.limits import SHORTAGES, Amount, Limits, amount_of
 from schemas.resources import ValidateReply, ValidateRequest
 from schemas.topics import Role
 
@@ -21,7 +31,6 @@ ROOM_KEPT_S: Final = 10.0
 """How long room is kept for a waiting action. A lender is lowered in a fraction of this time, or not at all."""
 HOLDERS_NAMED: Final = 4
 """How many holders of room a refusal names."""
-_SHORTAGES: Final = frozenset({Reason.INSUFFICIENT_CPU, Reason.INSUFFICIENT_MEMORY})
 
 
 def validate(turn: Turn, request: ValidateRequest) -> None:
@@ -31,17 +40,19 @@ def validate(turn: Turn, request: ValidateRequest) -> None:
     found = find(turn, request.node, request.workload_id)
     record = found if isinstance(found, WorkloadRecord) else None
     available = turn.available(request.node)
-    refusal = _no_reservation(request) or _grant(turn, request, found)
+    result = _no_reservation(request) or _grant(turn, request, found)
     turn.say(
         ValidateReply(
             in_reply_to=request.id,
             wire=request.wire,
-            allowed=refusal is None,
+            allowed=isinstance(result, Granted),
             node=request.node,
             workload_id=record.name if record else request.workload_id,
             available=available,
             generation=record.generation if record and record.managed else 0,
-            **(vars(refusal) if refusal else {}),
+            reason=result.reason,
+            message=result.message,
+            verdict=verdict_of(result),
         )
     )
 
@@ -49,7 +60,7 @@ def validate(turn: Turn, request: ValidateRequest) -> None:
 def _is_coming(turn: Turn, name: str) -> bool:
     """Whether a node's agent has just connected, and has yet to report the node's size or containers."""
     agent = turn.agent(name)
-    return agent.here and not turn.node(name).told_all and turn.now.monotonic < agent.coming_until
+    return agent.here and not turn.node(name).reported and turn.now.monotonic < agent.coming_until
 
 
 def _no_reservation(request: ValidateRequest) -> Refusal | None:
@@ -62,11 +73,11 @@ def _no_reservation(request: ValidateRequest) -> Refusal | None:
     return Refusal(Reason.INVALID_TARGET, text) if text else None
 
 
-def _grant(turn: Turn, request: ValidateRequest, found: WorkloadRecord | Refusal) -> Refusal | Ended | None:
+def _grant(turn: Turn, request: ValidateRequest, found: WorkloadRecord | Refusal) -> Result:
     """Grant the limits, or return why not. With `reserve` the answer is written down, and a grant holds room."""
-    wanted = Limits(cpu_limit=request.requested_cpu, memory_limit=request.requested_memory)
+    wanted = request.wanted
     if not request.reserve:
-        return found if isinstance(found, Refusal) else _refusal(turn, request, found, wanted)
+        return found if isinstance(found, Refusal) else _refusal(turn, request, found, wanted) or Granted()
     row = turn.ledger.row(str(request.action_id))
     if row is not None and (row.ended is not None or row.open):
         # After a crash an action begins again, possibly at an attempt that was once refused. Its finished steps
@@ -74,7 +85,7 @@ def _grant(turn: Turn, request: ValidateRequest, found: WorkloadRecord | Refusal
         if row.stage is Stage.RESERVED and request.attempt > row.attempt:
             # That RECORD may come after the lease. A late copy of this request must not reopen the row then.
             turn.ledger.keep_row(replace(row, attempt=request.attempt))
-        return row.ended
+        return row.ended or Granted()
     if row is not None and row.reason is not None and request.attempt == row.attempt:
         return Refusal(row.reason, row.message)
     if row is not None and request.attempt < row.attempt:
@@ -87,14 +98,14 @@ def _grant(turn: Turn, request: ValidateRequest, found: WorkloadRecord | Refusal
     name = request.workload_id if isinstance(found, Refusal) else found.name
     fresh = ActionRow(str(request.action_id), request.node, name, Stage.RESERVED, request.attempt, wanted)
     if refusal is not None:
-        free(turn, replace(fresh, reason=refusal.reason, message=refusal.message))  # a late copy cannot open it
+        free(turn, fresh.answered(refusal))  # a late copy cannot open it
         return refusal
     turn.ledger.keep_row(fresh)
     turn.lease(fresh.action_id)
     record = turn.ledger.workloads.get(fresh.key)
     if record is not None and record.reconcile is not None:
-        end_reconcile(turn, record, Ended(Verdict.FAILED, Reason.SUPERSEDED, "an action took its place"))
-    return None
+        end_reconcile(turn, record, failed(Reason.SUPERSEDED, "an action took its place"))
+    return Granted()
 
 
 def find(turn: Turn, node_name: str, workload_id: str) -> WorkloadRecord | Refusal:
@@ -108,9 +119,9 @@ def find(turn: Turn, node_name: str, workload_id: str) -> WorkloadRecord | Refus
         known = ", ".join(sorted(turn.ledger.nodes)[:8]) or "none"
         text = f"no agent of a node {node_name} was ever heard; known nodes: {known}"
         return Refusal(Reason.UNKNOWN_NODE, text)
-    if not node.told_all:
+    if not node.reported:
         lack = "what runs there" if node.total is not None else "how large the node is"
-        text = f"the agent of {node_name} has not told yet {lack}; ask again in a moment, or see its log"
+        text = f"the agent of {node_name} has not reported yet {lack}; ask again in a moment, or see its log"
         return Refusal(Reason.NODE_UNAVAILABLE, text)
     if not agent.reachable:
         away = "is away; nothing there can be scaled without it. Start it, then ask again"
@@ -155,7 +166,9 @@ def _refusal(turn: Turn, request: ValidateRequest, record: WorkloadRecord, wante
         text = "the ledger was rebuilt and may not know every reservation yet; try again in a moment"
         return Refusal(Reason.OVERLOADED, text)
     if unmeasured := turn.unmeasured(record.node):
-        text = f"the agent of {record.node} has not told yet what its unlimited containers use ({unmeasured[0]})"
+        text = (
+            f"the agent of {record.node} has not reported yet what its unlimited containers use ({unmeasured[0]})"
+        )
         return Refusal(Reason.OVERLOADED, f"{text}; try again in a moment")
     refusal = why_no_room(turn, record, wanted)
     return refusal and _with_holders(turn, record, refusal)
@@ -187,11 +200,11 @@ def _keep_room(
     This is not stored: after a restart the action asks again, and others may have been quicker.
     """
     before = turn.live.kept.pop(record.key, None)
-    if refusal is None or refusal.reason not in _SHORTAGES or not request.keeps_room:
+    if refusal is None or refusal.reason not in SHORTAGES or not request.keeps_room:
         return
     same = before is not None and before.action_id == request.action_id
     until = before.until if before and same else turn.now.monotonic + ROOM_KEPT_S
-    asked = Amount(cpu=wanted.cpu_limit or 0, memory=wanted.memory_limit or 0)
+    asked = amount_of(wanted.asked)
     turn.live.kept[record.key] = Kept(request.action_id or "", asked.less(turn.allocated(record)), until)
 
 
@@ -208,7 +221,7 @@ def _kept_for_others(turn: Turn, record: WorkloadRecord) -> Amount:
 
 def _with_holders(turn: Turn, asking: WorkloadRecord, refusal: Refusal) -> Refusal:
     """Add to a shortage refusal who holds how much. Absent holders come first, with the end of their hold."""
-    one = next((kind for kind in ROOMS.values() if kind.shortage is refusal.reason), None)
+    one = SHORTAGES.get(refusal.reason)
     if one is None:
         return refusal
     others = [record for record in turn.ledger.workloads_of(asking.node) if record.key != asking.key]

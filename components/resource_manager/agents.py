@@ -9,10 +9,18 @@ from typing import Final
 from components.common.component import Instant
 from components.common.presence import away, same_machine, supersedes
 from components.resource_manager.ending import container_gone, end_reconcile
-from components.resource_manager.records import NEVER, Ended, NodeRecord, Stamp, WorkloadRecord, replace
-from components.resource_manager.turn import Agent, Heartbeat, Live, Turn
+from components.resource_manager.live import Agent, Heartbeat, Live, Question
+from components.resource_manager.records import (
+    NEVER,
+    NodeRecord,
+    Stamp,
+    WorkloadRecord,
+    failed,
+    replace,
+)
+from components.resource_manager.turn import Turn
 from schemas.codec import Cleared
-from schemas.enums import Reason, Verdict
+from schemas.enums import Reason
 from schemas.limits import ROOMS
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply, StatusRequest
 from schemas.operations import ComponentStatus
@@ -22,26 +30,26 @@ _log = logging.getLogger(__name__)
 
 COMING_S: Final = 5.0
 """After an agent connects, validations may stay unanswered for this long. Their senders repeat them."""
-TOLD_S: Final = 3600.0
+NOTICE_S: Final = 3600.0
 """How long the notice is shown that another machine took a node's name."""
 INTERVALS_MISSED: Final = 3
 """An agent is asked after this many intervals without a report."""
 ANSWER_WITHIN_S: Final = 10.0
 
 
-def presence(turn: Turn, told: ComponentStatus) -> None:
+def presence(turn: Turn, status: ComponentStatus) -> None:
     """Note that an agent came or went."""
-    name = told.instance
+    name = status.instance
     agent = turn.agent(name)
-    if not supersedes(agent.presence, told):
+    if not supersedes(agent.presence, status):
         return
-    new_life = agent.presence is None or agent.presence.boot_id != told.boot_id
+    new_life = agent.presence is None or agent.presence.boot_id != status.boot_id
     until = turn.now.monotonic + COMING_S if new_life else agent.coming_until
-    turn.live.agents[name] = replace(agent, presence=told, coming_until=until)
-    if away(told) and not agent.away:
-        lost(turn, name, f"the agent of {name} is {told.state}; what is in force there is not known")
-        turn.live.requests.answered(("all", name))
-    elif agent.away and not away(told):
+    turn.live.agents[name] = replace(agent, presence=status, coming_until=until)
+    if away(status) and not agent.away:
+        lost(turn, name, f"the agent of {name} is {status.state}; what is in force there is not known")
+        turn.live.requests.answered((Question.ALL, name))
+    elif agent.away and not away(status):
         ask(turn, turn.node(name))
 
 
@@ -61,8 +69,10 @@ def unobserved(turn: Turn, record: WorkloadRecord, text: str) -> None:
 
 def ask(turn: Turn, node: NodeRecord) -> None:
     """Ask an agent what runs. The request is repeated until the agent answers or is away."""
-    question = StatusRequest(id=f"all:{node.node}:{turn.now.epoch_ms}", node=node.node, boot_id=node.boot_id)
-    turn.say(turn.live.requests.repeat(("all", node.node), question, turn.now.monotonic))
+    question = StatusRequest(
+        id=f"{Question.ALL}:{node.node}:{turn.now.epoch_ms}", node=node.node, boot_id=node.boot_id
+    )
+    turn.say(turn.live.requests.repeat((Question.ALL, node.node), question, turn.now.monotonic))
 
 
 def ask_all(turn: Turn) -> None:
@@ -76,22 +86,17 @@ def ask_all(turn: Turn) -> None:
             ask(turn, node)
 
 
-def info(turn: Turn, told: NodeInfo) -> None:
+def info(turn: Turn, report: NodeInfo) -> None:
     """Store a node's size and capabilities."""
-    node = node_of(turn, told)
-    if outdated(turn, node, told.boot_id):
+    node = node_of(turn, report)
+    if outdated(turn, node, report.boot_id):
         return
-    unsupported = {
-        name: capability.reason or "not supported there"
-        for name, capability in told.capabilities.items()
-        if not capability.supported
-    }
-    known = new_boot(turn, node, told.boot_id)
-    changed = replace(known, total=told.total, unsupported=unsupported)
-    if changed != turn.ledger.nodes.get(told.node):
-        turn.ledger.nodes[told.node] = changed
+    known = new_boot(turn, node, report.boot_id)
+    changed = replace(known, total=report.total, unsupported=report.unsupported)
+    if changed != turn.ledger.nodes.get(report.node):
+        turn.ledger.nodes[report.node] = changed
     if known.total is None:
-        for record in turn.ledger.workloads_of(told.node):
+        for record in turn.ledger.workloads_of(report.node):
             recognize_unlimited(turn, record)
 
 
@@ -102,7 +107,7 @@ def outdated(turn: Turn, node: NodeRecord, boot_id: int) -> bool:
     """
     if boot_id >= node.boot_id:
         return not credible(boot_id, turn.now.epoch_ms)
-    if ("all", node.node) not in turn.live.requests and not turn.agent(node.node).away:
+    if (Question.ALL, node.node) not in turn.live.requests and not turn.agent(node.node).away:
         ask(turn, node)
     return True
 
@@ -112,12 +117,12 @@ def new_boot(turn: Turn, node: NodeRecord, boot_id: int) -> NodeRecord:
     if boot_id <= node.boot_id:
         return node
     turn.ledger.nodes[node.node] = later = replace(node, boot_id=boot_id)
-    if ("all", node.node) in turn.live.requests:
+    if (Question.ALL, node.node) in turn.live.requests:
         ask(turn, later)  # the request names the boot id that the agent must exceed
     for record in turn.ledger.workloads_of(node.node):
         if record.reconcile is not None and record.reconcile.boot_id < boot_id:
             text = f"the agent restarted (boot {boot_id})"
-            end_reconcile(turn, record, Ended(Verdict.FAILED, Reason.EXPIRED, text))
+            end_reconcile(turn, record, failed(Reason.EXPIRED, text))
         turn.live.retry_at.pop(record.key, None)
     return later
 
@@ -149,47 +154,47 @@ def heard(turn: Turn, node: str, stamp: Stamp) -> None:
 
 def _latest(turn: Turn, node: str) -> Stamp:
     """The stamp of the newest observation of a node."""
-    word = turn.agent(node).heartbeat
-    return max((word.stamp if word else NEVER, *(record.stamp for record in turn.ledger.workloads_of(node))))
+    beat = turn.agent(node).heartbeat
+    return max((beat.stamp if beat else NEVER, *(record.stamp for record in turn.ledger.workloads_of(node))))
 
 
-def spoken_for(turn: Turn, told: StatusReply) -> bool:
+def reveals_forgery(turn: Turn, report: StatusReply) -> bool:
     """Whether the answer is no newer than the reports before our question. Then somebody else sent those."""
-    word = turn.agent(told.node).heartbeat
-    return word is not None and word.question == told.in_reply_to and (told.boot_id, told.seq) <= word.stamp
+    beat = turn.agent(report.node).heartbeat
+    return beat is not None and beat.question == report.in_reply_to and (report.boot_id, report.seq) <= beat.stamp
 
 
-def look(turn: Turn) -> None:
+def check_silence(turn: Turn) -> None:
     """Ask agents that were silent for long; those that do not answer either are as good as away."""
     now, interval_s = turn.now.monotonic, turn.settings.node_agent.sync_interval_s
     for name, agent in list(turn.live.agents.items()):
-        word = agent.heartbeat or Heartbeat(now)
+        beat = agent.heartbeat or Heartbeat(now)
         if not agent.here or name not in turn.ledger.nodes:
             turn.live.agents[name] = replace(agent, heartbeat=None, silent=False)
-        elif now - word.at < INTERVALS_MISSED * interval_s:
-            turn.live.agents[name] = replace(agent, heartbeat=word)
-        elif word.asked_at is None or now - word.asked_at >= max(interval_s, 2 * ANSWER_WITHIN_S):
-            question = StatusRequest(id=f"silent:{name}:{turn.now.epoch_ms}", node=name)
+        elif now - beat.at < INTERVALS_MISSED * interval_s:
+            turn.live.agents[name] = replace(agent, heartbeat=beat)
+        elif beat.asked_at is None or now - beat.asked_at >= max(interval_s, 2 * ANSWER_WITHIN_S):
+            question = StatusRequest(id=f"{Question.SILENT}:{name}:{turn.now.epoch_ms}", node=name)
             turn.say(question)
-            asked = Heartbeat(word.at, _latest(turn, name), asked_at=now, question=question.id)
+            asked = Heartbeat(beat.at, _latest(turn, name), asked_at=now, question=question.id)
             turn.live.agents[name] = replace(agent, heartbeat=asked)
-        elif now - word.asked_at >= ANSWER_WITHIN_S and not agent.silent:
+        elif now - beat.asked_at >= ANSWER_WITHIN_S and not agent.silent:
             turn.live.agents[name] = replace(agent, silent=True)
-            text = f"the agent of {name} is connected, but did not tell what is in force for {now - word.at:.0f} s"
+            text = f"the agent of {name} is connected, but did not tell what is in force for {now - beat.at:.0f} s"
             lost(turn, name, f"{text}; see its log, and restart it")
 
 
 # Which machine owns a node name. Limits desired on one machine are never applied on another.
 
 
-def node_of(turn: Turn, told: NodeInfo | NodeSnapshot | StatusReply) -> NodeRecord:
+def node_of(turn: Turn, report: NodeInfo | NodeSnapshot | StatusReply) -> NodeRecord:
     """The record of the node that an agent reports on. The record is reset if the machine has changed."""
-    node = turn.node(told.node)
-    if not same_machine(node.machine, told.machine):
-        _begin_anew(turn, node, str(told.machine))
-        node = NodeRecord(told.node)
-    if told.machine not in (None, node.machine):
-        turn.ledger.nodes[told.node] = node = replace(node, machine=told.machine)
+    node = turn.node(report.node)
+    if not same_machine(node.machine, report.machine):
+        _begin_anew(turn, node, str(report.machine))
+        node = NodeRecord(report.node)
+    if report.machine not in (None, node.machine):
+        turn.ledger.nodes[report.node] = node = replace(node, machine=report.machine)
     return node
 
 
@@ -200,16 +205,16 @@ def _begin_anew(turn: Turn, node: NodeRecord, machine: str) -> None:
     _log.warning("%s; what was desired there has ended: %s", text, ended or "nothing")
     presence = turn.agent(name)
     forget_node(turn, name, text)
-    turn.live.agents[name] = Agent(presence.presence, presence.coming_until)
+    turn.live.agents[name] = agent = Agent(presence.presence, presence.coming_until)
     if ended:
         text += f", so what was desired there has ended: {ended}. Scale it again if it should be so. "
         text += "If both machines are in use, give one of them another name (node_agent.node)"
-        turn.live.moved[name] = (turn.now.monotonic, text)
+        turn.live.agents[name] = replace(agent, notice=text, notice_until=turn.now.monotonic + NOTICE_S)
 
 
 def moved(live: Live, now: Instant) -> str | None:
     """A notice of nodes that recently changed machine: which limits ended, and what to do; None: no such node."""
-    return "; ".join(text for at, text in live.moved.values() if now.monotonic - at < TOLD_S) or None
+    return "; ".join(one.notice for one in live.agents.values() if now.monotonic < one.notice_until) or None
 
 
 def forget_node(turn: Turn, name: str, why: str) -> None:
@@ -218,7 +223,7 @@ def forget_node(turn: Turn, name: str, why: str) -> None:
         container_gone(turn, record, why)
         turn.forget(record.key)
         turn.clear(record.key)
-    for about in (turn.ledger.nodes, turn.live.agents, turn.live.capacities, turn.live.moved):
+    for about in (turn.ledger.nodes, turn.live.agents, turn.live.capacities):
         about.pop(name, None)
-    turn.live.requests.answered(("all", name))
+    turn.live.requests.answered((Question.ALL, name))
     turn.out.append(Cleared(NodeCapacity, {"node": name}))

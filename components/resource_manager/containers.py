@@ -4,12 +4,8 @@ from typing import Final
 
 from components.resource_manager import absence, agents
 from components.resource_manager.drift import consider
-from components.resource_manager.ending import (
-    container_gone,
-    is_about_lease,
-    lease_answered,
-    release,
-)
+from components.resource_manager.ending import container_gone, lease_answered, release
+from components.resource_manager.live import Question
 from components.resource_manager.records import (
     ActionRow,
     NodeRecord,
@@ -35,44 +31,44 @@ CAUSE_OF: Final = {
 WAITS_FOR_A_START: Final = "restarts by itself: what is desired waits for a start that it survives"
 
 
-def snapshot(turn: Turn, told: NodeSnapshot) -> None:
+def snapshot(turn: Turn, report: NodeSnapshot) -> None:
     """Take in all containers of a node."""
-    node = agents.node_of(turn, told)
-    if agents.outdated(turn, node, told.boot_id):
+    node = agents.node_of(turn, report)
+    if agents.outdated(turn, node, report.boot_id):
         return
     if not node.heard:
-        turn.ledger.nodes[told.node] = node = replace(node, heard=True)
-    cause = _take_in(turn, node, told, CAUSE_OF[told.trigger])
-    for record in turn.ledger.workloads_of(told.node):  # what was taken over must fit beside all the others
+        turn.ledger.nodes[report.node] = node = replace(node, heard=True)
+    cause = _take_in(turn, node, report, CAUSE_OF[report.trigger])
+    for record in turn.ledger.workloads_of(report.node):  # what was taken over must fit beside all the others
         if record.withheld and record.running and not record.confirmed_generation:
             consider(turn, absence.admit_again(turn, record), cause)
-    if not told.truncated:
-        absence.missed(turn, told)
+    if not report.truncated:
+        absence.missed(turn, report)
 
 
-def status(turn: Turn, told: StatusReply) -> None:
+def status(turn: Turn, report: StatusReply) -> None:
     """Take in an agent's answer, also for an action that waits for it."""
-    _take_in_answer(turn, told)
-    lease_answered(turn, told)
+    _take_in_answer(turn, report)
+    lease_answered(turn, report)
 
 
-def _take_in_answer(turn: Turn, told: StatusReply) -> None:
+def _take_in_answer(turn: Turn, report: StatusReply) -> None:
     """An answer proves nothing about containers that it does not name."""
-    if not told.success or told.node not in turn.ledger.nodes:
+    if not report.success or report.node not in turn.ledger.nodes:
         return
-    node = agents.node_of(turn, told)
-    if told.boot_id < node.boot_id or not credible(told.boot_id, turn.now.epoch_ms):
+    node = agents.node_of(turn, report)
+    if report.boot_id < node.boot_id or not credible(report.boot_id, turn.now.epoch_ms):
         return
-    if told.in_reply_to.startswith("all:"):
-        turn.live.requests.answered(("all", told.node))
-    if agents.spoken_for(turn, told):
+    if Question.ALL.is_answered_by(report):
+        turn.live.requests.answered((Question.ALL, report.node))
+    if agents.reveals_forgery(turn, report):
         later = agents.new_boot(turn, node, node.boot_id + 1)  # above all reports sent in the agent's name
-        agents.outdated(turn, later, told.boot_id)
+        agents.outdated(turn, later, report.boot_id)
         return
-    _take_in(turn, node, told, ReconcileCause.PERIODIC)
+    _take_in(turn, node, report, ReconcileCause.PERIODIC)
 
 
-def look_back(turn: Turn) -> None:
+def judge_ended(turn: Turn) -> None:
     """Judge observations made during an action or reconcile that just ended: agents report a difference once."""
     for key in list(turn.ended):
         record = turn.ledger.workloads.get(key)
@@ -88,21 +84,22 @@ def look_back(turn: Turn) -> None:
 
 
 def _take_in(
-    turn: Turn, node: NodeRecord, told: NodeSnapshot | StatusReply, cause: ReconcileCause
+    turn: Turn, node: NodeRecord, report: NodeSnapshot | StatusReply, cause: ReconcileCause
 ) -> ReconcileCause:
     """Take in an agent's report. Returns the cause for reconciles: STARTUP for the first since our start."""
-    stamp = (told.boot_id, told.seq)
-    agents.heard(turn, told.node, stamp)
-    agents.new_boot(turn, node, told.boot_id)
-    agent = turn.agent(told.node)
-    turn.live.agents[told.node] = replace(agent, spoke=True)
+    stamp = (report.boot_id, report.seq)
+    agents.heard(turn, report.node, stamp)
+    agents.new_boot(turn, node, report.boot_id)
+    agent = turn.agent(report.node)
+    turn.live.agents[report.node] = replace(agent, spoke=True)
     cause = cause if agent.spoke else ReconcileCause.STARTUP
     # A rename or a rollback below takes a new generation. That must not hide a fence above the known one.
     known = {
-        one.workload_id: turn.ledger.generations.get((told.node, one.workload_id), 0) for one in told.containers
+        one.workload_id: turn.ledger.generations.get((report.node, one.workload_id), 0)
+        for one in report.containers
     }
-    for container in _renamed(turn, told, stamp):
-        _seen(turn, told.node, container, stamp, cause, known[container.workload_id])
+    for container in _renamed(turn, report, stamp):
+        _seen(turn, report.node, container, stamp, cause, known[container.workload_id])
     return cause
 
 
@@ -126,7 +123,7 @@ def _seen(
     was_running, was_dormant = record.running, record.dormant
     record = _left_alone(turn, turn.keep(_observed(turn, record, container, stamp)))
     record = agents.recognize_unlimited(turn, record)
-    record = _heed_fence(turn, record, known)
+    record = _check_fence(turn, record, known)
     if container.running:
         turn.live.absent.pop(key, None)
     if record.managed and container.running and (was_dormant or (record.withheld and record.confirmed_generation)):
@@ -144,7 +141,7 @@ def _seen(
         consider(turn, record, cause)
 
 
-def _heed_fence(turn: Turn, record: WorkloadRecord, known: int) -> WorkloadRecord:
+def _check_fence(turn: Turn, record: WorkloadRecord, known: int) -> WorkloadRecord:
     """A fence above the known generation shows that this ledger is not the one that sent the commands."""
     if record.fence is None or record.fence.generation <= known:
         return record
@@ -190,7 +187,7 @@ def _same_workload(turn: Turn, record: WorkloadRecord, container: ContainerRepor
     if other_image and container.runtime_id != record.runtime_id:
         text = f"{record.name} is another image by now; its earlier limits do not apply to it"
         record = release(turn, container_gone(turn, record, text))
-    born = _first_told(turn, record, container)
+    born = _first_reported(turn, record, container)
     if born is None:
         return record
     if record.managed and record.created_with not in (None, born):
@@ -210,7 +207,7 @@ def _left_alone(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
     return turn.keep(replace(release(turn, container_gone(turn, record, text)), message=text))
 
 
-def _first_told(turn: Turn, record: WorkloadRecord, container: ContainerReport) -> Limits | None:
+def _first_reported(turn: Turn, record: WorkloadRecord, container: ContainerReport) -> Limits | None:
     """The limits a container was created with, at their first report; None: already known, or not trusted.
 
     Since Podman 5.1 these values follow updates, so a report after our update may show our own limits.
@@ -224,16 +221,16 @@ def _first_told(turn: Turn, record: WorkloadRecord, container: ContainerReport) 
     return None if lost or container.runtime_id in sent_to else container.created_with
 
 
-def _renamed(turn: Turn, told: NodeSnapshot | StatusReply, stamp: Stamp) -> list[ContainerReport]:
+def _renamed(turn: Turn, report: NodeSnapshot | StatusReply, stamp: Stamp) -> list[ContainerReport]:
     """Move a renamed container's desired state to its new name, before the report under that name is applied.
 
     Returns the containers, except those that a late report still calls by an earlier name.
     """
-    by_id = {record.runtime_id: record for record in turn.ledger.workloads_of(told.node) if record.runtime_id}
+    by_id = {record.runtime_id: record for record in turn.ledger.workloads_of(report.node) if record.runtime_id}
     # An answer about one container does not tell what has become of another that had its name.
-    about_one = isinstance(told, StatusReply) and is_about_lease(told)
+    about_one = isinstance(report, StatusReply) and Question.LEASE.is_answered_by(report)
     moved, named = [], []
-    for container in told.containers:
+    for container in report.containers:
         record = by_id.get(container.runtime_id)
         if record is None or record.name == container.workload_id:
             named.append(container)

@@ -9,6 +9,7 @@ from typing import Final
 from components.common.component import Refusal
 from components.common.repeater import FIRST_REPEAT_S, request_id
 from components.resource_manager.ending import confirm
+from components.resource_manager.live import Contest
 from components.resource_manager.records import (
     ATTEMPT_CREDIBLE_MAX,
     NO_START,
@@ -18,7 +19,7 @@ from components.resource_manager.records import (
     WorkloadRecord,
     replace,
 )
-from components.resource_manager.turn import Contest, Turn
+from components.resource_manager.turn import Turn
 from schemas.enums import Reason, ReconcileCause, SyncState
 from schemas.limits import Limits, difference
 from schemas.message import Message
@@ -58,7 +59,7 @@ def consider(turn: Turn, record: WorkloadRecord, cause: ReconcileCause) -> Workl
     return record if healthy else confirm(turn, record, record.stamp)
 
 
-def look_again(turn: Turn) -> None:
+def retry_due(turn: Turn) -> None:
     """Retry failed reconciles that are due, and end contests that have become quiet."""
     now = turn.now.monotonic
     for key in [key for key, at in turn.live.retry_at.items() if at <= now]:
@@ -110,7 +111,7 @@ def _drifted(turn: Turn, record: WorkloadRecord, wrong: list[str], cause: Reconc
     if record.sync_state is SyncState.DRIFT_DETECTED:
         record = turn.keep(replace(record, reason=None, message=text))
         if before is not SyncState.DRIFT_DETECTED:
-            turn.live.counts["drift", record.node, cause] += 1
+            turn.count(turn.live.drifts, record.node, cause)
     if leave_it:
         return record
     by_others = same_start or record.confirmed_start == NO_START
@@ -119,7 +120,7 @@ def _drifted(turn: Turn, record: WorkloadRecord, wrong: list[str], cause: Reconc
 
 def _adopt(turn: Turn, record: WorkloadRecord, present: Limits) -> WorkloadRecord:
     """Take limits that others gave a running container as the desired ones; not confirmed yet."""
-    turn.live.counts["drift", record.node, ADOPTED] += 1
+    turn.count(turn.live.drifts, record.node, ADOPTED)
     adopted = replace(
         record,
         desired=record.wished.merged(present),
@@ -178,7 +179,7 @@ def repeat(turn: Turn, record: WorkloadRecord, *, first_s: float = FIRST_REPEAT_
         cause=under_way.cause,
         unlimited=tuple(sorted(record.unlimited & record.restoring)) or None,
     )
-    return turn.live.requests.repeat(("reconcile", record.key), message, turn.now.monotonic, first_s=first_s)
+    return turn.live.requests.repeat((Reconcile, record.key), message, turn.now.monotonic, first_s=first_s)
 
 
 def try_later(turn: Turn, record: WorkloadRecord, failure: Refusal) -> None:

@@ -7,25 +7,28 @@ from typing import Final, TypeVar
 
 from components.common.component import Refusal
 from components.common.repeater import request_id
+from components.resource_manager.live import Lease, Question
 from components.resource_manager.records import (
     NO_START,
+    SYNCHRONIZED,
     ActionRow,
     Ended,
     Stage,
     Stamp,
     SyncEvent,
     WorkloadRecord,
+    failed,
     replace,
 )
-from components.resource_manager.turn import Lease, Turn
-from schemas.enums import Reason, Verdict
+from components.resource_manager.turn import Turn
+from schemas.enums import Reason
 from schemas.limits import difference, mismatches
 from schemas.node import StatusReply, StatusRequest
-from schemas.resources import LastFailure
+from schemas.resources import LastFailure, Reconcile
 
 ANSWER_WITHIN_S: Final = 10.0
 """How long an agent may take to report what is in force once a lease ended."""
-_TELLING: Final = frozenset({Reason.UNKNOWN_WORKLOAD, Reason.NOT_RUNNING, Reason.QUERY_FAILED})
+_CONCLUSIVE: Final = frozenset({Reason.UNKNOWN_WORKLOAD, Reason.NOT_RUNNING, Reason.QUERY_FAILED})
 """Agent refusals that answer the question: no limits are in force, or they are unreadable. Others are retried."""
 _End = TypeVar("_End", bound=Ended | Refusal)
 
@@ -34,8 +37,7 @@ def close(turn: Turn, row: ActionRow, end: _End) -> _End:
     """Close a row. A verdict stays the answer for a day. Without a verdict, another attempt is judged again."""
     turn.end_lease(row.action_id)
     turn.ended[row.key] = None
-    verdict = end.verdict if isinstance(end, Ended) else None
-    free(turn, replace(row, verdict=verdict, reason=end.reason, message=end.message))
+    free(turn, row.answered(end))
     return end
 
 
@@ -48,7 +50,7 @@ def confirm(turn: Turn, record: WorkloadRecord, stamp: Stamp) -> WorkloadRecord:
     """Note that the kernel shows the present generation; close the rows that waited for that."""
     for row in turn.ledger.active_rows(record.key):
         if row.stage is Stage.RECORDED and row.generation == record.generation:
-            close(turn, row, Ended(Verdict.SYNCHRONIZED))
+            close(turn, row, SYNCHRONIZED)
         elif row.stage is Stage.HELD:
             free(turn, row)  # the confirmed generation is the row's rollback, or a later one
     lost_since = record.stamp > stamp and (not record.actual_known or bool(record.wrong))
@@ -74,7 +76,7 @@ def roll_back(turn: Turn, record: WorkloadRecord, row: ActionRow, reason: Reason
     """
     generation = turn.ledger.next_generation(record)
     turn.end_lease(row.action_id)
-    ended = replace(row, verdict=Verdict.FAILED, reason=reason, message=text)
+    ended = row.answered(failed(reason, text))
     turn.ledger.keep_row(replace(ended, stage=Stage.HELD, rollback_generation=generation))
     taken_back = replace(
         record,
@@ -100,7 +102,7 @@ def let_go(turn: Turn, record: WorkloadRecord, names: frozenset[str]) -> Workloa
 
 def release(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
     """Let go of a workload: nobody asks for limits any more; its generation stays remembered."""
-    record = end_reconcile(turn, record, Ended(Verdict.FAILED, Reason.SUPERSEDED, "released"))
+    record = end_reconcile(turn, record, failed(Reason.SUPERSEDED, "released"))
     released = replace(
         record,
         desired=None,
@@ -121,10 +123,10 @@ def container_gone(turn: Turn, record: WorkloadRecord, text: str) -> WorkloadRec
         if row.stage is Stage.RECORDED:
             record = roll_back(turn, record, row, Reason.UNKNOWN_WORKLOAD, text)
         elif row.stage is Stage.RESERVED:
-            close(turn, row, Ended(Verdict.FAILED, Reason.UNKNOWN_WORKLOAD, text))
+            close(turn, row, failed(Reason.UNKNOWN_WORKLOAD, text))
     for row in turn.ledger.active_rows(record.key):
         free(turn, row)
-    return end_reconcile(turn, record, Ended(Verdict.FAILED, Reason.UNKNOWN_WORKLOAD, text))
+    return end_reconcile(turn, record, failed(Reason.UNKNOWN_WORKLOAD, text))
 
 
 def end_reconcile(turn: Turn, record: WorkloadRecord, end: Ended) -> WorkloadRecord:
@@ -132,20 +134,12 @@ def end_reconcile(turn: Turn, record: WorkloadRecord, end: Ended) -> WorkloadRec
     under_way = record.reconcile
     if under_way is None:
         return record
-    turn.live.requests.answered(("reconcile", record.key))
-    turn.live.counts["reconcile", end.verdict] += 1
+    turn.live.requests.answered((Reconcile, record.key))
+    turn.count(turn.live.reconciles, end.verdict)
     row = ActionRow(
-        under_way.action_id,
-        record.node,
-        record.name,
-        Stage.CLOSED,
-        attempt=under_way.attempt,
-        generation=record.generation,
-        verdict=end.verdict,
-        reason=end.reason,
-        message=end.message,
+        under_way.action_id, *record.key, Stage.CLOSED, under_way.attempt, generation=record.generation
     )
-    free(turn, row)
+    free(turn, row.answered(end))
     return turn.keep(replace(record, reconcile=None))
 
 
@@ -175,28 +169,32 @@ def _expire(turn: Turn, row: ActionRow) -> None:
         close(turn, row, Refusal(Reason.EXPIRED, "nothing was recorded before its lease ended"))
     elif not lease.asked:
         turn.live.leases[row.action_id] = Lease(now + ANSWER_WITHIN_S, asked=True)
-        question = StatusRequest(id=_question_id(row.action_id), node=row.node, workload_id=row.workload)
-        turn.say(turn.live.requests.repeat(("lease", row.action_id), question, now))
+        question = StatusRequest(
+            id=request_id(Question.LEASE, row.action_id), node=row.node, workload_id=row.workload
+        )
+        turn.say(turn.live.requests.repeat((Question.LEASE, row.action_id), question, now))
     elif (record := turn.ledger.workloads.get(row.key)) is not None:
         text = f"its lease ended and the agent of {row.node} did not say what is in force"
         roll_back(turn, record, row, Reason.QUERY_FAILED, text)
 
 
-def lease_answered(turn: Turn, told: StatusReply) -> None:
+def lease_answered(turn: Turn, report: StatusReply) -> None:
     """Confirm or roll back a row, depending on the limits that its agent reports."""
     asked = (action_id for action_id, lease in turn.live.leases.items() if lease.asked)
-    row = next((turn.ledger.row(one) for one in asked if _question_id(one) == told.in_reply_to), None)
+    row = next(
+        (turn.ledger.row(one) for one in asked if request_id(Question.LEASE, one) == report.in_reply_to), None
+    )
     record = turn.ledger.workloads.get(row.key) if row else None
     if row is None or row.stage is not Stage.RECORDED or record is None:
         return
-    here = next((c for c in told.containers if c.workload_id == row.workload), None)
-    if not told.success and told.reason not in _TELLING:
+    here = next((c for c in report.containers if c.workload_id == row.workload), None)
+    if not report.success and report.reason not in _CONCLUSIVE:
         return
-    if told.boot_id < turn.node(told.node).boot_id or (here is not None and here.busy):
+    if report.boot_id < turn.node(report.node).boot_id or (here is not None and here.busy):
         return  # asked again until the container has settled, or the time is over
     if here is None or not here.running:
-        text = told.message or f"{row.workload} is not running"
-        roll_back(turn, record, row, told.reason or Reason.NOT_RUNNING, text)
+        text = report.message or f"{row.workload} is not running"
+        roll_back(turn, record, row, report.reason or Reason.NOT_RUNNING, text)
     elif here.actual is None:
         text = f"its lease ended and the limits of {row.workload} cannot be read"
         roll_back(turn, record, row, Reason.QUERY_FAILED, text)
@@ -204,13 +202,4 @@ def lease_answered(turn: Turn, told: StatusReply) -> None:
         text = f"its lease ended: {difference(record.wished, here.actual, wrong)}"
         roll_back(turn, record, row, Reason.VERIFY_FAILED, text)
     else:
-        confirm(turn, record, (told.boot_id, told.seq))
-
-
-def _question_id(action_id: str) -> str:
-    return request_id("lease", action_id)
-
-
-def is_about_lease(told: StatusReply) -> bool:
-    """Whether a reply answers the question about one container that is sent when a lease ends."""
-    return told.in_reply_to.startswith("lease:")
+        confirm(turn, record, (report.boot_id, report.seq))

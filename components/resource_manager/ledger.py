@@ -2,7 +2,7 @@
 
 import sqlite3
 from collections import UserDict, defaultdict
-from collections.abc import Collection, Mapping, ValuesView
+from collections.abc import Collection, ItemsView, Mapping, ValuesView
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Final, TypeVar
@@ -65,6 +65,10 @@ class Table(UserDict[K, V]):
         """All values, without a look-up for each."""
         return self.data.values()
 
+    def items(self) -> ItemsView[K, V]:
+        """All keys with their values, without a look-up for each."""
+        return self.data.items()
+
     def undo(self) -> None:
         """Restore the state before the turn."""
         for key, value in self.before.items():
@@ -114,19 +118,19 @@ class Ledger:
     def _load(self) -> None:
         query = self.database.query
         self.meta.update((str(key), str(value)) for key, value in query("SELECT key, value FROM meta"))
-        for (body,) in query("SELECT body FROM nodes"):
-            node = _NODE.validate_json(str(body))
-            self.nodes[node.node] = node
-        for (body,) in query("SELECT body FROM workloads"):
-            record = _WORKLOAD.validate_json(str(body))
-            self.workloads[record.key] = record
-        for node_name, name, generation in query("SELECT node, name, generation FROM generations"):
-            self.generations[str(node_name), str(name)] = int(str(generation))
-        for (body,) in query("SELECT body FROM actions WHERE closed_ms = 0"):
-            row = _ACTION.validate_json(str(body))
-            self._active_rows[row.action_id] = row
+        for node, name, generation in query("SELECT node, name, generation FROM generations"):
+            self.generations[str(node), str(name)] = int(str(generation))
+        self.nodes.update((one.node, one) for one in self._read(_NODE, "nodes"))
+        self.workloads.update((one.key, one) for one in self._read(_WORKLOAD, "workloads"))
+        self._active_rows.update(
+            (one.action_id, one) for one in self._read(_ACTION, "actions WHERE closed_ms = 0")
+        )
         self._settle()
         self._index()
+
+    def _read(self, kind: TypeAdapter[V], rows: str, *values: object) -> list[V]:
+        found = self.database.query(f"SELECT body FROM {rows}", *values)  # noqa: S608 - `rows` is a constant
+        return [kind.validate_json(str(body)) for (body,) in found]
 
     def _settle(self) -> None:
         for table in self.tables:
@@ -162,11 +166,9 @@ class Ledger:
 
     def row(self, action_id: str) -> ActionRow | None:
         """The row of an action. Closed ones are on disk only: a day of them is more than memory should hold."""
-        active = self._active_rows.get(action_id)
-        if active is not None:
-            return active
-        found = self.database.query("SELECT body FROM actions WHERE action_id = ?", action_id)
-        return _ACTION.validate_json(str(found[0][0])) if found else None
+        if action_id in self._active_rows:
+            return self._active_rows[action_id]
+        return next(iter(self._read(_ACTION, "actions WHERE action_id = ?", action_id)), None)
 
     def active_rows(self, key: Key) -> list[ActionRow]:
         """Rows of a workload that are open or held."""
@@ -301,7 +303,3 @@ class Ledger:
                 "(SELECT closed_ms FROM actions ORDER BY closed_ms DESC LIMIT 1 OFFSET ?), 0))",
                 (now_ms - KEEP_CLOSED_MS, keep - 1),
             )
-
-    def close(self) -> None:
-        """Close the file."""
-        self.database.close()

@@ -3,12 +3,14 @@
 import math
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
+from itertools import product
 from typing import Any, Final
 
 from prometheus_client.core import Metric
 
 from components.common.component import Instant, Output
 from components.common.durable import Durable
+from components.common.metrics import from_zero, gauges
 from components.common.settings import Settings
 from components.common.storage import StorageError
 from components.resource_manager import (
@@ -22,11 +24,13 @@ from components.resource_manager import (
     recording,
     retained,
 )
-from components.resource_manager.exposition import families
 from components.resource_manager.ledger import Ledger, tables_of
-from components.resource_manager.turn import Live, Turn
+from components.resource_manager.live import Live
+from components.resource_manager.records import replace
+from components.resource_manager.turn import Turn
 from schemas.codec import BadRequest, Cleared
-from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
+from schemas.enums import DesiredOperation, Reason, ReconcileCause, SyncState, Verdict
+from schemas.limits import KINDS, Limits
 from schemas.message import Wire
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply
 from schemas.operations import ComponentStatus
@@ -41,6 +45,7 @@ from schemas.resources import (
 )
 from schemas.scaling import VehicleMode
 from schemas.topics import Role, address_of
+from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
 HOUSEKEEPING_S: Final = 0.25
 """How often leases, holds and withheld workloads are checked."""
@@ -48,6 +53,8 @@ REFRESH_S: Final = 30.0
 """How often capacities are republished: somebody may have deleted one."""
 LATER_MAX: Final = 10_000
 """The bound on topics whose last message waits to be stored, because the disk was full."""
+
+_WORKLOAD: Final = ("node", "workload")
 
 Retained = ResourceState | ComponentStatus | Cleared
 """Messages that their senders do not repeat."""
@@ -74,7 +81,7 @@ class ResourceManager(Durable):
         steps: dict[type, Callable[[Turn, Any], None]] = {
             ValidateRequest: admission.validate,
             DesiredRequest: recording.record_or_abandon,
-            ActualReport: judgement.report,
+            ActualReport: judgement.judge,
             NodeInfo: agents.info,
             NodeSnapshot: containers.snapshot,
             StatusReply: containers.status,
@@ -92,12 +99,12 @@ class ResourceManager(Durable):
 
     def samples(self) -> Iterable[Metric]:
         """States, limits, capacity and drift, for Prometheus."""
-        return families(self.ledger, self.live)
+        return _families(self.ledger, self.live)
 
     def connected(self, now: Instant) -> list[Output]:
         """Republish all retained topics, repeat open requests, and ask every agent what runs."""
         self.live.started = min(self.live.started, now.monotonic)
-        return [*self._turn(now, _say_all), *super().connected(now), *self._turn(now, agents.ask_all)]
+        return [*self._turn(now, _publish_all), *super().connected(now), *self._turn(now, agents.ask_all)]
 
     def _handle(self, step: Callable[[Turn, Any], None], item: object, now: Instant) -> list[Output]:
         """Do one turn. Raises StorageError when its changes could not be written; then nothing changed."""
@@ -148,7 +155,7 @@ class ResourceManager(Durable):
         requests = dict(self.requests)
         try:
             step(turn)
-            containers.look_back(turn)
+            containers.judge_ended(turn)
             out = turn.finish()
             self.ledger.commit()
         except BaseException as error:
@@ -157,6 +164,8 @@ class ResourceManager(Durable):
             self.requests.update(requests)
             self._missed |= isinstance(error, StorageError)
             raise
+        for counted in turn.counted:
+            counted.inc()
         return out
 
     def _keep_house(self, turn: Turn) -> None:
@@ -167,12 +176,12 @@ class ResourceManager(Durable):
             if self._missed:
                 self._missed = False
                 agents.ask_all(turn)
-            agents.look(turn)
+            agents.check_silence(turn)
         if not self._later:  # a postponed message may say that a node is away
-            absence.look(turn)
+            absence.check_holds(turn)
         absence.judge_withheld(turn)
         retained.restate(turn)
-        drift.look_again(turn)
+        drift.retry_due(turn)
 
     def _mode(self, _turn: Turn, message: VehicleMode) -> None:
         self._settings = self._configured.in_mode(message.mode)
@@ -183,10 +192,10 @@ class ResourceManager(Durable):
         retained.cleared(turn, cleared)
 
 
-def _say_all(turn: Turn) -> None:
+def _publish_all(turn: Turn) -> None:
     """Publish everything again: the broker may have lost it, and other components may have restarted."""
     turn.live.capacities.clear()
-    turn.live.echoed.clear()
+    turn.live.echoes.update({key: replace(echo, revision=0) for key, echo in turn.live.echoes.items()})
     for record in turn.ledger.workloads.values():
         if record.dormant:
             turn.live.cleared[record.key] = turn.now.monotonic  # the echo may have waited for this connection
@@ -195,7 +204,7 @@ def _say_all(turn: Turn) -> None:
         if record.reconcile is not None:
             drift.repeat(turn, record)
     for node in turn.ledger.nodes:
-        turn.tell_room(node)
+        turn.publish_capacity(node)
 
 
 def _refuse(turn: Turn, bad: BadRequest) -> None:
@@ -212,3 +221,67 @@ def _refuse(turn: Turn, bad: BadRequest) -> None:
 
 def _address(item: Retained) -> str:
     return item.address if isinstance(item, Cleared) else address_of(item)
+
+
+def _families(ledger: Ledger, live: Live) -> Iterator[Metric]:
+    """What Prometheus sees, in cores and bytes. Removed workloads and forgotten nodes are not shown."""
+    nodes = list(ledger.nodes)
+    present = [record for record in ledger.workloads.values() if not record.dormant]
+    yield gauges(
+        "piriscale_sync_state",
+        "1 for the present synchronization state of a workload, 0 for the others",
+        (*_WORKLOAD, "state"),
+        (((*one.key, state), int(one.sync_state is state)) for one in present for state in SyncState),
+    )
+    desired = [(record.key, record.wished) for record in present]
+    actual = [(record.key, record.in_force if record.actual_known else Limits()) for record in present]
+    yield from _limits("desired", "desired", desired)
+    yield from _limits("actual", "in force", actual)
+    yield from _capacity(live)
+    yield gauges(
+        "piriscale_node_up",
+        "1 while the agent of a node can be reached and tells what is in force, 0 while it is away or silent; "
+        "before it spoke it counts as there",
+        ("node",),
+        (((node,), int(node not in live.agents or live.agents[node].reachable)) for node in nodes),
+    )
+    yield from from_zero(live.reconciles, zip(Verdict))
+    drifts = from_zero(live.drifts, product(nodes, (*ReconcileCause, drift.ADOPTED)))
+    for family in (*drifts, *from_zero(live.overwrites, zip(nodes))):
+        family.samples = [sample for sample in family.samples if sample.labels["node"] in nodes]
+        yield family
+    yield gauges(
+        "piriscale_reservations",
+        "Actions that hold room: open, or ended without it being known what is in force",
+        (),
+        [((), sum(map(len, ledger.active.values())))],
+    )
+
+
+def _limits(which: str, text: str, workloads: list[tuple[tuple[str, str], Limits]]) -> Iterator[Metric]:
+    for name, kind in KINDS.items():
+        if kind.gauge is not None:
+            values = ((key, getattr(limits, name)) for key, limits in workloads)
+            yield gauges(
+                f"piriscale_{which}_{kind.gauge.name}",
+                f"{kind.title} {text}, {kind.gauge.unit}; absent: none",
+                _WORKLOAD,
+                ((key, value / kind.gauge.per_unit) for key, value in values if value is not None),
+            )
+
+
+def _capacity(live: Live) -> Iterator[Metric]:
+    kinds = ("total", "allocated", "reserved", "available")
+    amounts = [((node, kind), getattr(room, kind)) for node, room in live.capacities.items() for kind in kinds]
+    yield gauges(
+        "piriscale_node_capacity_cores",
+        "CPU of a node, cores: available is total without allocated and reserved",
+        ("node", "kind"),
+        ((labels, amount.cpu / MILLICORES_PER_CPU) for labels, amount in amounts),
+    )
+    yield gauges(
+        "piriscale_node_capacity_bytes",
+        "Memory of a node, bytes: available is total without allocated and reserved",
+        ("node", "kind"),
+        ((labels, amount.memory * BYTES_PER_MIB) for labels, amount in amounts),
+    )

@@ -5,9 +5,20 @@ from typing import Final
 from components.common.component import Refusal
 from components.resource_manager.admission import why_no_room
 from components.resource_manager.ending import close, roll_back
-from components.resource_manager.records import ActionRow, Ended, Stage, SyncEvent, WorkloadRecord, replace
+from components.resource_manager.records import (
+    ActionRow,
+    Ended,
+    Granted,
+    Result,
+    Stage,
+    SyncEvent,
+    WorkloadRecord,
+    failed,
+    replace,
+    verdict_of,
+)
 from components.resource_manager.turn import Turn
-from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
+from schemas.enums import DesiredOperation, Reason, SyncState
 from schemas.limits import KINDS, ROOMS, Amount, Limits
 from schemas.resources import DesiredReply, DesiredRequest
 
@@ -23,20 +34,22 @@ ActionController must first check whether another action on that container comes
 def record_or_abandon(turn: Turn, request: DesiredRequest) -> None:
     """Record a granted target as desired, or abandon the action."""
     abandons = request.operation is DesiredOperation.ABANDON
-    end = _abandon(turn, request) if abandons else _record(turn, request)
+    result = _abandon(turn, request) if abandons else _record(turn, request)
     row = turn.ledger.row(request.action_id)
-    recorded = row if end is None else None
+    recorded = row if isinstance(result, Granted) else None
     record = turn.ledger.workloads.get(recorded.key) if recorded else None
     turn.say(
         DesiredReply(
             in_reply_to=request.id,
             wire=request.wire,
-            success=abandons or end is None,
+            success=abandons or isinstance(result, Granted),
             generation=row.generation if row else 0,
             desired=record.desired if record else None,
             runtime_id=recorded.runtime_id if recorded else "",
             boot_id=turn.node(request.node).boot_id if recorded else 0,
-            **(vars(end) if end else {}),
+            reason=result.reason,
+            message=result.message,
+            verdict=verdict_of(result),
         )
     )
     if record is not None and record.sync_state is SyncState.PENDING:
@@ -44,8 +57,8 @@ def record_or_abandon(turn: Turn, request: DesiredRequest) -> None:
         turn.publish(turn.keep(record, SyncEvent.HANDED_OVER))
 
 
-def _record(turn: Turn, request: DesiredRequest) -> Refusal | Ended | None:
-    """Record a target. Returns why it was not recorded; None: it was."""
+def _record(turn: Turn, request: DesiredRequest) -> Result:
+    """Record a target, if its reservation still holds."""
     row = turn.ledger.row(request.action_id)
     if row is not None and row.ended is not None:
         return row.ended
@@ -54,7 +67,7 @@ def _record(turn: Turn, request: DesiredRequest) -> Refusal | Ended | None:
     if row.stage is Stage.RECORDED:
         if request.attempt > row.attempt:
             turn.ledger.keep_row(replace(row, attempt=request.attempt))
-        return None
+        return Granted()
     if request.term is not None and (request.term != str(turn.live.term) or request.workload_id != row.workload):
         return _NOT_AHEAD
     lease = turn.live.leases.get(row.action_id)
@@ -63,27 +76,29 @@ def _record(turn: Turn, request: DesiredRequest) -> Refusal | Ended | None:
     record = turn.ledger.workloads.get(row.key)
     if record is None or not record.running:
         text = f"{row.workload} stopped in the meantime"
-        return close(turn, row, Ended(Verdict.FAILED, Reason.NOT_RUNNING, text))
-    end = _misfit(turn, request, row, record)
+        return close(turn, row, failed(Reason.NOT_RUNNING, text))
+    end = _why_not_recorded(turn, request, row, record)
     if end is not None:
         return close(turn, row, end)
     _record_granted(turn, request, row, record)
-    return None
+    return Granted()
 
 
-def _misfit(turn: Turn, request: DesiredRequest, row: ActionRow, record: WorkloadRecord) -> Refusal | Ended | None:
+def _why_not_recorded(
+    turn: Turn, request: DesiredRequest, row: ActionRow, record: WorkloadRecord
+) -> Refusal | Ended | None:
     """Why a reservation cannot be recorded with this target."""
     asked = request.target.only(ROOMS)
     if asked != row.target:
         text = f"target ({asked}) is not what was reserved, ({row.target})"
-        return Ended(Verdict.FAILED, Reason.INVALID_TARGET, text)
+        return failed(Reason.INVALID_TARGET, text)
     late = why_no_room(turn, record, row.target) if record.withheld else None
     if late is not None:
         # Recording would count the withheld limits again. They were not reserved, and others took their room.
         return Refusal(Reason.EXPIRED, late.message)
     for name, why in turn.node(row.node).unsupported.items():
         if name in request.target.asked:
-            return Ended(Verdict.FAILED, Reason.UNSUPPORTED, f"{name} on {row.node}: {why}")
+            return failed(Reason.UNSUPPORTED, f"{name} on {row.node}: {why}")
     return None
 
 
@@ -154,7 +169,7 @@ def _abandon(turn: Turn, request: DesiredRequest) -> Ended:
     if row.ended is not None:
         return row.ended
     record, text = turn.ledger.workloads.get(row.key), "abandoned by its ActionController"
-    ended = Ended(Verdict.FAILED, Reason.SUPERSEDED, text)
+    ended = failed(Reason.SUPERSEDED, text)
     if row.stage is Stage.RECORDED and record is not None:
         roll_back(turn, record, row, Reason.SUPERSEDED, text)
         return ended

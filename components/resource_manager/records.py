@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
 from typing import TYPE_CHECKING, Final
 
+from components.common.component import Refusal
 from schemas.enums import Reason, ReconcileCause, SyncState, Verdict
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits, mismatches
@@ -71,12 +72,14 @@ class IllegalTransitionError(RuntimeError):
 
 
 _S, _E = SyncState, SyncEvent
-_TRANSITIONS: Final = {
-    **{(state, _E.RECORDED): _S.PENDING for state in SyncState},
-    **{(state, _E.RELEASED): _S.UNKNOWN for state in SyncState},
-    **{(state, _E.STOPPED): _S.UNKNOWN for state in SyncState},
-    **{(state, _E.FAILED): _S.FAILED for state in SyncState},
-    **{(state, _E.CONFIRMED): _S.SYNCHRONIZED for state in SyncState},
+_ALWAYS: Final = {
+    _E.RECORDED: _S.PENDING,
+    _E.RELEASED: _S.UNKNOWN,
+    _E.STOPPED: _S.UNKNOWN,
+    _E.FAILED: _S.FAILED,
+    _E.CONFIRMED: _S.SYNCHRONIZED,
+}
+_ONLY_FROM: Final = {
     (_S.PENDING, _E.HANDED_OVER): _S.APPLYING,
     (_S.APPLYING, _E.HANDED_OVER): _S.APPLYING,
     (_S.UNKNOWN, _E.DRIFTED): _S.DRIFT_DETECTED,
@@ -89,10 +92,10 @@ _TRANSITIONS: Final = {
 
 def transition(state: SyncState, event: SyncEvent) -> SyncState:
     """Return the state after an event. Raises IllegalTransitionError when there is none."""
-    try:
-        return _TRANSITIONS[state, event]
-    except KeyError:
-        raise IllegalTransitionError(f"{event.name} cannot happen in {state}") from None
+    after = _ALWAYS.get(event) or _ONLY_FROM.get((state, event))
+    if after is None:
+        raise IllegalTransitionError(f"{event.name} cannot happen in {state}")
+    return after
 
 
 @dataclass(frozen=True)
@@ -110,7 +113,7 @@ class NodeRecord:
     """Limits that cannot be changed on this node, with the remedy."""
 
     @property
-    def told_all(self) -> bool:
+    def reported(self) -> bool:
         """Whether the node's size and containers are both known."""
         return self.total is not None and self.heard
 
@@ -249,12 +252,39 @@ class Stage(StrEnum):
 
 
 @dataclass(frozen=True)
+class Granted:
+    """The step is done, and the action may go on."""
+
+    reason: None = None
+    message: str = ""
+
+
+class Retry(Refusal):
+    """The attempt failed, and another one may succeed."""
+
+
+@dataclass(frozen=True)
 class Ended:
-    """The result of an action or a reconcile."""
+    """The final result of an action or a reconcile."""
 
     verdict: Verdict
     reason: Reason | None = None
     message: str = ""
+
+
+Result = Granted | Refusal | Ended
+"""The answer to one step of an action. After a `Refusal` another attempt is judged again; `Ended` is final."""
+SYNCHRONIZED: Final = Ended(Verdict.SYNCHRONIZED)
+
+
+def failed(reason: Reason, message: str) -> Ended:
+    """The verdict FAILED."""
+    return Ended(Verdict.FAILED, reason, message)
+
+
+def verdict_of(result: Result) -> Verdict | None:
+    """The verdict of a final result; None: the result is not final."""
+    return result.verdict if isinstance(result, Ended) else None
 
 
 @dataclass(frozen=True)
@@ -300,6 +330,10 @@ class ActionRow:
     def ended(self) -> Ended | None:
         """The action's result; None: it has no verdict."""
         return Ended(self.verdict, self.reason, self.message) if self.verdict is not None else None
+
+    def answered(self, result: Result) -> "ActionRow":
+        """The row with a result, which a repeated request gets again."""
+        return replace(self, verdict=verdict_of(result), reason=result.reason, message=result.message)
 
     @property
     def open(self) -> bool:

@@ -10,6 +10,7 @@ from components.resource_manager import agents
 from components.resource_manager.absence import admit_again
 from components.resource_manager.drift import consider
 from components.resource_manager.ending import free, release
+from components.resource_manager.live import Echo
 from components.resource_manager.records import (
     REVISION_CREDIBLE_MAX,
     Key,
@@ -34,69 +35,76 @@ CLAIMS_MAX: Final = 10_000
 """The bound on states newer than ours that are remembered until a fence proves them."""
 
 
-def state(turn: Turn, told: ResourceState) -> None:
+def state(turn: Turn, received: ResourceState) -> None:
     """Handle a workload's retained state from the bus."""
-    key = (told.node, told.workload_id)
+    key = (received.node, received.workload_id)
     before = turn.ledger.workloads.get(key)
-    take_over(turn, told)
+    take_over(turn, received)
     record = turn.ledger.workloads.get(key)
     if record is None or (before is not None and before.dormant and record is before):
         turn.clear(key)
-    elif record is before and _is_untrue(turn, record, told):
-        turn.live.untrue[key] = True
+    elif record is before and _is_overwritten(turn, record, received):
+        turn.live.echoes[key] = replace(turn.live.echoes[key], overwritten=True)
 
 
-def _is_untrue(turn: Turn, record: WorkloadRecord, told: ResourceState) -> bool:
+def _is_overwritten(turn: Turn, record: WorkloadRecord, received: ResourceState) -> bool:
     """Whether a received state is neither the current one nor the echo of an earlier one."""
-    latest = turn.live.echoed.get(record.key, 0)
-    turn.live.echoed[record.key] = max(latest, min(told.revision, record.revision))
-    if told.revision == record.revision:
-        return any(getattr(told, name) != value for name, value in record.shown.items())
-    beyond = told.generation > record.generation or told.revision > record.revision
-    return beyond or told.revision < latest
+    echo = turn.live.echoes.get(record.key) or Echo()
+    turn.live.echoes[record.key] = replace(
+        echo, revision=max(echo.revision, min(received.revision, record.revision))
+    )
+    if received.revision == record.revision:
+        return any(getattr(received, name) != value for name, value in record.shown.items())
+    beyond = received.generation > record.generation or received.revision > record.revision
+    return beyond or received.revision < echo.revision
 
 
 def restate(turn: Turn) -> None:
     """Republish states that somebody else overwrote. Forget deletions whose echo can no longer arrive."""
     now = turn.now.monotonic
-    for key in [key for key in turn.live.untrue if now >= turn.live.restated.get(key, 0.0)]:
-        del turn.live.untrue[key]
+    for key, echo in list(turn.live.echoes.items()):
+        if not echo.overwritten or now < echo.restate_at:
+            continue
+        turn.live.echoes[key] = Echo(echo.revision, restate_at=now + RESTATE_S)
         record = turn.ledger.workloads.get(key)
         if record is not None and not record.dormant:
-            turn.live.restated[key] = now + RESTATE_S
-            turn.live.counts["overwritten", key[0]] += 1
+            turn.count(turn.live.overwrites, record.node)
             _log.warning("resources/state/%s/%s: somebody else overwrote it; said again from the ledger", *key)
             turn.publish(record)
     for key in [key for key, at in turn.live.cleared.items() if now >= at + ECHO_S]:
         del turn.live.cleared[key]
 
 
-def take_over(turn: Turn, told: ResourceState) -> None:
+def take_over(turn: Turn, received: ResourceState) -> None:
     """Adopt a newer retained desired state, if the ledger was lost or a fence proves it to be old."""
-    key = (told.node, told.workload_id)
+    key = (received.node, received.workload_id)
     record = turn.ledger.workloads.get(key)
     known = record.generation if record else turn.ledger.generations.get(key, 0)
-    if told.generation <= known or told.desired is None or not credible(told.generation, turn.now.epoch_ms):
+    if (
+        received.generation <= known
+        or received.desired is None
+        or not credible(received.generation, turn.now.epoch_ms)
+    ):
         return
-    if told.revision > REVISION_CREDIBLE_MAX:
+    if received.revision > REVISION_CREDIBLE_MAX:
         return
     begun_anew = turn.ledger.takes_over and not (record and record.managed)
     old_copy = record is not None and record.fence is not None and record.fence.generation > known
     if not (begun_anew or old_copy):
         if turn.now.monotonic < turn.live.started + turn.rules.lease_s and len(turn.live.claims) < CLAIMS_MAX:
-            turn.live.claims.setdefault(key, told)
+            turn.live.claims.setdefault(key, received)
         return
-    turn.ledger.doubt(key, told.generation)
+    turn.ledger.doubt(key, received.generation)
     record = record or WorkloadRecord(*key, since=turn.now.epoch_ms)
     taken = replace(
         record,
-        desired=told.desired,
-        generation=told.generation,
+        desired=received.desired,
+        generation=received.generation,
         synchronized=None,  # it came from an old copy; another workload may have that room now
         confirmed_generation=0,
         dormant=False,
         withheld=True,  # until it is known to fit
-        revision=max(record.revision, told.revision),
+        revision=max(record.revision, received.revision),
     )
     record = turn.keep(taken, SyncEvent.RECORDED)
     record = replace(record, message="taken over from what the lost ledger had said; to be confirmed")

@@ -86,10 +86,10 @@ def together(shares: Iterable[Share]) -> Amount:
     return Amount(cpu=cpu, memory=memory)
 
 
-def _at_most(taken: int, told: list[int | None]) -> int:
+def _at_most(taken: int, reported: list[int | None]) -> int:
     """Cap `taken` at the parent limit that members report. Some reports may be old, so the largest counts."""
-    known = [limit for limit in told if limit is not None]
-    return min(taken, max(known)) if len(known) == len(told) else taken
+    known = [limit for limit in reported if limit is not None]
+    return min(taken, max(known)) if len(known) == len(reported) else taken
 
 
 def _has_no_limit(record: WorkloadRecord) -> bool:

@@ -1,19 +1,18 @@
 """One turn of ResourceManager: the known state, the time, the rules, and the messages to send at its end."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from itertools import islice
 from types import MappingProxyType
 from typing import Final
 
+from prometheus_client import Counter
+
 from components.common.component import Instant, Output
-from components.common.presence import away
-from components.common.repeater import Repeater
 from components.common.settings import ResourceManagerSettings, Settings
-from components.resource_manager.ledger import Ledger, Table, Tally
+from components.resource_manager.ledger import Ledger
+from components.resource_manager.live import Agent, Lease, Live, Question
 from components.resource_manager.records import (
-    NEVER,
     Key,
     NodeRecord,
     Stamp,
@@ -25,141 +24,15 @@ from components.resource_manager.records import (
 from components.resource_manager.room import Share, allocated
 from schemas.codec import Cleared
 from schemas.enums import Reason
-from schemas.limits import Amount, Limits
+from schemas.limits import Amount
 from schemas.message import Message
-from schemas.operations import ComponentStatus
 from schemas.resources import Fence, NodeCapacity, ResourceState, credible
 
 _NO_CAUSE: Final = frozenset({SyncEvent.CONFIRMED, SyncEvent.RECORDED, SyncEvent.RELEASED, SyncEvent.REAPPEARED})
 """These events clear the reason and message of an earlier failure."""
 _NO_TRIAL: Final[Mapping[str, Share]] = MappingProxyType({})
-RESERVATIONS_TOLD: Final = 32
+RESERVATIONS_LISTED: Final = 32
 """The most reservations listed for a node. Each workload has at most one action under way."""
-
-
-@dataclass(frozen=True)
-class Heartbeat:
-    """When an agent last sent a new report, and the question sent to it since."""
-
-    at: float
-    stamp: Stamp = NEVER
-    asked_at: float | None = None
-    question: str = ""
-    """The id of that question."""
-
-
-@dataclass(frozen=True)
-class Agent:
-    """What this process heard of the agent of a node."""
-
-    presence: ComponentStatus | None = None
-    coming_until: float = 0.0
-    """The deadline for a newly connected agent to report its node's size and containers."""
-    spoke: bool = False
-    """Whether the agent has reported its containers since this process started."""
-    counted: Stamp = NEVER
-    """Its latest complete snapshot that was counted."""
-    heartbeat: Heartbeat | None = None
-    silent: bool = False
-    """The agent is connected, but neither reports nor answers."""
-
-    @property
-    def away(self) -> bool:
-        """Whether the agent is known to be away. An agent not heard since our own start counts as present."""
-        return self.presence is not None and away(self.presence)
-
-    @property
-    def here(self) -> bool:
-        """Whether the agent is known to be connected."""
-        return self.presence is not None and not self.away
-
-    @property
-    def reachable(self) -> bool:
-        """Whether commands have a chance to arrive.
-
-        The ledger knows the containers of an agent that has not reported yet. Refusing the requests that came
-        while ResourceManager was down would make each of its restarts visible to users.
-        """
-        return not (self.silent or self.away)
-
-
-@dataclass(frozen=True)
-class Lease:
-    """How long an action may hold room; once it is over, how long its agent may take to say what is in force."""
-
-    until: float
-    asked: bool = False
-
-
-@dataclass(frozen=True)
-class Contest:
-    """Limits that another party changed and we corrected. The other party may have changed them again."""
-
-    start: tuple[str, int]
-    """The container's start; see `WorkloadRecord.start`."""
-    names: frozenset[str] = frozenset()
-    times: int = 0
-    """How many times in a row the limits were corrected. `at` is the time of the last correction."""
-    at: float = 0.0
-    seen: Limits | None = None
-    """The limits that the other party put in force; None: it has not changed them again."""
-    changed_at: float = 0.0
-    known: str = ""
-    """How the other party's change was detected, in words."""
-
-
-@dataclass(frozen=True)
-class Kept:
-    """Room that goes to one action as soon as it is free."""
-
-    action_id: str
-    lacks: Amount
-    until: float
-
-
-@dataclass
-class Live:
-    """What only this process knows: presence, deadlines on its own clock, requests out, counters.
-
-    Nothing here must survive: after a restart leases and holds begin again, as the protocol says.
-    """
-
-    started: float
-    """When this process was first connected to the bus."""
-    term: int = 0
-    """Keeps a late RECORD from starting an action whose refusal could not be stored.
-
-    A RECORD that does not wait for its grant names the term, and holds only in that one. The term begins at the
-    start's epoch µs, and grows with each such refusal.
-    """
-    requests: Repeater = field(default_factory=Repeater)
-    agents: Table[str, Agent] = field(default_factory=Table)
-    moved: Table[str, tuple[float, str]] = field(default_factory=Table)
-    """Nodes that changed machine: when, and the notice to show."""
-    capacities: Table[str, NodeCapacity] = field(default_factory=Table)
-    """The last published capacity of each node."""
-    leases: Table[str, Lease] = field(default_factory=Table)
-    kept: Table[Key, Kept] = field(default_factory=Table)
-    """The workloads that get freed room first."""
-    absent: Table[Key, float] = field(default_factory=Table)
-    """Until when an absent or stopped workload is held."""
-    missing: Tally[Key] = field(default_factory=Tally)
-    """Complete snapshots in a row without the workload."""
-    retry_at: Table[Key, float] = field(default_factory=Table)
-    backoff: Tally[Key] = field(default_factory=Tally)
-    contests: Table[Key, Contest] = field(default_factory=Table)
-    cleared: Table[Key, float] = field(default_factory=Table)
-    """When we last deleted a retained state."""
-    echoed: Table[Key, int] = field(default_factory=Table)
-    """The highest revision of each state that came back to us on this connection."""
-    untrue: Table[Key, bool] = field(default_factory=Table)
-    """States that somebody else has overwritten."""
-    restated: Table[Key, float] = field(default_factory=Table)
-    """The earliest time at which an overwritten state may be republished."""
-    claims: Table[Key, ResourceState] = field(default_factory=Table)
-    """Newer states than ours that came soon after the start: a fence may yet prove them."""
-    counts: Tally[tuple[str, ...]] = field(default_factory=Tally)
-    """For Prometheus: by metric and its labels."""
 
 
 class Turn:
@@ -173,6 +46,8 @@ class Turn:
         self.out: list[Output] = []
         self.ended: dict[Key, None] = {}
         """Workloads whose action or reconcile has ended: observations made meanwhile can be judged now."""
+        self.counted: list[Counter] = []
+        """Counters that rise by one if the turn succeeds."""
         self._published: dict[Key, WorkloadRecord] = {}
 
     @property
@@ -205,6 +80,10 @@ class Turn:
         """Mark a workload FAILED for a reason."""
         return self.keep(replace(record, reason=reason, message=message), SyncEvent.FAILED)
 
+    def count(self, what: Counter, *labels: str) -> None:
+        """Count something for Prometheus."""
+        self.counted.append(what.labels(*labels))
+
     def lease(self, action_id: str) -> Lease:
         """Start or restart an action's lease."""
         self.end_lease(action_id)
@@ -214,7 +93,7 @@ class Turn:
     def end_lease(self, action_id: str) -> None:
         """Forget an action's lease, and the question sent when it expired."""
         self.live.leases.pop(action_id, None)
-        self.live.requests.answered(("lease", action_id))
+        self.live.requests.answered((Question.LEASE, action_id))
 
     # Room.
 
@@ -291,8 +170,7 @@ class Turn:
     def clear(self, key: Key) -> None:
         """Delete a workload's retained state."""
         self.live.cleared[key] = self.now.monotonic
-        for about in (self.live.echoed, self.live.untrue, self.live.restated):
-            about.pop(key, None)
+        self.live.echoes.pop(key, None)
         self.out.append(Cleared(ResourceState, {"node": key[0], "workload_id": key[1]}))
 
     def finish(self) -> list[Output]:
@@ -304,18 +182,18 @@ class Turn:
             if before is None or before.dormant or before.shown != record.shown:
                 self.publish(record)
         for node in sorted(self.ledger.touched):
-            self.tell_room(node)
+            self.publish_capacity(node)
         return self.out
 
-    def tell_room(self, name: str) -> None:
+    def publish_capacity(self, name: str) -> None:
         """Publish a node's capacity, unless it is unchanged."""
         node = self.node(name)
         if node.total is None:
             return
         keys = sorted(key for key in self.ledger.active if key[0] == name)
         rows = (row for key in keys for row in self.ledger.active_rows(key))
-        told = tuple(islice((f"{row.workload} {row.action_id}" for row in rows), RESERVATIONS_TOLD))
-        room = self.room(node).model_copy(update={"reservations": told, "term": str(self.live.term)})
+        listed = tuple(islice((f"{row.workload} {row.action_id}" for row in rows), RESERVATIONS_LISTED))
+        room = self.room(node).model_copy(update={"reservations": listed, "term": str(self.live.term)})
         if self.live.capacities.get(name) != room:
             self.live.capacities[name] = room
             self.say(room)

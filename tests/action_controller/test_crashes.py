@@ -178,7 +178,9 @@ def test_of_very_many_endings_the_latest_are_kept(tmp_path: Path) -> None:
         asked = ScalingAction(action_id=f"a-{number}", node="n", workload_id="w", target=Limits(cpu_limit=1))
         journal.accept(asked, number)
         if number:
-            journal.end(asked, Task(asked, Instant(0.0, 0)).status(outcome=ActionOutcome.REJECTED), number, number)
+            journal.end(
+                asked, Task(asked, Instant(0.0, 0)).final(ActionOutcome.REJECTED, None, "", None), number, number
+            )
 
     journal.prune(5, keep=2)
 

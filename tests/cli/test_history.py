@@ -80,7 +80,7 @@ def ended(
     journal = ActionJournal(folder / "action_controller.sqlite3")
     journal.accept(action, number)
     journal.end(action, final, number, 1_700_000_000_000 + number)
-    journal.close()
+    journal.database.close()
 
 
 def test_a_scaling_tells_who_asked_what_was_before_and_whether_it_helped(tmp_path: Path) -> None:

@@ -26,7 +26,7 @@ PART = ScalingControl(paused=False, node="hpc-1")
 def open_action(folder: Path, accepted_ms: int = NOW_MS - 9_000) -> None:
     inbox = Inbox(folder / "action_controller.sqlite3")
     inbox.accept(action("cam"), accepted_ms)
-    inbox.close()
+    inbox.database.close()
 
 
 def paused(folder: Path, *pauses: Pause) -> None:

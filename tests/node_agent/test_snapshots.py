@@ -46,7 +46,7 @@ def test_what_the_node_is_is_said_before_what_runs_there(driver: Driver) -> None
     assert said == [NodeInfo, NodeSnapshot]
 
 
-def test_where_the_node_cannot_be_told_what_runs_is_told_all_the_same(driver: Driver) -> None:
+def test_where_the_node_cannot_be_told_what_runs_is_reported_the_same(driver: Driver) -> None:
     driver._take(driver.agent.start(driver.now))
     (info,) = [call for call in driver.waiting if call.name == "info"]
     driver.waiting.remove(info)

@@ -253,7 +253,7 @@ def test_all_that_matters_is_in_the_file(bench: Bench) -> None:
     assert after.row("a-1") == before.row("a-1")
     assert after.workloads[NODE, "cam"].fence == Fence(generation=EPOCH_S + 1, attempt=1)
     assert after.nodes[NODE].total == Amount(cpu=8000, memory=16_384)
-    after.close()
+    after.database.close()
     bench.manager = ResourceManager(Ledger(None, 0), bench.rules, Instant(0.0, 0))
 
 

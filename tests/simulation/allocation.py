@@ -65,7 +65,7 @@ def overfull(ledger: Any, settings: Settings, key: Key) -> Iterator[str]:
 def uncovered(kernels: Mapping[str, Kernel], ledger: Any, released: set[Key]) -> Iterator[str]:
     """What is in force through us, or may come into force, and is not allocated, in words."""
     for node, kernel in kernels.items():
-        if node not in ledger.nodes or not ledger.nodes[node].told_all:
+        if node not in ledger.nodes or not ledger.nodes[node].reported:
             continue  # a new ledger grants nothing there
         for truth in kernel.containers_by_name.values():
             if truth.running and (truth.ours or kernel.writing):

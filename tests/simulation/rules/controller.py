@@ -14,7 +14,7 @@ RULES: Final = (
     rule(
         "reconcile-keeps-boot",
         "ActionController sends a reconcile to a later boot than it was judged on",
-        _WORKFLOW + "_updated",
+        _WORKFLOW + "updated",
         "task.actual = reply.actual",
         "if reply.reason is Reason.EXPIRED and task.reconcile is not None and reply.boot_id > task.boot_id:\n"
         "    task.boot_id, task.attempt = reply.boot_id, task.attempt + 1\n"
@@ -25,7 +25,7 @@ RULES: Final = (
     rule(
         "action-keeps-boot",
         "ActionController sends an action to a later boot than it was recorded for",
-        _WORKFLOW + "_updated",
+        _WORKFLOW + "updated",
         "task.actual = reply.actual",
         "if reply.reason is Reason.EXPIRED and task.reconcile is None and reply.boot_id > task.boot_id:\n"
         "    task.boot_id, task.attempt = reply.boot_id, task.attempt + 1\n"
@@ -108,7 +108,7 @@ RULES: Final = (
     rule(
         "goes-on-above-fence",
         "an action that was here before a crash is told SUPERSEDED by itself",
-        _WORKFLOW + "_updated",
+        _WORKFLOW + "updated",
         "superseded and ahead and reply.fence and reply.fence.attempt > task.attempt",
         "False",
     ),

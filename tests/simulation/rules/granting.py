@@ -112,7 +112,7 @@ RULES: Final = (
     rule(
         "withheld-needs-room",
         "limits that wait for room come back with a RECORD of others",
-        _RECORDING + "_misfit",
+        _RECORDING + "_why_not_recorded",
         "why_no_room(turn, record, row.target) if record.withheld else None",
         "None",
     ),
@@ -170,7 +170,7 @@ RULES: Final = (
         "a recorded action whose lease ended is closed, its target stays desired",
         _ENDING + "_expire",
         "roll_back(turn, record, row, Reason.QUERY_FAILED, text)",
-        "close(turn, row, Ended(Verdict.FAILED, Reason.QUERY_FAILED, text))",
+        "close(turn, row, failed(Reason.QUERY_FAILED, text))",
     ),
     rule(
         "lease-answer-settled",
@@ -221,7 +221,7 @@ RULES: Final = (
     rule(
         "states-said-at-connect",
         "ResourceManager does not say its states again",
-        "components.resource_manager.manager:_say_all",
+        "components.resource_manager.manager:_publish_all",
         "turn.say(record.view())",
         "pass",
     ),
@@ -237,13 +237,13 @@ RULES: Final = (
         "the ABANDON of an unknown action leaves no row",
         _RECORDING + "_abandon",
         "row = ActionRow(request.action_id, request.node, request.workload_id, Stage.CLOSED)",
-        "return Ended(Verdict.FAILED, Reason.SUPERSEDED)",
+        "return failed(Reason.SUPERSEDED, '')",
     ),
     rule(
         "refusal-leaves-row",
         "a refused validation leaves no row",
         _ADMISSION + "_grant",
-        "free(turn, replace(fresh, reason=refusal.reason, message=refusal.message))",
+        "free(turn, fresh.answered(refusal))",
         "pass",
     ),
     rule(

@@ -25,7 +25,7 @@ RULES: Final = (
         _AGENTS + "outdated",
         "boot_id >= node.boot_id",
         "True",
-        Edit(_CONTAINERS + "_take_in_answer", "told.boot_id < node.boot_id", "False"),
+        Edit(_CONTAINERS + "_take_in_answer", "report.boot_id < node.boot_id", "False"),
     ),
     rule(
         "reconcile-ends-at-restart",
@@ -37,7 +37,7 @@ RULES: Final = (
     rule(
         "fence-shows-loss",
         "a fence above what the ledger knows tells nothing",
-        _CONTAINERS + "_heed_fence",
+        _CONTAINERS + "_check_fence",
         "record.fence is None or record.fence.generation <= known",
         "True",
     ),
@@ -73,12 +73,12 @@ RULES: Final = (
         _ABSENCE + "missed",
         "event or turn.live.missing[record.key] >= SNAPSHOTS_TO_VANISH",
         "True",
-        Edit(_CONTAINERS + "snapshot", "not told.truncated", "True"),
+        Edit(_CONTAINERS + "snapshot", "not report.truncated", "True"),
     ),
     rule(
         "held-while-absent",
         "the limits of an absent container are let go at once",
-        _ABSENCE + "look",
+        _ABSENCE + "check_holds",
         "until <= turn.now.monotonic",
         "True",
     ),
@@ -92,14 +92,14 @@ RULES: Final = (
     rule(
         "away-is-not-gone",
         "containers are let go while their node is away",
-        _ABSENCE + "look",
+        _ABSENCE + "check_holds",
         "not turn.agent(record.node).reachable",
         "False",
     ),
     rule(
         "let-go-clears",
         "the retained state of a container that was let go stays",
-        _ABSENCE + "_let_go",
+        _ABSENCE + "_end_hold",
         "turn.clear(record.key)",
         "pass",
     ),
@@ -114,24 +114,24 @@ RULES: Final = (
         "rebuilt-from-retained",
         "a lost ledger learns nothing from the retained states",
         _RETAINED + "take_over",
-        "told.desired is None",
+        "received.desired is None",
         "True",
     ),
     rule(
         "rebuilt-is-lost",
         "a ledger that learnt from a retained state grants at once",
         _RETAINED + "take_over",
-        "turn.ledger.doubt(key, told.generation)",
+        "turn.ledger.doubt(key, received.generation)",
         "pass",
     ),
     rule(
         "rebuilt-unconfirmed",
         "a rebuilt state keeps an old confirmation",
         _RETAINED + "take_over",
-        "replace(record, desired=told.desired, generation=told.generation, synchronized=None, "
-        "confirmed_generation=0, dormant=False, withheld=True, revision=max(record.revision, told.revision))",
-        "replace(record, desired=told.desired, generation=told.generation, "
-        "confirmed_generation=0, dormant=False, withheld=True, revision=max(record.revision, told.revision))",
+        "replace(record, desired=received.desired, generation=received.generation, synchronized=None, "
+        "confirmed_generation=0, dormant=False, withheld=True, revision=max(record.revision, received.revision))",
+        "replace(record, desired=received.desired, generation=received.generation, "
+        "confirmed_generation=0, dormant=False, withheld=True, revision=max(record.revision, received.revision))",
     ),
     rule(
         "unlimited-recognized",
@@ -148,15 +148,15 @@ RULES: Final = (
         "False",
         Edit(
             _RETAINED + "state",
-            "record is before and _is_untrue(turn, record, told)",
-            "record is not None and record is before and _is_untrue(turn, record, told)",
+            "record is before and _is_overwritten(turn, record, received)",
+            "record is not None and record is before and _is_overwritten(turn, record, received)",
         ),
     ),
     rule(
         "untrue-said-again",
         "what somebody else wrote over a state stays",
         _RETAINED + "state",
-        "record is before and _is_untrue(turn, record, told)",
+        "record is before and _is_overwritten(turn, record, received)",
         "False",
     ),
     rule(
@@ -169,7 +169,7 @@ RULES: Final = (
     rule(
         "deletion-at-start",
         "a deletion said before a restart counts as a release",
-        _MANAGER + "_say_all",
+        _MANAGER + "_publish_all",
         "turn.live.cleared[record.key] = turn.now.monotonic",
         "pass",
     ),
