@@ -6,10 +6,11 @@
 import queue
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Final, Protocol
 
 from broker.thinning import Thinned
-from schemas.codec import Frame
+from schemas.codec import Decoded, Frame, decode
 
 INBOX_MAX: Final = 10_000
 
@@ -28,6 +29,11 @@ class Delivery:
     qos: int = 1
     connection: int = 0
     packet_id: int = 0
+
+    @cached_property
+    def decoded(self) -> Decoded:
+        """The message in the payload, or why there is none."""
+        return decode(self.topic, self.payload)
 
 
 @dataclass(frozen=True)

@@ -41,17 +41,17 @@ class BrokerStatistics:
 
         yield CounterMetricFamily(
             "piriscale_broker_dropped_messages",
-            "Messages that the broker took and then dropped, since it was started; Mosquitto alone tells",
+            "Messages that the broker accepted and then dropped since its start; only Mosquitto reports this",
             self.figures.get(BROKER_DROPPED),
         )
         yield GaugeMetricFamily(
             "piriscale_broker_memory_bytes",
-            "Heap of the broker, bytes; Mosquitto alone tells",
+            "Heap of the broker, bytes; only Mosquitto reports this",
             self.figures.get(BROKER_MEMORY),
         )
         yield GaugeMetricFamily(
             "piriscale_broker_stored_bytes",
-            "Bytes of the messages that the broker keeps, retained or waiting; Mosquitto alone tells",
+            "Bytes of the broker's retained and queued messages; only Mosquitto reports this",
             self.figures.get(BROKER_STORED),
         )
 

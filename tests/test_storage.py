@@ -60,10 +60,9 @@ def tiny_disk(tmp_path: Path) -> Iterator[Path]:
 def test_what_was_committed_is_there_after_a_restart(tmp_path: Path) -> None:
     path = tmp_path / "new" / "folder" / "state.sqlite3"
     with opened(path) as first:
-        assert first.fresh
+        assert first.set_aside is None
         write(first, "a", "b")
     with opened(path) as second:
-        assert not second.fresh
         assert second.set_aside is None
         assert words(second) == ["a", "b"]
 
@@ -110,7 +109,7 @@ def test_an_older_schema_is_migrated_and_keeps_its_rows(tmp_path: Path) -> None:
         assert new.query("SELECT text, count FROM word") == [("a", 1)]
         assert new.query("PRAGMA user_version") == [(2,)]
     with opened(path, TWO) as again:
-        assert not again.fresh
+        assert again.set_aside is None
         assert words(again) == ["a"]
 
 
@@ -130,7 +129,6 @@ def test_a_file_of_a_newer_version_is_set_aside_whole(tmp_path: Path, caplog: py
     with opened(path, TWO) as newer:
         write(newer, "from the future")
     with opened(path, ONE) as database:
-        assert database.fresh
         assert words(database) == []
         aside = database.set_aside
     assert aside is not None
@@ -175,7 +173,7 @@ def test_a_corrupt_file_is_set_aside_and_a_new_one_begins(
     damaged = content or sound[:100] + os.urandom(len(sound) - 100)
     path.write_bytes(damaged)
     with opened(path) as database:
-        assert database.fresh, damage
+        assert database.set_aside is not None, damage
         assert words(database) == []
         write(database, "new life")
         aside = database.set_aside
@@ -183,7 +181,7 @@ def test_a_corrupt_file_is_set_aside_and_a_new_one_begins(
     assert aside.read_bytes() == damaged
     assert "corrupt" in caplog.text
     with opened(path) as database:
-        assert not database.fresh
+        assert database.set_aside is None
         assert words(database) == ["new life"]
 
 
@@ -310,7 +308,7 @@ def test_a_query_that_cannot_be_read_is_a_storage_error(tmp_path: Path) -> None:
 
 def test_tests_can_keep_everything_in_memory() -> None:
     with opened(None) as database:
-        assert database.fresh
+        assert words(database) == []
         write(database, "a")
         assert words(database) == ["a"]
 

@@ -11,7 +11,7 @@ from components.common.broker_settings import Section
 
 
 class MetricsSettings(Section):
-    """Where /metrics and /healthz are served: on loopback, by default; the port is that of `up`."""
+    """Where /metrics and /healthz are served. The default is loopback. Only `up` uses this port."""
 
     host: Annotated[str, Field(min_length=1)] = "127.0.0.1"
     port: Annotated[int, Field(ge=0, le=65_535)] = 9464

@@ -23,7 +23,7 @@ def policy_for(settings: Settings, workload: str, own: OwnPolicy | None) -> Poli
 def thresholds_for(settings: Settings, workload: str, own: OwnPolicy | None) -> ThresholdSettings | None:
     """The thresholds of a workload whose labels say `own`; None: it is not watched.
 
-    A latency in a label means what it means in the configuration: use of CPU and memory is watched as well.
+    A latency in a label works like one in the configuration: the use of CPU and memory is watched, too.
     """
     found = settings.thresholds_of(workload)
     if own is None or own.latency_ms is None or (found is not None and found.latency_ms is not None):

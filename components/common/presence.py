@@ -1,4 +1,4 @@
-"""Who is there: reading the retained status topics of components without being fooled by a late will."""
+"""Which components run, according to their retained status topics. A late will does not count."""
 
 from collections import defaultdict
 from collections.abc import Iterable
@@ -14,7 +14,7 @@ CONTROL_PLANE: Final = (
     Role.ACTION_CONTROLLER,
     Role.RESOURCE_MANAGER,
 )
-"""Without one of these the chain is broken. Agents are needed per node, debug_tap by nobody."""
+"""The chain needs each of these. It also needs an agent on each node."""
 
 
 def at_odds(statuses: Iterable[ComponentStatus]) -> str | None:

@@ -33,12 +33,12 @@ def _keep_private(path: Path) -> None:
 class Database:
     """One SQLite file with a schema version and a write-ahead log (WAL).
 
-    A transaction outlives the process at once, and a loss of power after the next `sync`. That is SQLite's
-    synchronous FULL, with one wait for the disk for many transactions (group commit).
+    A committed transaction survives a crash of the process. After the next `sync` it survives a loss of power,
+    too. This equals SQLite's synchronous FULL, but many transactions share one wait for the disk (group commit).
 
-    A file that is corrupt, or written by a newer version, is renamed, and a new one is created. `fresh` is then
-    true, so that the owner can rebuild its state from what runs. A file has one owner at a time. Otherwise a
-    second instance, started by mistake, would overwrite data that the first also keeps in memory.
+    A file that is corrupt, or written by a newer version, is renamed, and a new one is created. `set_aside` then
+    has the new name, and the owner must rebuild its state. A file has one owner at a time. Otherwise a second
+    instance, started by mistake, would overwrite data that the first also keeps in memory.
     """
 
     def __init__(self, path: Path | None, migrations: tuple[str, ...]) -> None:
@@ -47,7 +47,6 @@ class Database:
         Raises StorageError when the file can neither be used nor set aside, or has an owner.
         """
         self.path = path
-        self.fresh = path is None or not path.exists()
         self.set_aside: Path | None = None
         self.problem: str | None = None
         """Why the last access failed; None: something was written since."""
@@ -56,7 +55,7 @@ class Database:
         weakref.finalize(self, self._files.close)
         self._migrations = migrations
         self.unsynced = True
-        """Whether something may not be on disk yet; at first, what an earlier process wrote last."""
+        """Whether something may not be on disk yet. At first that is true of an earlier process's last writes."""
         try:
             if path is not None:
                 path.parent.mkdir(parents=True, exist_ok=True)
@@ -124,7 +123,6 @@ class Database:
                     source.rename(self.set_aside.with_name(self.set_aside.name + suffix))
         except OSError as error:
             raise StorageError(f"{self.path}: {why}, and it cannot be set aside: {error}") from error
-        self.fresh = True
         _log.error("%s: %s; set aside as %s, beginning anew from what runs", self.path, why, self.set_aside)
 
     @contextlib.contextmanager

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from broker.access import BROKER_MEMORY, Principal, acl_text
+from broker.bus import Delivery
 from broker.configuration import MEMORY_MAX, MosquittoConfiguration
 from components.common.settings import Settings
-from components.tools.cli.connection import Received
 from components.tools.cli.doctor.checks import Finding, Level
 from components.tools.cli.doctor.system import OF_AGENT, System, check_system, judge
 from schemas.codec import encode
@@ -123,7 +123,7 @@ def heard(*messages: Message, thresholds: tuple[dict[str, object], ...] = (), no
     system = System(Settings.model_validate({"monitoring": {"thresholds": thresholds}}), "")
     for message in (*well(NODE), *messages):
         frame = encode(message)
-        system.hear(Received(frame.topic, frame.payload, retained=False), now_ms)
+        system.hear(Delivery(frame.topic, frame.payload, retained=False), now_ms)
     system.said[NODE] |= set(OF_AGENT)
     return system
 
@@ -187,8 +187,8 @@ def test_an_application_with_a_threshold_that_says_nothing_is_named() -> None:
 
 def test_a_full_broker_and_what_it_keeps_are_named() -> None:
     system = heard()
-    system.hear(Received(BROKER_MEMORY, b"%d" % (MEMORY_MAX - 1), retained=False), 1)
-    system.hear(Received("metrics/a/app/x", bytes(2**21), retained=True), 1)
+    system.hear(Delivery(BROKER_MEMORY, b"%d" % (MEMORY_MAX - 1), retained=False), 1)
+    system.hear(Delivery("metrics/a/app/x", bytes(2**21), retained=True), 1)
     full, strange = (one.text for one in judge(system))
 
     assert "256 of 256 MiB; most is retained below metrics/a 2.0 MiB" in full

@@ -4,7 +4,7 @@ import io
 
 from rich.text import Text
 
-from components.tools.cli.connection import Received
+from broker.bus import Delivery
 from components.tools.cli.screen import console, show_table
 from components.tools.cli.tail import _line
 
@@ -30,7 +30,7 @@ def test_a_table_does_the_same() -> None:
 
 
 def test_tail_does_the_same_with_topics_names_and_values() -> None:
-    heard = Received("scaling/\x1b[31m", b'{"a\\nb": "c\\u001b[2J\\nd"}', retained=False)
+    heard = Delivery("scaling/\x1b[31m", b'{"a\\nb": "c\\u001b[2J\\nd"}', retained=False)
 
     assert printed(_line(heard)).endswith("scaling/\\x1b[31m a\\nb=c\\x1b[2J\\nd\n")
 

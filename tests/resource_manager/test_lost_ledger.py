@@ -202,7 +202,7 @@ def test_a_fresh_ledger_beside_nothing_lost_grants_at_once(tmp_path: Path) -> No
     bench.info()
     bench.snapshot(CAM)
 
-    assert bench.manager.ledger.database.fresh
+    assert bench.manager.ledger.database.set_aside is None
     assert bench.validate(cpu=2500).allowed
     bench.manager.close()
 

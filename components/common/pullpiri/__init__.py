@@ -1,4 +1,4 @@
 """Beside Eclipse Pullpiri: its models as sources of limits, for the components that need them.
 
-What is known of Pullpiri's formats and names belongs here; what it sends over the bus is read by `schemas/`.
+Pullpiri's file formats and names belong here. `schemas/` reads what Pullpiri sends over the bus.
 """

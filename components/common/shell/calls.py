@@ -1,4 +1,4 @@
-"""Blocking work of a component, a few at a time in threads, so that one hung call blocks nobody else."""
+"""A component's blocking calls. A few run at a time in threads, so that a hung call blocks no other."""
 
 import asyncio
 import contextlib

@@ -77,7 +77,7 @@ class ShellCollector:
         up = ((role, all(shell.up for shell in members)) for role, members in roles.items())
         yield gauges("piriscale_component_up", "1 while the component runs and is connected", ["component"], up)
         healthy = ((role, all(shell.problem is None for shell in members)) for role, members in roles.items())
-        text = "1 while nothing is wrong; /healthz has the words"
+        text = "1 while nothing is wrong; /healthz describes the problem"
         yield gauges("piriscale_component_healthy", text, ["component"], healthy)
         own: dict[str, Metric] = {}
         for family in (family for shell in shells for family in shell.samples()):

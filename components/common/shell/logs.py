@@ -1,4 +1,4 @@
-"""Logs: one line an event, UTC, key=value or JSON, with the component and the action it is about."""
+"""Logs: one line for each event, in UTC, as key=value or JSON. A line names its component and its action."""
 
 import contextvars
 import json

@@ -23,7 +23,7 @@ _log = logging.getLogger(__name__)
 END_WITHIN_S: Final = 10.0
 """How long all components together may take to end; then the process ends without them."""
 HANDLERS_RUN_S: Final = 1.0
-"""Python runs signal handlers only between its own steps, so a wait must end now and then."""
+"""Python runs signal handlers only between its own steps, so each wait ends after this time."""
 ALLOCATIONS_PER_COLLECTION: Final = 100_000
 """New objects between two garbage collections. With Python's default, 700, MonitoringServer is a third slower.
 
@@ -125,7 +125,7 @@ class Process:
         self._ends.put(why)
 
     def wait(self) -> str | None:
-        """Wait for the end: None when it was asked for, else why a component ended by itself."""
+        """Wait for the end. Returns why a component ended by itself, or None if the end was requested."""
         while True:
             try:
                 return self._ends.get(timeout=HANDLERS_RUN_S)

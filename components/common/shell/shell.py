@@ -39,15 +39,15 @@ IDLE_TICK_S: Final = 0.25
 GROWTH: Final = 1.5
 POSTED_MAX: Final = 10_000
 STALLED_S: Final = 10.0
-"""A component that is busy with one thing for so long is unhealthy."""
+"""A component that is busy with one item for this long is unhealthy."""
 CALLS_DRAIN_S: Final = 2.0
 """How long an ending component waits for the results of calls that run."""
 SAMPLES_WAIT_S: Final = 1.0
 DENIED_AGAIN_S: Final = 30.0
-"""How often what was denied is tried again: the rules may have been mended."""
+"""How often a denied publication is tried again, since the broker's rules may have been corrected."""
 
 Build = Callable[[Callable[[object], None]], Component]
-"""Makes a component, which may give itself items from threads of its own."""
+"""Makes a component. The component's own threads pass it items through the given function."""
 Connect = Callable[[Identity, Callable[[BusEvent], None]], Bus]
 """Makes the bus for an identity, not started yet. The bus passes incoming events to the callback."""
 

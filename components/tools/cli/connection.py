@@ -5,8 +5,7 @@ import time
 import uuid
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
-from functools import cached_property, partial
+from functools import partial
 from typing import Final, Self
 
 from broker.bus import BusEvent, Connected, Delivery, Disconnected, Identity, Inbox, Subscription
@@ -18,7 +17,7 @@ from components.common.shell.shell import Connect
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.identity import IDENTITY_VARIABLE, options_of, person
 from components.tools.overview.overview import Overview
-from schemas.codec import Cleared, Decoded, clear, decode, encode
+from schemas.codec import Cleared, clear, encode
 from schemas.message import Message
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingStatus, signed
@@ -37,20 +36,6 @@ BEGIN_WITHIN_S: Final = 10.0
 """The same, for a command that keeps listening anyway."""
 REFUSAL_S: Final = 0.2
 """How soon a command that published notices that the broker refused it."""
-
-
-@dataclass(frozen=True)
-class Received:
-    """One message that came."""
-
-    topic: str
-    payload: bytes
-    retained: bool
-
-    @cached_property
-    def decoded(self) -> Decoded:
-        """What it says."""
-        return decode(self.topic, self.payload)
 
 
 class Session:
@@ -127,7 +112,7 @@ class Session:
         self._published = True
         self._bus.publish(clear(cleared))
 
-    def receive(self, timeout_s: float) -> Received | None:
+    def receive(self, timeout_s: float) -> Delivery | None:
         """The next message, or None after at most `timeout_s`, or when the connection changed.
 
         Raises CliError when the connection is lost for good, or the broker refused what was published.
@@ -143,18 +128,17 @@ class Session:
             self._note(event)
             return None
         self._bus.ack(event)
-        heard = Received(event.topic, event.payload, event.retained)
-        if self._actions and isinstance(heard.decoded, ScalingStatus):
-            self._actions.hear(heard.decoded)
-        return heard
+        if self._actions and isinstance(event.decoded, ScalingStatus):
+            self._actions.hear(event.decoded)
+        return event
 
-    def until(self, deadline: float) -> Iterator[Received]:
+    def until(self, deadline: float) -> Iterator[Delivery]:
         """Messages as they come, until a moment of its clock."""
         while (left_s := deadline - self._clock()) > 0:
             if heard := self.receive(left_s):
                 yield heard
 
-    def retained(self, *, whole: bool = True) -> Iterator[Received]:
+    def retained(self, *, whole: bool = True) -> Iterator[Delivery]:
         """All retained messages of the subscriptions, and what else comes meanwhile; ends when it is quiet.
 
         With `whole`, raises CliError if the connection is lost, or if they still come after `COLLECT_WITHIN_S`.

@@ -7,9 +7,10 @@ from typing import Annotated, Final
 import typer
 from pydantic import ValidationError
 
+from broker.bus import Delivery
 from components.common.presence import away
 from components.common.settings import Settings
-from components.tools.cli.connection import Received, Session, state_of, subscriptions_to
+from components.tools.cli.connection import Session, state_of, subscriptions_to
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.options import Configured, Node, Scope, Workload
 from components.tools.overview.words import describe, describe_actual, joined, listed
@@ -56,7 +57,7 @@ def _control(settings: Settings, node: str | None, workload: str | None, *, paus
         print("policy_manager is not ready now; it heeds this when it starts")
 
 
-def _await_echo(session: Session, wanted: ScalingControl) -> Received:
+def _await_echo(session: Session, wanted: ScalingControl) -> Delivery:
     """The broker sends an accepted message back to us, as to every subscriber."""
     for heard in session.until(time.monotonic() + ECHO_WITHIN_S):
         message = heard.decoded
@@ -65,7 +66,7 @@ def _await_echo(session: Session, wanted: ScalingControl) -> Received:
     raise CliError("the broker did not take it; this user may not be allowed to write control/scaling")
 
 
-def _await_refusal(session: Session, echo: Received) -> None:
+def _await_refusal(session: Session, echo: Delivery) -> None:
     """Raises CliError if PolicyManager refuses it. It does so at once, with a dead letter."""
     for heard in session.until(time.monotonic() + REFUSAL_WITHIN_S):
         letter = heard.decoded

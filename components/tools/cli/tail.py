@@ -9,8 +9,8 @@ from typing import Annotated, Final
 import typer
 from rich.text import Text
 
-from broker.bus import Subscription
-from components.tools.cli.connection import Received, Session
+from broker.bus import Delivery, Subscription
+from components.tools.cli.connection import Session
 from components.tools.cli.errors import UsageError
 from components.tools.cli.options import Configured, Json
 from components.tools.cli.screen import STYLE_OF, console, printable
@@ -76,7 +76,7 @@ def _check(pattern: str) -> None:
         )
 
 
-def _line(heard: Received) -> Text:
+def _line(heard: Delivery) -> Text:
     now = datetime.now(UTC)
     line = Text()
     line.append(f"{now:%H:%M:%S}.{now.microsecond // 1000:03} ", "dim")

@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from typing import Final
 
 from broker.access import BROKER_MEMORY, rights_of
-from broker.bus import Subscription
+from broker.bus import Delivery, Subscription
 from broker.configuration import MEMORY_MAX
 from components.common.broker_settings import BrokerSettings
 from components.common.labelled import thresholds_for
 from components.common.settings import Settings
-from components.tools.cli.connection import Received, Session, now_ms
+from components.tools.cli.connection import Session, now_ms
 from components.tools.cli.doctor.checks import Finding, Level, note, ok, wrong
 from components.tools.cli.doctor.rights import identity_of, needed_by
 from components.tools.cli.errors import CliError
@@ -65,7 +65,7 @@ class System:
         """Whether we are to hear all messages of a kind."""
         return topic_of(kind).filter() in self._filters
 
-    def hear(self, heard: Received, now_ms: int) -> None:
+    def hear(self, heard: Delivery, now_ms: int) -> None:
         """Take in one message."""
         if heard.topic == BROKER_MEMORY:
             self.memory = int(heard.payload)

@@ -2,8 +2,9 @@
 
 from typing import Final
 
+from broker.bus import Delivery
 from components.common.settings import Settings
-from components.tools.cli.connection import Received, Session, now_ms
+from components.tools.cli.connection import Session, now_ms
 from components.tools.cli.journals import add_journals
 from components.tools.overview.events import Event, Level
 from components.tools.overview.overview import Overview
@@ -37,7 +38,7 @@ class Watching:
             events.append(self._hear(heard))
         return [event for event in events if event is not None]
 
-    def _hear(self, heard: Received) -> Event | None:
+    def _hear(self, heard: Delivery) -> Event | None:
         message: Decoded | None = heard.decoded
         if self._settings.broker.names_identities and isinstance(message, ScalingAction):
             message = proved(message)
