@@ -65,11 +65,11 @@ def _is_coming(turn: Turn, name: str) -> bool:
 
 def _no_reservation(request: ValidateRequest) -> Refusal | None:
     """Why this request may not reserve. A broker with access rules already keeps other senders out."""
-    text, who = "", (request.source or "").partition("/")[0]
+    text, sender = "", (request.source or "").partition("/")[0]
     if request.reserve and request.action_id is None:
         text = "a reservation needs the action_id that it is for"
-    elif request.reserve and who not in ("", Role.ACTION_CONTROLLER):
-        text = f"only action_controller reserves, not {who}: publish scaling/action, or ask without `reserve`"
+    elif request.reserve and sender not in ("", Role.ACTION_CONTROLLER):
+        text = f"only action_controller reserves, not {sender}: publish scaling/action, or ask without `reserve`"
     return Refusal(Reason.INVALID_TARGET, text) if text else None
 
 
@@ -220,7 +220,7 @@ def _kept_for_others(turn: Turn, record: WorkloadRecord) -> Amount:
 
 
 def _with_holders(turn: Turn, asking: WorkloadRecord, refusal: Refusal) -> Refusal:
-    """Add to a shortage refusal who holds how much. Absent holders come first, with the end of their hold."""
+    """Name the workloads that hold the room. Absent holders come first, with the end of their hold."""
     one = SHORTAGES.get(refusal.reason)
     if one is None:
         return refusal

@@ -1,21 +1,33 @@
 """The arithmetic of room: what is allocated, what is available, and whether a change may be granted.
 
-available = total - allocated - reserved, for CPU and memory apart, per node. Pure functions of records.
+available = total - allocated - reserved, per node and for each kind that takes room. Pure functions of records.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from components.common.component import Refusal
 from components.resource_manager.records import ActionRow, WorkloadRecord
 from schemas.enums import Reason
 from schemas.kinds import Kind
-from schemas.limits import ROOMS, Amount, Limits
+from schemas.limits import ROOMS, Amount, Limits, amount_of
 from schemas.node import Parent
 from schemas.resources import NodeCapacity
 
-_NO_LIMITS: Final = Limits()
+_NOTHING: Final = (0,) * len(ROOMS)
+Numbers = Sequence[int]
+"""One number for each kind in `ROOMS`. Plain numbers are quick to add, and a request adds many."""
+
+
+class Share(NamedTuple):
+    """What one workload takes of its node."""
+
+    taken: Numbers = _NOTHING
+    unlimited: bool = False
+    """Whether the workload runs without a limit of its own, and is therefore counted by its usage."""
+    parents: tuple[Parent, ...] = ()
+    """The pods or slices whose limits the workload shares with others, the outermost first."""
 
 
 def allocated(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Amount:
@@ -24,66 +36,55 @@ def allocated(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Amount:
     That is desired, actual (last known; measured use where unlimited), and target and rollback of every action
     open or held.
     """
+    return _amount(share(record, rows).taken)
+
+
+def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
+    """What a workload takes; see `allocated`."""
     if record.dormant:
-        return Amount()
+        return Share()
     active = [row for row in rows if row.counts]
-    held = record.managed or record.running  # a container that is gone keeps its room only if managed
-    # While an action replaces "unlimited", the node's total that was written for it is still in force.
-    in_force = record.unlimited.union(*(row.rollback_unlimited for row in active))
-    sources = [_counted(record.actual or _NO_LIMITS, record, in_force, unset_is_use=True)] if held else [(0, 0)]
+    unset = [name for name in ROOMS if getattr(record.in_force, name) is None]
+    sources: list[Numbers] = [_NOTHING]
+    if record.managed or record.running:  # a container that is gone keeps its room only if managed
+        # While an action replaces "unlimited", the node's total that was written for it is still in force.
+        by_use = record.unlimited.union(unset, *(row.rollback_unlimited for row in active))
+        sources.append(_counted(record.in_force, record, by_use))
     if record.desired is not None and not record.withheld:
         sources.append(_counted(record.desired, record, record.unlimited))
     for row in active:
         sources.append(_counted(row.target, record, frozenset()))
         sources.append(_counted(row.rollback, record, row.rollback_unlimited))
-    return Amount(cpu=max(cpu for cpu, _ in sources), memory=max(memory for _, memory in sources))
+    taken = tuple(map(max, zip(*sources, strict=True)))
+    unlimited = record.running and record.actual is not None and bool(unset or record.unlimited)
+    return Share(taken, unlimited, record.parents if any(taken) else ())
 
 
-def _counted(
-    limits: Limits, record: WorkloadRecord, unlimited: frozenset[str], *, unset_is_use: bool = False
-) -> tuple[int, int]:
-    """CPU and memory; plain numbers, since many are compared for each request."""
-    cpu, memory = limits.cpu_limit, limits.memory_limit
-    if "cpu_limit" in unlimited or (cpu is None and unset_is_use):
-        cpu = record.usage.cpu
-    if "memory_limit" in unlimited or (memory is None and unset_is_use):
-        memory = record.usage.memory
-    return cpu or 0, memory or 0
-
-
-class Share(NamedTuple):
-    """What one workload takes of its node."""
-
-    cpu: int = 0
-    memory: int = 0
-    unlimited: bool = False
-    """Whether the workload runs without a limit of its own, and is therefore counted by its usage."""
-    parents: tuple[Parent, ...] = ()
-    """The pods or slices whose limits the workload shares with others, the outermost first."""
-
-
-def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
-    """What a workload takes."""
-    amount = allocated(record, rows)
-    unlimited = record.running and record.actual is not None and _has_no_limit(record)
-    return Share(amount.cpu, amount.memory, unlimited, record.parents if amount.cpu or amount.memory else ())
+def _counted(limits: Limits, record: WorkloadRecord, by_use: frozenset[str]) -> list[int]:
+    return [
+        kind.room(record.usage) if name in by_use else getattr(limits, name) or 0 for name, kind in ROOMS.items()
+    ]
 
 
 def together(shares: Iterable[Share]) -> Amount:
     """The room that workloads take together. Members of a pod or slice take at most its limits."""
-    cpu = memory = 0
+    return _amount(_sum(shares))
+
+
+def _sum(shares: Iterable[Share]) -> list[int]:
+    parts: list[Numbers] = [_NOTHING]
     members: defaultdict[str, list[Share]] = defaultdict(list)
     for one in shares:
         if one.parents:
             members[one.parents[0].id].append(one)
         else:
-            cpu, memory = cpu + one.cpu, memory + one.memory
+            parts.append(one.taken)
     for those in members.values():
-        within = together(one._replace(parents=one.parents[1:]) for one in those)
-        limits = [one.parents[0].limits for one in those]
-        cpu += _at_most(within.cpu, [each.cpu_limit for each in limits])
-        memory += _at_most(within.memory, [each.memory_limit for each in limits])
-    return Amount(cpu=cpu, memory=memory)
+        within = zip(ROOMS, _sum(one._replace(parents=one.parents[1:]) for one in those), strict=True)
+        parts.append(
+            [_at_most(taken, [getattr(one.parents[0].limits, name) for one in those]) for name, taken in within]
+        )
+    return list(map(sum, zip(*parts, strict=True)))
 
 
 def _at_most(taken: int, reported: list[int | None]) -> int:
@@ -92,9 +93,8 @@ def _at_most(taken: int, reported: list[int | None]) -> int:
     return min(taken, max(known)) if len(known) == len(reported) else taken
 
 
-def _has_no_limit(record: WorkloadRecord) -> bool:
-    actual = record.actual or _NO_LIMITS
-    return actual.cpu_limit is None or actual.memory_limit is None or bool(record.unlimited)
+def _amount(numbers: Numbers) -> Amount:
+    return amount_of(dict(zip(ROOMS, numbers, strict=True)))
 
 
 def judge(

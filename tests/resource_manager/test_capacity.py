@@ -300,13 +300,13 @@ def made(change: tuple[int | None, int | None, bool], name: str, ledger: Ledger)
 
 
 def total(shares: dict[str, Share]) -> tuple[Amount, tuple[str, ...]]:
-    taken = amount(sum(each.cpu for each in shares.values()), sum(each.memory for each in shares.values()))
+    taken = amount(sum(each.taken[0] for each in shares.values()), sum(each.taken[1] for each in shares.values()))
     return taken, tuple(sorted(name for name, each in shares.items() if each.unlimited))
 
 
 def test_what_a_workload_takes_follows_its_record_and_its_rows() -> None:
     rising = row(Stage.RESERVED, limits(300, 100), limits(100, 100))
 
-    assert share(record(actual=limits(100, 100)), []) == Share(100, 100)
-    assert share(record(actual=limits(100, 100)), [rising]) == Share(300, 100)
-    assert share(record(actual=limits(None, 100), usage=amount(30, 10)), []) == Share(30, 100, unlimited=True)
+    assert share(record(actual=limits(100, 100)), []) == Share((100, 100))
+    assert share(record(actual=limits(100, 100)), [rising]) == Share((300, 100))
+    assert share(record(actual=limits(None, 100), usage=amount(30, 10)), []) == Share((30, 100), unlimited=True)

@@ -58,7 +58,7 @@ RULES: Final = (
     rule(
         "rollback-counts",
         "the rollback of an action takes no room",
-        "components.resource_manager.room:allocated",
+        "components.resource_manager.room:share",
         "sources.append(_counted(row.rollback, record, row.rollback_unlimited))",
         "pass",
     ),

@@ -85,7 +85,7 @@ RULES: Final = (
     rule(
         "only-managed-are-held",
         "what nobody asked limits for keeps its room when it is gone",
-        "components.resource_manager.room:allocated",
+        "components.resource_manager.room:share",
         "record.managed or record.running",
         "True",
     ),
