@@ -1,13 +1,14 @@
 """What a performance event leads to. Pure: facts in, a decision out."""
 
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from components.common.settings import PolicySettings
 from components.policy_manager.episode import Episode, Step
 from schemas.enums import Reason, SyncState
-from schemas.limits import KINDS, ROOMS, Amount, Limits, shown
+from schemas.limits import ROOMS, Amount, Limits, shown
 from schemas.metrics import Strain
 from schemas.performance import PerfEvent, PerfRecovered
 from schemas.resources import ResourceState
@@ -58,53 +59,36 @@ class Scale:
 
     current: Limits
     target: Limits
-    base_generation: int | None
+    base_generation: int | None = None
 
 
 Decision = NotRequired | Scale
 
 
-class _Sign(NamedTuple):
-    """A sign that a resource is short: a measured value and its threshold."""
-
-    text: str
-    value: float | None
-    short_from: float
+_Sign = tuple[str, float | None, float]
+"""A sign that a resource is short: its text with a place for the value, the value, and the threshold."""
 
 
-@dataclass(frozen=True)
-class _Use:
-    """The usage and limit of one resource, and the signs that a higher limit would help."""
+class _Use(NamedTuple):
+    """How much of one limit is used, in words, and whether a higher limit would help."""
 
     field: str
-    used: int
     limit: int | None
-    signs: tuple[_Sign, ...]
-
-    def __str__(self) -> str:
-        name = self.field.removesuffix("_limit")
-        if self.field == "cpu_shares":
-            said = [f"cpu {KINDS['cpu_limit'].show(self.used)}, unlimited, with {self.limit} shares"]
-            return " ".join([*said, *(sign.text for sign in self.signs if sign.value)])
-        if self.limit is None:
-            return f"{name} {KINDS[self.field].show(self.used)}, unlimited"
-        share, used = 100 * self.used / self.limit, KINDS[self.field].show(self.used)
-        said = [f"{name} {used} of {KINDS[self.field].show(self.limit)} ({share:.0f} %)"]
-        return " ".join([*said, *(sign.text for sign in self.signs[1:] if sign.value)])
-
-    @property
-    def short(self) -> bool:
-        return self.limit is not None and any((sign.value or 0) >= sign.short_from for sign in self.signs)
+    text: str
+    short: bool
 
 
-def decide(facts: Facts) -> Decision:
+def decide(facts: Facts) -> Decision:  # noqa: C901 - a table: a row for each outcome
     """Decide what to do. The first rule that matches wins."""
     event, state, episode = facts.event, facts.state, facts.episode
-    left_alone = _left_alone(facts)
-    if left_alone is not None:
-        return left_alone
+    if isinstance(event, PerfRecovered):
+        return NotRequired(None, "recovered, nothing to do")
+    if facts.paused is not None:
+        return NotRequired(Reason.PAUSED, f"automatic scaling is paused {facts.paused}")
     if state is None:
         return NotRequired(Reason.NO_DATA, f"nothing is known of {event.workload_id} on {event.node}")
+    if state.policy is not None and state.policy.untouchable:
+        return NotRequired(Reason.UNSUPPORTED, state.policy.refusal(event.workload_id))
     current = limits_in_force(state, event.limits)
     if current is not None and facts.took is not None and facts.open_action is None:
         return Scale(current, facts.took, state.generation)
@@ -145,18 +129,6 @@ def limits_in_force(state: ResourceState, sampled: Limits | None = None) -> Limi
     return actual
 
 
-def _left_alone(facts: Facts) -> NotRequired | None:
-    """Why scaling is skipped; None: it is not skipped."""
-    own = facts.state.policy if facts.state else None
-    if isinstance(facts.event, PerfRecovered):
-        return NotRequired(None, "recovered, nothing to do")
-    if facts.paused is not None:
-        return NotRequired(Reason.PAUSED, f"automatic scaling is paused {facts.paused}")
-    if own is not None and own.untouchable:
-        return NotRequired(Reason.UNSUPPORTED, own.refusal(facts.event.workload_id))
-    return None
-
-
 def _awaited(facts: Facts, short: set[str]) -> str | None:
     """What must be awaited before another step, in words; None: nothing."""
     if short <= facts.temporary:
@@ -177,60 +149,50 @@ def _no_effect(fruitless: tuple[Step, ...], uses: list[_Use]) -> str:
 
 
 def _uses(event: PerfEvent, usage: Amount, current: Limits, policy: PolicySettings) -> list[_Use]:
-    """CPU and memory, each with its signs; the usage sign comes first."""
-    strain, weight = event.strain or Strain(), _weight(event, usage, current, policy)
-    cpu, memory = current.cpu_limit, current.memory_limit
-    throttled, pressure = strain.cpu_throttled_percent, strain.memory_pressure_percent
-    hits, kills = strain.memory_limit_hits, strain.oom_kills
-    return [
-        weight
-        if cpu is None and weight.short
-        else _Use(
-            "cpu_limit",
-            usage.cpu,
-            cpu,
-            (
-                _Sign("", _share(usage.cpu, cpu), policy.cpu_percent),
-                _Sign(f"throttled in {throttled or 0:.0f} % of its periods", throttled, policy.throttled_percent),
-            ),
-        ),
-        _Use(
-            "memory_limit",
-            usage.memory,
-            memory,
-            (
-                _Sign("", _share(usage.memory, memory), policy.memory_percent),
-                _Sign(f"waiting for memory {pressure or 0:.0f} % of the time", pressure, policy.pressure_percent),
-                _Sign(f"at its limit {hits} times", hits, 1),
-                _Sign(f"{kills} processes killed for want of memory", kills, 1),
-            ),
-        ),
+    """CPU and memory. On a busy node the weight decides how much CPU a container without a CPU limit gets."""
+    strain, pressure = event.strain or Strain(), policy.pressure_percent
+    of_cpu = [("throttled in {:.0f} % of its periods", strain.cpu_throttled_percent, policy.throttled_percent)]
+    of_weight = [
+        ("on a node {:.0f} % busy", event.node_cpu_percent, NODE_BUSY_PERCENT),
+        ("waiting for CPU {:.0f} % of the time", strain.cpu_pressure_percent, pressure),
     ]
+    of_memory = [
+        ("waiting for memory {:.0f} % of the time", strain.memory_pressure_percent, pressure),
+        ("at its limit {} times", strain.memory_limit_hits, 1),
+        ("{} processes killed for want of memory", strain.oom_kills, 1),
+    ]
+    cpu = _use_of_room("cpu_limit", usage, current, policy.cpu_percent, of_cpu)
+    memory = _use_of_room("memory_limit", usage, current, policy.memory_percent, of_memory)
+    shares = current.cpu_shares
+    weight = _with_signs(_Use("cpu_shares", shares, f"{cpu.text}, with {shares} shares", short=False), of_weight)
+    return [weight if cpu.limit is None and shares and weight.short else cpu, memory]
 
 
-def _weight(event: PerfEvent, usage: Amount, current: Limits, policy: PolicySettings) -> _Use:
-    """The CPU weight as a resource: on a busy node it decides what a container without a CPU limit gets."""
-    busy, pressure = event.node_cpu_percent, event.strain.cpu_pressure_percent if event.strain else None
-    signs = (
-        _Sign(f"on a node {busy or 0:.0f} % busy", busy, NODE_BUSY_PERCENT),
-        _Sign(f"waiting for CPU {pressure or 0:.0f} % of the time", pressure, policy.pressure_percent),
-    )
-    return _Use("cpu_shares", usage.cpu, current.cpu_shares, signs)
+def _use_of_room(name: str, usage: Amount, current: Limits, short_percent: float, signs: Sequence[_Sign]) -> _Use:
+    kind, limit = ROOMS[name], getattr(current, name)
+    used = f"{kind.part} {kind.show(kind.room(usage))}"
+    if limit is None:
+        return _Use(name, None, f"{used}, unlimited", short=False)
+    percent = 100 * kind.room(usage) / limit
+    text = f"{used} of {kind.show(limit)} ({percent:.0f} %)"
+    return _with_signs(_Use(name, limit, text, percent >= short_percent), signs)
 
 
-def _share(used: int, limit: int | None) -> float | None:
-    return 100 * used / limit if limit else None
+def _with_signs(use: _Use, signs: Sequence[_Sign]) -> _Use:
+    texts = [use.text, *(text.format(value) for text, value, _ in signs if value)]
+    short = use.short or any((value or 0) >= threshold for _, value, threshold in signs)
+    return _Use(use.field, use.limit, " ".join(texts), short)
 
 
 def raised_to(field: str, limit: int, policy: PolicySettings) -> int:
     """The limit times the factor, within minimum and maximum."""
     wanted = math.ceil(limit * policy.factor - _ROUNDING)
-    most = policy.max_shares if field == "cpu_shares" else policy.max.asked.get(field, LARGEST_QUANTITY)
+    most = {**policy.max.asked, "cpu_shares": policy.max_shares}.get(field, LARGEST_QUANTITY)
     return int(min(max(wanted, policy.min.asked.get(field, 1)), most))
 
 
 def _list(uses: list[_Use]) -> str:
-    return ", ".join(str(use) for use in uses)
+    return ", ".join(use.text for use in uses)
 
 
 def _list_maximum(policy: PolicySettings) -> str:

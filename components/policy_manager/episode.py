@@ -1,13 +1,11 @@
 """The scalings of one episode, and whether each helped, judged by the degraded metric before and after. Pure."""
 
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final, Self
 
-from pydantic import BaseModel, ConfigDict
-
-from schemas.enums import Reason
 from schemas.limits import KINDS, Amount, Limits
-from schemas.performance import PerfEvent
+from schemas.performance import LOWER_IS_WORSE, PerfEvent
 from schemas.scaling import AGEING_S, PRIORITY_MAX, ScalingAction
 
 BETTER: Final = 0.1
@@ -20,7 +18,6 @@ ALL: Final = 0.8
 STEPS_MAX: Final = 64
 UNDO_TRIES_MAX: Final = 3
 
-_LOWER_IS_WORSE: Final = frozenset({"throughput"})
 _OF_USE: Final = frozenset({"cpu_percent", "throttled_percent", "memory_percent"})
 """Metrics that show how near the usage is to its limit, not how well the workload does."""
 
@@ -37,10 +34,9 @@ class Verdict(StrEnum):
     """Undecided: the workload uses all that it was given, and its queue still grows."""
 
 
-class Step(BaseModel):
+@dataclass(frozen=True, kw_only=True)
+class Step:
     """One scaling of an episode."""
-
-    model_config = ConfigDict(frozen=True)
 
     action_id: str
     event_id: str
@@ -55,14 +51,26 @@ class Step(BaseModel):
     verdict: Verdict | None = None
 
     def __str__(self) -> str:
-        return (
-            f"{self.metric} {self.before:g} before, {self.after:g} after {_changes(self.came_from, self.target)}"
+        changes = ", ".join(
+            f"{KINDS[name].part or name} {KINDS[name].show(then)} → {KINDS[name].show(now)}"
+            for name, now in self.target.asked.items()
+            if name in _USE_OF and (then := getattr(self.came_from, name)) is not None
         )
+        return f"{self.metric} {self.before:g} before, {self.after:g} after {changes}"
+
+    def added(self, name: str) -> int:
+        """By how much it raised a limit."""
+        target, before = getattr(self.target, name), getattr(self.came_from, name)
+        return 0 if target is None or before is None else max(0, target - before)
+
+    def done_by(self, action: ScalingAction) -> Self:
+        """A copy that another action carries out."""
+        return replace(self, action_id=action.action_id, target=action.target, came_from=action.replaced)
 
     def judged(self, value: float, used: Amount, now_ms: int) -> Self:
         """A copy with a verdict, based on the metric and the usage over a full window after the scaling."""
         better = (self.before - value) / max(abs(self.before), 1e-9)
-        if self.metric in _LOWER_IS_WORSE:
+        if self.metric in LOWER_IS_WORSE:
             better = -better
         uses_more = any(
             getattr(used, resource) >= (1 + BETTER) * max(getattr(self.used, resource), 1)
@@ -74,7 +82,7 @@ class Step(BaseModel):
             verdict = Verdict.HELPED
         elif uses_more and better <= -BETTER and self._queue_grows(value, used, now_ms):
             verdict = Verdict.GROWS
-        return self.model_copy(update={"after": value, "verdict": verdict})
+        return replace(self, after=value, verdict=verdict)
 
     def _queue_grows(self, value: float, used: Amount, now_ms: int) -> bool:
         """Whether work arrives faster than the new CPU limit can serve it. If not, something else slowed down."""
@@ -83,10 +91,9 @@ class Step(BaseModel):
         return all_used and later_ms >= QUEUES * (now_ms - self.asked_ms)
 
 
-class Episode(BaseModel):
+@dataclass(frozen=True, kw_only=True)
+class Episode:
     """What was done in one episode so far. It survives restarts."""
-
-    model_config = ConfigDict(frozen=True)
 
     episode_id: str
     steps: tuple[Step, ...] = ()
@@ -122,17 +129,13 @@ class Episode(BaseModel):
 
     def judged(self, event: PerfEvent, now_ms: int) -> tuple[Self, Step | None]:
         """Judge the newest step in force, if the event has its metric. Returns the new episode and that step."""
-        told = {one.metric: one.value for one in event.indicators}
+        measured = {one.metric: one.value for one in event.indicators}
         at = max((number for number, one in enumerate(self.steps) if one.in_force), default=None)
-        if at is None or self.steps[at].verdict is not None or self.steps[at].metric not in told:
+        if at is None or self.steps[at].verdict is not None or self.steps[at].metric not in measured:
             return self, None
         before = self.steps[at]
-        step = before.judged(told[before.metric], event.usage or before.used, now_ms)
-        return self.model_copy(update={"steps": (*self.steps[:at], step, *self.steps[at + 1 :])}), step
-
-    def given_up_for(self, reason: Reason | None) -> Self:
-        """A copy that is marked as given up, if the reason is NO_EFFECT."""
-        return self.model_copy(update={"given_up": True}) if reason is Reason.NO_EFFECT else self
+        step = before.judged(measured[before.metric], event.usage or before.used, now_ms)
+        return replace(self, steps=(*self.steps[:at], step, *self.steps[at + 1 :])), step
 
     def begun(self, event: PerfEvent, action: ScalingAction) -> Self:
         """A copy with a step for a requested scaling. Unchanged if the event names no degraded metric."""
@@ -154,36 +157,33 @@ class Episode(BaseModel):
     def _with(self, step: Step) -> Self:
         """A copy with this step added. Steps that never came into force are dropped."""
         kept = tuple(one for one in self.steps if one.in_force)
-        return self.model_copy(update={"steps": (*kept, step)[-STEPS_MAX:]})
+        return replace(self, steps=(*kept, step)[-STEPS_MAX:])
 
     def instead(self, action_id: str, part: ScalingAction) -> Self:
         """A copy in which another action replaces a refused one."""
-        told = {"action_id": part.action_id, "target": part.target, "came_from": part.replaced}
-        steps = tuple(one.model_copy(update=told) if one.action_id == action_id else one for one in self.steps)
-        return self.model_copy(update={"steps": steps})
+        steps = tuple(one.done_by(part) if one.action_id == action_id else one for one in self.steps)
+        return replace(self, steps=steps)
 
     def waits(self, rest: ScalingAction, now_ms: int) -> Self:
         """A copy with an action that waits for room to complete the last step."""
         if self.waits_since is None:
-            return self.model_copy(update={"waits_since": now_ms}).waits(rest, now_ms)
+            return replace(self, waits_since=now_ms).waits(rest, now_ms)
         if not self.steps:
             return self
         last = self.steps[-1]
-        told = {"action_id": rest.action_id, "target": rest.target, "came_from": rest.replaced, "in_force": False}
-        again = {"before": last.before if last.after is None else last.after, "after": None, "verdict": None}
-        return self._with(last.model_copy(update=told | again))
+        before = last.before if last.after is None else last.after
+        return self._with(replace(last.done_by(rest), in_force=False, before=before, after=None, verdict=None))
 
     def ended(self, action_id: str, *, target: Limits | None) -> Self:
         """A copy after an action has ended. `target` holds the limits that came into force; None: none did."""
         if action_id == self.undo:
-            return self.model_copy(update={"undo": None, "undone": target is not None, "tries": self.tries + 1})
-        steps = tuple(
-            one.model_copy(update={"in_force": True, "target": target}) if one.action_id == action_id else one
-            for one in self.steps
-            if target is not None or one.action_id != action_id
+            return replace(self, undo=None, undone=target is not None, tries=self.tries + 1)
+        if target is None:
+            return replace(self, steps=tuple(one for one in self.steps if one.action_id != action_id))
+        steps = (
+            replace(one, in_force=True, target=target) if one.action_id == action_id else one for one in self.steps
         )
-        since = self.waits_since if target is None else None
-        return self.model_copy(update={"steps": steps, "waits_since": since})
+        return replace(self, steps=tuple(steps), waits_since=None)
 
     def given_back(self, current: Limits, least: Limits) -> Limits:
         """The current limits minus the raises that did not help. Only lowered limits, never below `least`."""
@@ -191,23 +191,8 @@ class Episode(BaseModel):
         helped = max((at for at, step in enumerate(self.steps) if step.verdict is Verdict.HELPED), default=-1)
         useless = (*self.fruitless, *(step for step in self.steps[helped + 1 :] if step.verdict is Verdict.GROWS))
         for name in _USE_OF:
-            added = sum(_added(step, name) for step in useless)
-            present = getattr(current, name)
-            lower = None if present is None else max(present - added, getattr(least, name) or 1)
-            if added and lower is not None and lower < present:
+            present = getattr(current, name) or 0
+            lower = max(present - sum(step.added(name) for step in useless), getattr(least, name) or 1)
+            if lower < present:
                 target[name] = lower
-        return Limits.model_validate(target)
-
-
-def _added(step: Step, name: str) -> int:
-    target, before = getattr(step.target, name), getattr(step.came_from, name)
-    return 0 if target is None or before is None else max(0, target - before)
-
-
-def _changes(before: Limits, after: Limits) -> str:
-    told = []
-    for name in _USE_OF:
-        then, now = getattr(before, name), getattr(after, name)
-        if then is not None and now is not None:
-            told.append(f"{name.removesuffix('_limit')} {KINDS[name].show(then)} → {KINDS[name].show(now)}")
-    return ", ".join(told)
+        return Limits(**target)

@@ -1,9 +1,7 @@
 """What is remembered of one workload: when its last action ended, and which limits it had before. Pure."""
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Final, Self
-
-from pydantic import BaseModel, ConfigDict
 
 from components.common.component import Instant
 from components.common.settings import PolicySettings
@@ -22,21 +20,33 @@ TRY_AGAIN_MS: Final = 10_000
 
 IN_FORCE: Final = frozenset({ActionOutcome.COMPLETED, ActionOutcome.INCONSISTENT})
 """Outcomes that leave new limits, or some of them, in force."""
+_NONE: Final = Limits()
+_NO_STEPS: Final = Restoring()
 
 
-class Temporary(BaseModel):
-    """Limits that a workload has for a while. They never become its baseline, and they survive restarts."""
+@dataclass(frozen=True, kw_only=True)
+class Override:
+    """Limits that a start-up boost or a mode changed for a while. They never become the baseline."""
 
-    model_config = ConfigDict(frozen=True)
+    before: Limits = _NONE
+    """The values that the limits return to."""
+    given: Limits = _NONE
+    """The values of the boost or the mode, once they are in force."""
+
+    def intact(self, present: Limits) -> Limits:
+        """The part of `before` whose limits still have the given value. The others were scaled since."""
+        given = self.given.asked
+        return self.before.only({name for name, value in given.items() if value == getattr(present, name)})
+
+
+@dataclass(frozen=True, kw_only=True)
+class Boost(Override):
+    """More CPU for one start of a container."""
 
     run: str
-    """The container start that these limits are for."""
-    before: Limits
-    """The limits that the workload returns to."""
+    """Which start."""
     created_with: Limits | None = None
     """The limits that the container was created with. `before` does not hold for one created with others."""
-    given: Limits = Limits()
-    """The temporary limits, once they are in force."""
     since: int
     for_ms: int
     """`since` and `for_ms` use the wall clock. A clock set back to before `since` ends the period."""
@@ -47,7 +57,7 @@ class Temporary(BaseModel):
 
     def ended(self, now: Instant, again_ms: int = 0) -> Self:
         """A copy that ends now, or after `again_ms`."""
-        return self.model_copy(update={"since": now.epoch_ms, "for_ms": again_ms})
+        return replace(self, since=now.epoch_ms, for_ms=again_ms)
 
 
 @dataclass(frozen=True)
@@ -66,14 +76,23 @@ class History:
     """The limits that the last policy action brought into force; None: the action failed."""
     episode: Episode | None = None
     """The scalings of the current episode, if there were any."""
-    restoring: Restoring = field(default_factory=Restoring)
+    restoring: Restoring = _NO_STEPS
     """The progress of the return to the baseline."""
     before_mode: Limits | None = None
-    """The earlier values of the limits that a vehicle mode changed; None: it changed none."""
     by_mode: Limits | None = None
-    """The values that modes gave those limits. A limit that has another value now was scaled since."""
-    temporary: Temporary | None = None
-    """The workload's temporary limits, if any."""
+    """Both are read as `mode`. None: no mode changed a limit."""
+    temporary: Boost | None = None
+    """The workload's start-up boost, if it has one."""
+
+    @property
+    def mode(self) -> Override:
+        """The limits that modes of the vehicle changed."""
+        return Override(before=self.before_mode or _NONE, given=self.by_mode or _NONE)
+
+    def with_mode(self, before: Limits = _NONE, given: Limits = _NONE) -> "History":
+        """A copy with another `mode`."""
+        changed = not before.empty
+        return replace(self, before_mode=before if changed else None, by_mode=given if changed else None)
 
     def cooldown_left(self, cooldown_s: float, sampled: Limits | None, now: Instant) -> float:
         """The seconds of cooldown left; 0 once samples show the limits that the last action set."""
@@ -106,18 +125,18 @@ class History:
         return replace(self.settled(), episode=None if episode.empty else episode, restoring=restoring)
 
     def after_action(self, action: ScalingAction, outcome: ActionOutcome, now: Instant) -> "History":
-        """The cooldown begins. The first scaling leaves its baseline, a return to it removes it.
+        """A copy after an action has ended. The cooldown begins. The first scaling sets the baseline.
 
-        Lending does neither. But the return of a loan clears the episode: its earlier steps no longer count.
+        Lending does neither. The return of a loan clears the episode, because its steps no longer count.
         """
         if action.cause.type in (CauseType.LEND, CauseType.RETURN):
             return replace(self, last_target=None, episode=None) if action.cause.type is CauseType.RETURN else self
         if action.cause.type is CauseType.MODE:
-            moded = self._moded(action) if outcome in IN_FORCE else self
+            moded = self._after_mode(action) if outcome in IN_FORCE else self
             return replace(moded, ended=now, last_target=action.target, episode=None)
         if action.cause.type is CauseType.STARTUP_BOOST and self.temporary is not None:
             done, back = outcome in IN_FORCE, action.target == self.temporary.before
-            given = self.temporary.model_copy(update={"given": action.target})
+            given = replace(self.temporary, given=action.target)
             later = self.temporary.ended(now, TRY_AGAIN_MS) if back else given
             return replace(self, temporary=None if done is back else later)
         in_force = action.target if outcome in IN_FORCE else None
@@ -130,38 +149,36 @@ class History:
         if self.episode is not None and self.episode.undo == action.action_id:
             return ended
         if action.cause.type is CauseType.RESTORE:
-            if outcome is not ActionOutcome.COMPLETED:
-                return ended if in_force else self  # nothing was lowered, so no cooldown delays a raise
-            arrived = self.baseline is None or within(action.current, action.target, self.baseline)
-            goes_on = not arrived and self.recovered_event == action.cause.event_id
-            return replace(
-                ended if goes_on else ended.settled(),
-                recovered=now if goes_on else None,
-                baseline=None if arrived else self.baseline,
-                restoring=self.restoring.stepped(action),
-            )
+            if outcome is ActionOutcome.COMPLETED:
+                return ended.after_step_back(action, now)
+            return ended if in_force else self  # nothing was lowered, so no cooldown delays a raise
         if outcome in IN_FORCE and action.current is not None:
             names = set(ROOMS) | ({"cpu_shares"} & action.target.asked.keys())
-            own = self._own(action.current).merged(self.before_mode or Limits())
+            own = self._unboosted(action.current).merged(self.mode.before)
             return replace(ended, baseline=own.only(names).merged(self.baseline or Limits()))
         return ended
 
-    def _moded(self, action: ScalingAction) -> "History":
+    def after_step_back(self, action: ScalingAction, now: Instant) -> "History":
+        """A copy that waits for the next step, unless the baseline is reached or the workload degraded again."""
+        arrived = self.baseline is None or within((action.current or _NONE).merged(action.target), self.baseline)
+        goes_on = not arrived and self.recovered_event == action.cause.event_id
+        then = replace(self, recovered=now) if goes_on else self.settled()
+        return replace(then, baseline=None if arrived else self.baseline, restoring=self.restoring.stepped(action))
+
+    def _after_mode(self, action: ScalingAction) -> "History":
         """A copy after a mode's action came into force. A boost of the same limit ends.
 
         The last step back can no longer be undone. A limit that is back at its earlier value is forgotten.
         """
-        before = self._own(action.replaced).merged(self.before_mode or Limits()).unlike(action.target)
+        before = self._unboosted(action.replaced).merged(self.mode.before).unlike(action.target)
         lasts = self.temporary is not None and self.temporary.before.only(action.target.asked).empty
         return replace(
-            self,
-            before_mode=None if before.empty else before,
-            by_mode=None if before.empty else (self.by_mode or Limits()).merged(action.target),
+            self.with_mode(before, self.mode.given.merged(action.target)),
             temporary=self.temporary if lasts else None,
-            restoring=self.restoring.model_copy(update={"took": None}),
+            restoring=replace(self.restoring, took=None),
         )
 
-    def _own(self, limits: Limits) -> Limits:
+    def _unboosted(self, limits: Limits) -> Limits:
         """These limits as they would be without a boost."""
         return limits.merged(self.temporary.before.only(limits.asked)) if self.temporary else limits
 
@@ -171,23 +188,14 @@ class History:
         What an earlier mode lowered rises again as far as this one allows, unless it was scaled since.
         """
         if policy.mode is None:
-            return (self.before_mode or Limits()).at_most(policy.max)
-        own = current if current.at_most(policy.max) == current else self._own(current)
-        return own.merged(self.as_moded(own).at_least(own)).at_least(policy.min).at_most(policy.max)
-
-    def as_moded(self, present: Limits) -> Limits:
-        """The part of `before_mode` whose limits still have the value that a mode gave them."""
-        return _unchanged(self.before_mode or Limits(), self.by_mode, present)
+            return self.mode.before.at_most(policy.max)
+        own = current if current.at_most(policy.max) == current else self._unboosted(current)
+        return own.merged(self.mode.intact(own).at_least(own)).at_least(policy.min).at_most(policy.max)
 
     def by_hand(self, desired: Limits) -> "History":
         """A copy after a person set limits. A boost or a mode still ends for the limits that did not change."""
-        before_mode = self.as_moded(desired)
-        kept = History(ended=self.ended)
-        if not before_mode.empty:
-            kept = replace(kept, before_mode=before_mode, by_mode=self.by_mode)
-        boost = self.temporary
-        lasts = boost is not None and not _unchanged(boost.before, boost.given, desired).empty
-        return replace(kept, temporary=boost) if lasts else kept
+        boost = self.temporary if self.temporary and not self.temporary.intact(desired).empty else None
+        return History(ended=self.ended, temporary=boost).with_mode(self.mode.intact(desired), self.mode.given)
 
     def returns_after(self, policy: PolicySettings) -> float | None:
         """How long the workload must be healthy to return to its baseline; None: never. Weight always returns."""
@@ -202,8 +210,7 @@ class History:
 
     def well(self, event_id: str, now: Instant) -> "History":
         """A copy that waits from now on for its first step back to the baseline."""
-        restoring = self.restoring.model_copy(update={"steps": 0})
-        return replace(self, recovered=now, recovered_event=event_id, restoring=restoring)
+        return replace(self, recovered=now, recovered_event=event_id, restoring=replace(self.restoring, steps=0))
 
     def settled(self) -> "History":
         """A copy without a pending return to the baseline."""
@@ -222,16 +229,9 @@ def _shows(sampled: Limits, target: Limits) -> bool:
     return all(KINDS[name].same(value, getattr(sampled, name) or value) for name, value in target.asked.items())
 
 
-def _unchanged(before: Limits, given: Limits | None, present: Limits) -> Limits:
-    """The part of `before` whose limits still have the value that they were `given`."""
-    values = given.asked if given else {}
-    return before.only({name for name, value in values.items() if value == getattr(present, name)})
-
-
-def within(before: Limits | None, target: Limits, baseline: Limits) -> bool:
-    """Whether limits are not above the baseline any more, once the target is in force."""
-    after = (before or Limits()).merged(target)
-    return all((getattr(after, name) or 0) <= value for name, value in baseline.asked.items())
+def within(limits: Limits, baseline: Limits) -> bool:
+    """Whether no limit is above the baseline."""
+    return limits.at_most(baseline) == limits
 
 
 def moment(then: Instant | None, now: Instant) -> Instant | None:

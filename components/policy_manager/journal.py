@@ -103,22 +103,19 @@ class Journal:
 
     def event(self, event_id: str) -> Decided | None:
         """The decision on an event; None: there is none yet."""
-        rows = self.database.query("SELECT outcome, wire FROM event WHERE event_id = ?", event_id)
+        rows = self._texts("SELECT outcome, wire FROM event WHERE event_id = ?", event_id)
         if not rows:
             return None
-        outcome, wire = cast("tuple[str | None, str | None]", rows[0])
-        return Decided(
-            outcome=PerfOutcome.model_validate_json(outcome) if outcome else None,
-            wire=Wire(wire) if wire else None,
-        )
+        outcome, wire = rows[0]
+        return Decided(PerfOutcome.model_validate_json(outcome) if outcome else None, Wire(wire) if wire else None)
 
     def open_actions(self) -> list[ScalingAction]:
         """Actions that have not ended. One that cannot be read is forgotten: its event is decided again."""
         found = []
-        rows = self.database.query("SELECT action_id, event_id, body FROM open_action ORDER BY rowid")
+        rows = self._texts("SELECT action_id, event_id, body FROM open_action ORDER BY rowid")
         for action_id, event_id, body in rows:
             try:
-                found.append(ScalingAction.model_validate_json(cast("str", body)))
+                found.append(ScalingAction.model_validate_json(body))
             except ValidationError:
                 _log.exception("an open action of the journal cannot be read", extra={"action_id": action_id})
                 with self.database.transaction() as connection:
@@ -128,9 +125,8 @@ class Journal:
 
     def histories(self, now: Instant) -> dict[Key, History]:
         """The histories of all workloads."""
-        rows = self.database.query("SELECT node, workload, body FROM history")
         found = {}
-        for node, workload, body in cast("list[tuple[str, str, str]]", rows):
+        for node, workload, body in self._texts("SELECT node, workload, body FROM history"):
             history = _HISTORY.validate_json(body)
             ended, recovered = moment(history.ended, now), moment(history.recovered, now)
             found[node, workload] = replace(history, ended=ended, recovered=recovered)
@@ -144,13 +140,14 @@ class Journal:
 
     def mode(self) -> str | None:
         """The mode of the vehicle; None: that of the configuration."""
-        rows = self.database.query("SELECT name FROM mode")
-        return cast("str", rows[0][0]) if rows else None
+        return next((name for (name,) in self._texts("SELECT name FROM mode")), None)
 
     def loans(self) -> list[NodeLoans]:
         """Who lends room to whom, by node."""
-        rows = self.database.query("SELECT body FROM loans")
-        return [NodeLoans.model_validate_json(cast("str", body)) for (body,) in rows]
+        return [NodeLoans.model_validate_json(body) for (body,) in self._texts("SELECT body FROM loans")]
+
+    def _texts(self, statement: str, *values: str) -> list[tuple[str, ...]]:
+        return cast("list[tuple[str, ...]]", self.database.query(statement, *values))
 
     def write(self, change: Change, now: Instant) -> None:
         """Store a change."""
@@ -177,13 +174,9 @@ class Journal:
                 "INSERT INTO open_action (action_id, event_id, body) VALUES (?, ?, ?)",
                 [(action.action_id, action.cause.event_id, _text(action)) for action in change.begins],
             )
-            connection.executemany(
-                "INSERT OR REPLACE INTO history (node, workload, body) VALUES (?, ?, ?)",
-                [
-                    (*key, _HISTORY.dump_json(one, exclude_none=True).decode())
-                    for key, one in change.histories.items()
-                ],
-            )
+            for key, one in change.histories.items():
+                body = _HISTORY.dump_json(one, exclude_none=True).decode()
+                connection.execute("INSERT OR REPLACE INTO history VALUES (?, ?, ?)", (*key, body))
             connection.executemany("DELETE FROM history WHERE node = ? AND workload = ?", change.forgets)
             if change.loans is not None:
                 connection.execute("DELETE FROM loans WHERE node = ?", (change.loans.node,))

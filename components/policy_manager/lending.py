@@ -30,10 +30,10 @@ class Lender:
 
     def spare(self, margin_mib: int) -> Amount:
         """The room that the lender can spare, if worth a change. It keeps `margin_mib` of extra memory."""
-        found = {}
+        found, margin = {}, rooms(Amount(memory=margin_mib))
         for name, peak in rooms(self.peak).items():
             present = getattr(self.limits, name) or 0
-            kept = math.ceil(peak * HEADROOM) + (margin_mib if name == "memory_limit" else 0)
+            kept = math.ceil(peak * HEADROOM) + margin[name]
             left = present - max(kept, getattr(self.least, name) or 0)
             found[name] = left if left >= max(1, present * WORTHWHILE) else 0
         return amount_of(found)

@@ -1,5 +1,6 @@
 """The loans in force. A loan is made on a full node, and returned when the lender needs it or room is free."""
 
+from collections.abc import Iterator
 from itertools import groupby
 from typing import Final
 
@@ -8,7 +9,7 @@ from components.common.repeater import request_id
 from components.policy_manager.decision import Scale
 from components.policy_manager.journal import Change
 from components.policy_manager.lending import Lender, given_back, lacking, lent, lowered, owed
-from components.policy_manager.messages import Key, key_of, scaling_action, unasked
+from components.policy_manager.messages import Key, key_of, scaling_action
 from components.policy_manager.shortage import MAKES_ROOM, is_first, lent_for
 from components.policy_manager.state import NODES_MAX, OpenAction, State
 from schemas.enums import ActionOutcome, CauseType, Reason, SyncState
@@ -34,14 +35,14 @@ class Loans:
 
     def __init__(self, state: State) -> None:
         self._state = state
-        self._swapped: dict[tuple[str, str, str], float] = {}
+        self._claimed_at: dict[tuple[str, str, str], float] = {}
         """When a lender last needed its room back, by node, borrower and lender; monotonic seconds."""
         self._again_at: dict[str, float] = {}
 
-    def heard(self, told: NodeLoans, now: Instant) -> list[Output]:
+    def heard(self, retained: NodeLoans, now: Instant) -> list[Output]:
         """Adopt retained loans after the journal was lost. Outdated loans end by themselves."""
-        if told.node not in self._state.loans and len(self._state.loans) < NODES_MAX:
-            self._state.commit(Change(loans=told), now)
+        if retained.node not in self._state.loans and len(self._state.loans) < NODES_MAX:
+            self._state.commit(Change(loans=retained), now)
         return []
 
     # Borrowing
@@ -71,9 +72,8 @@ class Loans:
         actions, loans = [], []
         for name, amount in list(given.items())[: LOANS_MAX - len(known)]:
             limits = lenders[name].limits
-            actions.append(
-                self._action((node, name), limits, lowered(limits, amount, _LEAST), CauseType.LEND, now)
-            )
+            scale = Scale(limits, lowered(limits, amount, _LEAST))
+            actions.append(self._state.unasked((node, name), CauseType.LEND, scale, now))
             had = Amount(cpu=limits.cpu_limit or 0, memory=limits.memory_limit or 0)
             loans.append(Loan(lender=name, borrower=action.workload_id, lent=amount, had=had, since=now.epoch_ms))
         raised = lent_for(action, lack.less(sum((one.lent for one in loans), Amount())))
@@ -86,22 +86,23 @@ class Loans:
         state, policy = self._state.workloads.get(key), self._state.policy(key)
         if state is None or (state.policy is not None and state.policy.untouchable):
             return False
-        borrows = any(one.borrower == key[1] for one in self._state.loans.get(key[0], ()))
         may = policy.lend and policy.priority <= self._state.policy(borrower).priority and key != borrower
-        return may and not borrows and not self._state.paused(key)
+        return may and not self._state.borrows(key) and not self._state.paused(key)
 
-    def _lender(self, told: ContainerReport, borrower: Key, now: Instant) -> Lender | None:
-        key = (borrower[0], told.workload_id)
+    def _lender(self, report: ContainerReport, borrower: Key, now: Instant) -> Lender | None:
+        key = (borrower[0], report.workload_id)
         state, policy = self._state.workloads.get(key), self._state.policy(key)
         steady = state is not None and state.sync_state in (SyncState.SYNCHRONIZED, SyncState.UNKNOWN)
-        needed_at = self._swapped.get((*borrower, told.workload_id), float("-inf"))
+        needed_at = self._claimed_at.get((*borrower, report.workload_id), float("-inf"))
         # Members of a pod with a limit count together: lowering one of them frees no room for others.
-        still = steady and told.running and not told.busy and not told.parents and not self._state.newest(key)
-        if told.peak is None or told.actual is None or not still or now.monotonic - needed_at < AGAIN_S:
+        still = (
+            steady and report.running and not report.busy and not report.parents and not self._state.newest(key)
+        )
+        if report.peak is None or report.actual is None or not still or now.monotonic - needed_at < AGAIN_S:
             return None
         if not self._lends(key, borrower):
             return None
-        return Lender(told.workload_id, policy.priority, told.actual, told.peak, _LEAST.merged(policy.min))
+        return Lender(report.workload_id, policy.priority, report.actual, report.peak, _LEAST.merged(policy.min))
 
     # Giving back
 
@@ -121,17 +122,16 @@ class Loans:
         free = room.available if room is not None and steady else Amount()
         for name, loans in groupby(sorted(mine, key=lambda one: one.borrower), lambda one: one.borrower):
             borrower = (event.node, name)
-            self._swapped[*borrower, event.workload_id] = now.monotonic
+            self._claimed_at[*borrower, event.workload_id] = now.monotonic
             limits, least = self._state.limits(borrower), _LEAST.merged(self._state.policy(borrower).min)
             amount = sum((one.lent for one in loans), Amount())
             target, free = lowered(limits or Limits(), amount.less(free), least), free.less(amount)
             if limits is not None and not target.empty:
-                actions.append(self._action(borrower, limits, target, CauseType.RETURN, now))
+                actions.append(self._state.unasked(borrower, CauseType.RETURN, Scale(limits, target), now))
         return tuple(actions)
 
-    def unneeded(self, now: Instant) -> list[Output]:
+    def return_unneeded(self, now: Instant) -> Iterator[Output]:
         """Give lenders their room back as soon as the node has enough free, whatever freed it."""
-        said: list[Output] = []
         for node, loans in list(self._state.loans.items()):
             room = self._state.capacity.get(node)
             if room is None or now.monotonic < self._again_at.get(node, 0.0):
@@ -142,10 +142,9 @@ class Loans:
                 fits = one.lent.less(room.available) == Amount()
                 if idle and fits and (scale := self._due(lender, [one])):
                     self._again_at[node] = now.monotonic + TRY_AGAIN_S
-                    back = unasked(lender, CauseType.RETURN, scale, self._state.new_id(), now)
-                    said += self._state.commit(Change(begins=(back,)), now, "RETURN")
+                    back = self._state.unasked(lender, CauseType.RETURN, scale, now)
+                    yield from self._state.commit(Change(begins=(back,)), now, "RETURN")
                     break
-        return said
 
     def after(self, action: ScalingAction, outcome: ActionOutcome) -> NodeLoans | None:
         """The loans of a node once an action has ended; None: as before.
@@ -158,15 +157,10 @@ class Loans:
         left = given_back(known, action.workload_id, action.current or Limits(), action.target)
         return NodeLoans(node=action.node, loans=left) if left != known else None
 
-    def void(self, now: Instant) -> list[Output]:
+    def end_outdated(self, now: Instant) -> Iterator[Output]:
         """End loans whose lender has its earlier limits again, for example because it was recreated."""
-        said: list[Output] = []
-        self._swapped = {pair: at for pair, at in self._swapped.items() if now.monotonic - at < AGAIN_S}
-        for node, loans in list(self._state.loans.items()):
-            kept = tuple(one for one in loans if not self._is_over(node, one, now))
-            if kept != loans:
-                said += self._state.commit(Change(loans=NodeLoans(node=node, loans=kept)), now)
-        return said
+        self._claimed_at = {pair: at for pair, at in self._claimed_at.items() if now.monotonic - at < AGAIN_S}
+        return self._state.end_loans(lambda node, loan: self._is_over(node, loan, now), now)
 
     def _is_over(self, node: str, loan: Loan, now: Instant) -> bool:
         lender = (node, loan.lender)
@@ -180,10 +174,7 @@ class Loans:
         """The scaling that returns a lender's room; None: the lender has it already, or its limits are unknown."""
         limits = self._state.limits(key)
         target = Limits() if limits is None else owed(limits, loans, self._state.policy(key).max)
-        return None if limits is None or target.empty else Scale(limits, target, None)
-
-    def _action(self, key: Key, current: Limits, target: Limits, cause: CauseType, now: Instant) -> ScalingAction:
-        return unasked(key, cause, Scale(current, target, None), self._state.new_id(), now)
+        return None if limits is None or target.empty else Scale(limits, target)
 
 
 def question_of(action: ScalingAction) -> str:

@@ -16,15 +16,15 @@ from components.policy_manager.decision import Facts, Scale, decide
 from components.policy_manager.episode import Episode
 from components.policy_manager.journal import Change, Journal
 from components.policy_manager.messages import effect, identity_of, key_of, outcome_of, scaling_action
+from components.policy_manager.overrides import Overrides
 from components.policy_manager.scalings import Scalings
 from components.policy_manager.shortage import is_rest
-from components.policy_manager.startup import Starts
 from components.policy_manager.state import State
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import CauseType, EventOutcome, Phase, Reason
 from schemas.metrics import ContainerMetrics
 from schemas.node import NodeSnapshot, StatusReply
-from schemas.performance import PerfDegraded, PerfEvent, PerfOutcome, PerfRecovered
+from schemas.performance import PerfDegraded, PerfEvent, PerfRecovered
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import NodeLoans, ScalingControl, ScalingStatus, VehicleMode
 from schemas.topics import Role
@@ -51,26 +51,21 @@ class PolicyManager(Durable):
     def __init__(self, settings: Settings, journal: Journal, new_id: Callable[[], str]) -> None:
         super().__init__(journal.database)
         self.state = State(settings, journal, new_id, self.requests)
-        self._settings = settings
-        self._journal = journal
         self._held: dict[str, PerfEvent] = {}
         """Events that wait for the state of their workload."""
-        self._unwritten: dict[str, PerfOutcome] = {}
-        """Outcomes that were published but are not in the journal yet, by event id."""
-        self._pauses_unwritten = False
-        self._scalings = Scalings(self.state, journal)
-        self._starts = Starts(self.state)
+        self._scalings = Scalings(self.state)
+        self._overrides = Overrides(self.state)
         self._settled_at = self._chore_at = -math.inf
         self.handlers = {
             PerfDegraded: self._event,
             PerfRecovered: self._event,
             ScalingStatus: self._status,
             ResourceState: self.state.heard,
-            NodeCapacity: self.state.room,
+            NodeCapacity: self.state.heard_capacity,
             NodeSnapshot: self._seen,
-            StatusReply: self._scalings.lenders_told,
+            StatusReply: self._scalings.agent_replied,
             NodeLoans: self._scalings.loans.heard,
-            ScalingControl: self._control,
+            ScalingControl: self.state.control,
             VehicleMode: lambda message, now: self._enter(message.mode, now),
             Cleared: self._cleared,
             BadRequest: self._unreadable,
@@ -80,7 +75,6 @@ class PolicyManager(Durable):
 
     def start(self, now: Instant) -> list[Output]:
         """Read the journal. Open actions are published once connected."""
-        self.state.settings = self._settings.in_mode(self._journal.mode())
         self.state.start(now)
         return []
 
@@ -98,7 +92,7 @@ class PolicyManager(Durable):
         if isinstance(item, ScalingControl) and isinstance(error, StorageError):
             # A person's pause applies at once, even if it cannot be stored.
             self.state.pauses = after(self.state.pauses, item)
-            self._pauses_unwritten = True
+            self.state.pauses_unwritten = True
             return []
         return [] if isinstance(item, ScalingStatus) else None
 
@@ -110,11 +104,11 @@ class PolicyManager(Durable):
         if chores or self.problem is None:
             yield from self._decide_held(now)
         if chores:
-            self._write_late(now)
+            self.state.write_late(now)
             yield from self._scalings.restore_due(now)
-            yield from self._scalings.keep_accounts(now)
-            yield from self._starts.end(now)
-            yield from self._scalings.keep_mode(now)
+            yield from self._scalings.settle_loans(now)
+            yield from self._overrides.end_boosts(now)
+            yield from self._overrides.keep_mode(now)
 
     def prune(self, now: Instant) -> list[Output]:
         """Forget old events, and the workloads that are gone."""
@@ -127,26 +121,23 @@ class PolicyManager(Durable):
     # Events
 
     def _event(self, event: PerfEvent, now: Instant) -> list[Output]:
-        said = self._said_before(event)
-        if said is not None:
-            return said
+        out = self._earlier_outcome(event)
+        if out is not None:
+            return out
         if self._must_wait(event, now):
             self._held[event.event_id] = event
             return []
         return self._decide(event, now)
 
-    def _said_before(self, event: PerfEvent | BadRequest) -> list[Output] | None:
+    def _earlier_outcome(self, event: PerfEvent | BadRequest) -> list[Output] | None:
         """The outcome of an event that was already decided. Empty: the event is still open. None: it is new."""
         event_id = identity_of(event)["event_id"]
         if event_id in self._held:
             return []
-        outcome = self._unwritten.get(event_id)
-        if outcome is None:
-            decided = self._journal.event(event_id)
-            if decided is None:
-                return None
-            outcome = decided.outcome
-        return [] if outcome is None else [outcome.model_copy(update={"wire": event.wire})]
+        decided = self.state.decided(event_id)
+        if decided is None:
+            return None
+        return [] if decided.outcome is None else [decided.outcome.model_copy(update={"wire": event.wire})]
 
     def _must_wait(self, event: PerfEvent, now: Instant) -> bool:
         """Whether the state of the event's workload may still be on its way."""
@@ -176,13 +167,14 @@ class PolicyManager(Durable):
         else:
             reason, text = decision.reason, decision.message
             outcome = outcome_of(event, EventOutcome.NOT_REQUIRED, reason, text, **state.stamp(now))
-            change, kind, episode = Change(outcomes=(outcome,)), reason or "NONE", episode.given_up_for(reason)
-        told = effect(event, judged, **state.stamp(now)) if judged else None
+            change, kind = Change(outcomes=(outcome,)), reason or "NONE"
+            episode = replace(episode, given_up=episode.given_up or reason is Reason.NO_EFFECT)
+        judgement = effect(event, judged, **state.stamp(now)) if judged else None
         then = history.after_event(event, episode, now, policy)
-        said = state.commit(replace(change, effect=told, histories={key: then}), now, kind)
+        out = state.commit(replace(change, effect=judgement, histories={key: then}), now, kind)
         state.heard_of_episode(key, now, lasts=isinstance(event, PerfDegraded))
         (state.at_maximum.add if kind == Reason.AT_MAXIMUM else state.at_maximum.discard)(key)
-        return said if isinstance(decision, Scale) else [*said, *self._scalings.undo(event, now)]
+        return out if isinstance(decision, Scale) else [*out, *self._scalings.undo(event, now)]
 
     def _facts(
         self, event: PerfEvent, policy: PolicySettings, episode: Episode, cooldown_left_s: float, now: Instant
@@ -214,15 +206,15 @@ class PolicyManager(Durable):
     ) -> list[Output] | None:
         """Answer FAILED if the event certainly was not decided before. If that is unknown, answer nothing."""
         try:
-            said = self._said_before(event)
+            out = self._earlier_outcome(event)
         except StorageError:
             return []  # the sender repeats the event
-        if said is not None:
-            return said
-        if len(self._unwritten) >= WAITING_MAX:
+        if out is not None:
+            return out
+        if len(self.state.unwritten) >= WAITING_MAX:
             return None
         outcome = outcome_of(event, EventOutcome.FAILED, reason, text, **self.state.stamp(now))
-        self._unwritten[outcome.event_id] = outcome
+        self.state.unwritten[outcome.event_id] = outcome
         return [outcome]
 
     # What is known, and chores
@@ -235,21 +227,11 @@ class PolicyManager(Durable):
 
     def _seen(self, snapshot: NodeSnapshot, now: Instant) -> list[Output]:
         self.state.measured(snapshot, now)  # in case metrics are not subscribed to
-        return self._starts.seen(snapshot, now)
-
-    def _control(self, control: ScalingControl, _now: Instant) -> list[Output]:
-        pauses = after(self.state.pauses, control)
-        if pauses != self.state.pauses:
-            self._journal.pause(pauses)
-            self.state.pauses = pauses
-            self._pauses_unwritten = False
-        return []
+        return self._overrides.seen(snapshot, now)
 
     def _enter(self, mode: str | None, now: Instant) -> list[Output]:
-        if mode != self._journal.mode():
-            self._journal.enter(mode)
-        self.state.settings = self._settings.in_mode(mode)
-        return self._scalings.keep_mode(now, anew=True)
+        self.state.enter(mode)
+        return self._overrides.mode_changed(now)
 
     def _cleared(self, item: Cleared, now: Instant) -> list[Output]:
         if item.message is ResourceState:
@@ -259,14 +241,5 @@ class PolicyManager(Durable):
         elif item.message is VehicleMode:
             return self._enter(None, now)
         elif item.message is ScalingControl:
-            return self._control(ScalingControl(paused=False), now)
+            return self.state.control(ScalingControl(paused=False), now)
         return []
-
-    def _write_late(self, now: Instant) -> None:
-        """Store what the journal could not take before."""
-        if self._pauses_unwritten:
-            self._journal.pause(self.state.pauses)
-            self._pauses_unwritten = False
-        if self._unwritten:
-            self._journal.write(Change(outcomes=tuple(self._unwritten.values())), now)
-            self._unwritten.clear()

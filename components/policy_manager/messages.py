@@ -51,14 +51,6 @@ def scaling_action(
     )
 
 
-def unasked(
-    key: Key, cause: CauseType, scale: Scale, number: str, now: Instant, priority: int = PRIORITY_DEFAULT
-) -> ScalingAction:
-    """An action that no event asked for."""
-    action = scaling_action(key, f"{cause.lower()}-{number}", cause, scale, now, priority)
-    return action.model_copy(update={"cause": Cause(type=cause)})
-
-
 def outcome_of(
     event: PerfEvent | BadRequest, outcome: EventOutcome, reason: Reason | None, text: str, **stamp: Any
 ) -> PerfOutcome:
@@ -71,8 +63,8 @@ def outcome_of(
 
 def identity_of(event: PerfEvent | BadRequest) -> dict[str, Any]:
     """The fields that identify an event and its workload, even if the event cannot be read."""
-    told = event.identity if isinstance(event, BadRequest) else vars(event)
-    return {name: told[name] for name in PerfEvent.identity}
+    fields = event.identity if isinstance(event, BadRequest) else vars(event)
+    return {name: fields[name] for name in PerfEvent.identity}
 
 
 def effect(event: PerfEvent, step: Step, **stamp: Any) -> PerfEffect:

@@ -1,9 +1,8 @@
 """The stepwise return to the baseline, as far as usage allows. A step that did not last delays the next. Pure."""
 
 import math
+from dataclasses import dataclass, replace
 from typing import Final
-
-from pydantic import BaseModel, ConfigDict
 
 from components.common.settings import PolicySettings
 from schemas.limits import Amount, Limits
@@ -21,10 +20,9 @@ ROOM: Final = 1.1
 """After a step, this multiple of the usage must fit below the threshold, or any growth would undo the step."""
 
 
-class Restoring(BaseModel):
+@dataclass(frozen=True, kw_only=True)
+class Restoring:
     """The progress of a workload's return to its baseline. It survives restarts."""
-
-    model_config = ConfigDict(frozen=True)
 
     held_up: float = 0.0
     """The ratio of CPU limit to CPU usage when the workload's bursts were last throttled; 0: they were not."""
@@ -41,19 +39,18 @@ class Restoring(BaseModel):
 
     def degraded(self, event: PerfEvent, policy: PolicySettings, *, blamed: bool) -> "Restoring":
         """A copy after the workload degraded. `blamed`: the last step counts as the cause."""
-        changes: dict[str, object] = {"took": None}
+        held_up, doublings = self.held_up, self.doublings
         strain, limit = event.strain or Strain(), event.limits.cpu_limit if event.limits else None
         if event.usage and limit and (strain.cpu_throttled_percent or 0) >= policy.throttled_percent:
             in_bursts = 100 * event.usage.cpu < policy.cpu_percent * limit
-            changes["held_up"] = limit / max(event.usage.cpu, 1) if in_bursts else 0.0
+            held_up = limit / max(event.usage.cpu, 1) if in_bursts else 0.0
         if self.steps:
-            doublings = min(self.doublings + 1, DOUBLINGS_MAX) if blamed else 0
-            changes |= {"steps": 0, "doublings": doublings}
-        return self.model_copy(update=changes)
+            doublings = min(doublings + 1, DOUBLINGS_MAX) if blamed else 0
+        return Restoring(held_up=held_up, doublings=doublings)
 
     def stepped(self, action: ScalingAction) -> "Restoring":
         """A step came into force."""
-        return self.model_copy(update={"steps": self.steps + 1, "took": action.replaced})
+        return replace(self, steps=self.steps + 1, took=action.replaced)
 
 
 class MostUsed:

@@ -1,5 +1,6 @@
-"""The actions of the policies: begun, followed to their ends, and given back when they did not help."""
+"""What follows a scaling: its outcome, another action after a refusal, an undo, the return to the baseline."""
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
@@ -7,11 +8,11 @@ from components.common.component import Instant, Output
 from components.common.metrics import durations
 from components.policy_manager.decision import Scale, limits_in_force, raised_to
 from components.policy_manager.history import IN_FORCE, within
-from components.policy_manager.journal import Change, Journal
+from components.policy_manager.journal import Change
 from components.policy_manager.loans import Loans, question_of
-from components.policy_manager.messages import Key, key_of, next_to, scaling_action, unasked
+from components.policy_manager.messages import Key, key_of, next_to, scaling_action
 from components.policy_manager.restoring import step_back
-from components.policy_manager.shortage import as_far_as_free, how_much, is_first, is_rest, part_of, rest_of
+from components.policy_manager.shortage import how_much, is_first, is_rest, part_of, rest_of
 from components.policy_manager.state import OpenAction, State
 from schemas.enums import ActionOutcome, CauseType, EventOutcome
 from schemas.limits import Amount, Limits
@@ -21,22 +22,16 @@ from schemas.scaling import NodeLoans, ScalingAction, ScalingStatus
 
 EVENT_TO_VERIFIED: Final = "event_to_verified"
 """The phase name for the total time from receiving a performance event to its completed action."""
-MODE_AGAIN_S: Final = (1.0, 30.0)
-"""The first and the longest delay before a mode's refused limits are requested again. The delay doubles each time.
-A retry can succeed, because ResourceManager may learn of the mode a moment later."""
 _BY_HAND: Final = frozenset({CauseType.CLI, CauseType.EXTERNAL})
 
 
 class Scalings:
     """The scalings of all workloads."""
 
-    def __init__(self, state: State, journal: Journal) -> None:
+    def __init__(self, state: State) -> None:
         self.durations = durations()
         self.loans = Loans(state)
         self._state = state
-        self._journal = journal
-        self._moded: dict[Key, tuple[float, float]] = {}
-        """When a mode's limits may be requested again, and the current delay."""
 
     # An action ends
 
@@ -48,7 +43,7 @@ class Scalings:
         asked = self.loans.ask(running, status, now)
         return self._end(running, status, now) if asked is None else asked
 
-    def lenders_told(self, reply: StatusReply, now: Instant) -> list[Output]:
+    def agent_replied(self, reply: StatusReply, now: Instant) -> list[Output]:
         """Borrow the room that a refused action lacked. If nobody can spare any, settle for what is free."""
         if not reply.success or reply.status is not None:
             return []  # a reply about one container: somebody else asked with the same id
@@ -56,11 +51,12 @@ class Scalings:
         found = next((one for one in asking if question_of(one.action) == reply.in_reply_to), None)
         return [] if found is None else self._borrow(found, reply, now)
 
-    def keep_accounts(self, now: Instant) -> list[Output]:
+    def settle_loans(self, now: Instant) -> Iterator[Output]:
         """Go on without agents that do not answer, and give back loans that are not needed any more."""
-        late = [one for one in self._state.open.values() if one.refused and one.answer_by <= now.monotonic]
-        said = [output for running in late for output in self._borrow(running, None, now)]
-        return [*said, *self.loans.unneeded(now), *self.loans.void(now)]
+        for late in [one for one in self._state.open.values() if one.refused and one.answer_by <= now.monotonic]:
+            yield from self._borrow(late, None, now)
+        yield from self.loans.return_unneeded(now)
+        yield from self.loans.end_outdated(now)
 
     def _borrow(self, running: OpenAction, reply: StatusReply | None, now: Instant) -> list[Output]:
         offer = None if reply is None else self.loans.offer(running.action, reply, now)
@@ -82,15 +78,15 @@ class Scalings:
             ends=action,
             loans=self.loans.after(action, ended),
         )
-        said = state.commit(change, now)
+        out = state.commit(change, now)
         if action.cause.type is CauseType.PERF and ended is ActionOutcome.COMPLETED:
             self.durations.labels(EVENT_TO_VERIFIED).observe(now.monotonic - running.begun)
         rest = rest_of(action, status, wanted, room)
         if rest is not None and not state.held_back(key):
             episode = history.episode and history.episode.waits(rest, now.epoch_ms)
             waits = Change(begins=(rest,), histories={key: replace(history, episode=episode)})
-            said += state.commit(waits, now, "REST")
-        return said
+            out += state.commit(waits, now, "REST")
+        return out
 
     def _instead(self, action: ScalingAction, change: Change, now: Instant, kind: str) -> list[Output]:
         """Begin another action in the place of one that was refused; its end is the event's outcome."""
@@ -107,7 +103,7 @@ class Scalings:
         event_id = action.cause.event_id
         if action.cause.type not in (CauseType.PERF, CauseType.RETURN) or event_id is None or is_rest(action):
             return ()
-        decided = self._journal.event(event_id)
+        decided = self._state.decided(event_id)
         text = status.message if is_first(action) else how_much(action, wanted, status.message)
         outcome = PerfOutcome(
             event_id=event_id,
@@ -127,8 +123,9 @@ class Scalings:
         if is_first(action):
             return action.target
         policy, before = self._state.policy(key_of(action)), action.current or Limits()
-        raised = {name: raised_to(name, getattr(before, name) or 0, policy) for name in action.target.asked}
-        return Limits.model_validate(raised)
+        return Limits(
+            **{name: raised_to(name, getattr(before, name) or 0, policy) for name in action.target.asked}
+        )
 
     def _others_action(self, status: ScalingStatus, now: Instant) -> list[Output]:
         """Reset the history when a person chose the limits: no policy returns to the limits before them."""
@@ -148,12 +145,8 @@ class Scalings:
     def undo(self, event: PerfEvent, now: Instant) -> list[Output]:
         """Undo the scalings that did not help, once the episode is given up."""
         state, key = self._state, key_of(event)
-        known, running, history, policy = (
-            state.workloads.get(key),
-            state.newest(key),
-            state.history(key),
-            state.policy(key),
-        )
+        known, running = state.workloads.get(key), state.newest(key)
+        history, policy = state.history(key), state.policy(key)
         runs, episode = running is not None and not is_rest(running.action), history.episode
         if episode is None or known is None or runs or not policy.undo or not episode.to_undo:
             return []
@@ -163,56 +156,19 @@ class Scalings:
             return []
         scale = Scale(current, target, known.generation)
         action = scaling_action(key, event.event_id, CauseType.RESTORE, scale, now)
-        then = replace(history, episode=episode.model_copy(update={"undo": action.action_id}))
+        then = replace(history, episode=replace(episode, undo=action.action_id))
         return state.commit(Change(begins=(action,), histories={key: then}), now, "UNDO")
 
-    def keep_mode(self, now: Instant, *, anew: bool = False) -> list[Output]:
-        """Bring limits into the bounds of the vehicle's mode, and back to what they were when it is over.
-
-        `anew`: the mode has just changed.
-        """
-        state, said = self._state, list[Output]()
-        if anew:
-            self._moded.clear()
-        has_modes = any(one.mode is not None for one in state.settings.policy)
-        for key, known in list(state.workloads.items()):
-            history, current = state.history(key), limits_in_force(known)
-            untouchable = known.policy is not None and known.policy.untouchable
-            if current is None or not (has_modes or history.before_mode) or untouchable:
-                continue
-            again_at, waited_s = self._moded.get(key, (now.monotonic, 0.0))
-            if now.monotonic < again_at or state.held_back(key):
-                continue
-            policy = state.policy(key)
-            wanted = history.in_mode(current, policy)
-            target = wanted.unlike(current)
-            if target.empty:
-                # A late state may still show the limits from before the mode. So wait for the mode's limits.
-                if policy.mode is None and history.as_moded(current) == history.before_mode:
-                    state.commit(Change(histories={key: replace(history, before_mode=None, by_mode=None)}), now)
-                continue
-            if waited_s:  # it was asked for before, perhaps in vain for lack of room
-                target = as_far_as_free(target, current, state.capacity.get(key[0]))
-            wait_s = min(max(2 * waited_s, MODE_AGAIN_S[0]), MODE_AGAIN_S[1])
-            self._moded[key] = (now.monotonic + wait_s, wait_s)
-            scale = Scale(current, target, known.generation)
-            action = unasked(key, CauseType.MODE, scale, state.new_id(), now, policy.priority)
-            then = history if policy.mode else replace(history, before_mode=wanted)
-            said += state.commit(Change(begins=(action,), histories={key: then}), now, "MODE")
-        return said
-
-    def restore_due(self, now: Instant) -> list[Output]:
+    def restore_due(self, now: Instant) -> Iterator[Output]:
         """Take one step back to the baseline for each workload that has been healthy long enough."""
-        said: list[Output] = []
         self._state.end_silent_episodes(now)
-        for key, most in self._state.restorable():
+        for key, most in list(self._state.peaks.items()):
             policy, history = self._state.policy(key), self._state.history(key)
             # Without `restore_after_s` only the weight returns, and usage does not matter for that.
             used = Amount() if policy.restore_after_s is None else most.amount
             ready = history.gives_back(history.returns_after(policy), now) and not self._state.held_back(key)
             if ready and used is not None and key in self._state.workloads:
-                said += self._restore(key, used, now)
-        return said
+                yield from self._restore(key, used, now)
 
     def _restore(self, key: Key, used: Amount, now: Instant) -> list[Output]:
         """A step back to the baseline, as far as the limits are above it and use allows."""
@@ -232,8 +188,7 @@ class Scalings:
             margin_mib=state.settings.node_agent.memory_margin_mib,
         )
         if target.empty:
-            arrived = within(current, Limits(), baseline)
-            then = history.settled() if arrived else replace(history, recovered=now)
+            then = history.settled() if within(current, baseline) else replace(history, recovered=now)
             return state.commit(Change(histories={key: then}), now)
         scale = Scale(current, target, state.workloads[key].generation)
         action = scaling_action(key, history.recovered_event, CauseType.RESTORE, scale, now)

@@ -83,7 +83,7 @@ def how_much(action: ScalingAction, wanted: Limits, why: str) -> str:
     amounts = []
     for name, value in wanted.asked.items():
         given = KINDS[name].show(getattr(action.target, name)) if getattr(action.target, name) else "none"
-        amounts.append(f"{name.removesuffix('_limit')} {given} of {KINDS[name].show(value)}")
+        amounts.append(f"{KINDS[name].part or name} {given} of {KINDS[name].show(value)}")
     whose = "with room that others lend" if action.keeps_room else "what there is"
     return f"{whose}: {', '.join(amounts)}{f' ({why})' if why else ''}"
 

@@ -9,22 +9,33 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from components.common.component import Instant, Output
 from components.common.labelled import policy_for
 from components.common.metrics import counter, from_zero, gauges
-from components.common.pauses import Pause, pause_of
+from components.common.pauses import Pause, after, pause_of
 from components.common.repeater import Repeater
 from components.common.settings import PolicySettings, Settings
-from components.policy_manager.decision import limits_in_force
+from components.policy_manager.decision import Scale, limits_in_force
 from components.policy_manager.history import History
-from components.policy_manager.journal import Change, Journal
-from components.policy_manager.messages import Key, key_of
+from components.policy_manager.journal import Change, Decided, Journal
+from components.policy_manager.messages import Key, key_of, scaling_action
 from components.policy_manager.restoring import MostUsed
 from components.policy_manager.shortage import is_rest
 from schemas.codec import Cleared
-from schemas.enums import Reason
+from schemas.enums import CauseType, Reason
 from schemas.limits import Limits
 from schemas.metrics import ContainerMetrics
 from schemas.node import NodeSnapshot
+from schemas.performance import PerfOutcome
 from schemas.resources import NodeCapacity, ResourceState
-from schemas.scaling import DECIDER, Loan, NodeLoans, ScalingAction, ScalingStatus, signed
+from schemas.scaling import (
+    DECIDER,
+    PRIORITY_DEFAULT,
+    Cause,
+    Loan,
+    NodeLoans,
+    ScalingAction,
+    ScalingControl,
+    ScalingStatus,
+    signed,
+)
 
 STATES_MAX: Final = 100_000
 NODES_MAX: Final = 10_000
@@ -54,12 +65,12 @@ class OpenAction:
 
 
 class State:
-    """The whole state. A decision is stored before it is published. An action is repeated until it has ended."""
+    """The whole state, and the only user of the journal. A change is stored before it applies."""
 
     def __init__(
         self, settings: Settings, journal: Journal, new_id: Callable[[], str], requests: Repeater
     ) -> None:
-        self.settings = settings
+        self.settings = self._configured = settings
         """The settings for the current vehicle mode."""
         self.new_id = new_id
         self.pauses: tuple[Pause, ...] = ()
@@ -72,6 +83,9 @@ class State:
         self.open: dict[str, OpenAction] = {}
         """By action_id. A workload has one, and possibly another that waits for room."""
         self.requests = requests
+        self.unwritten: dict[str, PerfOutcome] = {}
+        """Outcomes that were published but are not in the journal yet, by event id."""
+        self.pauses_unwritten = False
         self.at_maximum: set[Key] = set()
         """Workloads whose latest event found them at the maximum of their policy."""
         self.refused = 0
@@ -84,13 +98,14 @@ class State:
         self._identity = DECIDER if settings.broker.names_identities else ""
         """The name under which actions are published, if the broker verifies names."""
         self._newest: dict[Key, OpenAction] = {}
-        self._used: dict[Key, MostUsed] = {}
+        self.peaks: dict[Key, MostUsed] = {}
         """The peak usage of the workloads that wait for a step back to their baseline."""
         self._degraded_at: dict[Key, float] = {}
         """When the last event came of each degraded workload, monotonic seconds."""
 
     def start(self, now: Instant) -> None:
         """Read the journal."""
+        self.settings = self._configured.in_mode(self._journal.mode())
         self.pauses = self._journal.pauses()
         self.loans = {one.node: one.loans for one in self._journal.loans()}
         for key, history in self._journal.histories(now).items():
@@ -134,10 +149,13 @@ class State:
         """A workload's policy, from the configuration and its container's labels."""
         state = self.workloads.get(key)
         found = policy_for(self.settings, key[1], state.policy if state else None)
-        borrows = any(one.borrower == key[1] for one in self.loans.get(key[0], ()))
-        if found.restore_after_s is not None or not borrows:
+        if found.restore_after_s is not None or not self.borrows(key):
             return found
         return found.model_copy(update={"restore_after_s": BORROWED_AFTER_S})
+
+    def borrows(self, key: Key) -> bool:
+        """Whether a workload has room that another one lends."""
+        return any(one.borrower == key[1] for one in self.loans.get(key[0], ()))
 
     def paused(self, key: Key) -> bool:
         """Whether automatic scaling of a workload is paused."""
@@ -182,16 +200,16 @@ class State:
         loans = NodeLoans(node=node, loans=()) if self.loans.get(node) else None
         return self.commit(Change(forgets=forgotten, loans=loans), now)
 
-    def room(self, told: NodeCapacity, _now: Instant) -> list[Output]:
+    def heard_capacity(self, capacity: NodeCapacity, _now: Instant) -> list[Output]:
         """Note a node's capacity."""
-        if told.node in self.capacity or len(self.capacity) < NODES_MAX:
-            self.capacity[told.node] = told
+        if capacity.node in self.capacity or len(self.capacity) < NODES_MAX:
+            self.capacity[capacity.node] = capacity
         return []
 
-    def measured(self, told: ContainerMetrics | NodeSnapshot, now: Instant) -> list[Output]:
+    def measured(self, report: ContainerMetrics | NodeSnapshot, now: Instant) -> list[Output]:
         """Note the usage of workloads that wait for a return to their baseline."""
-        for use in told.containers if self._used else ():
-            if (most := self._used.get((told.node, use.workload_id))) is not None:
+        for use in report.containers if self.peaks else ():
+            if (most := self.peaks.get((report.node, use.workload_id))) is not None:
                 most.add(use.usage, now.monotonic)
         return []
 
@@ -202,7 +220,7 @@ class State:
             self._degraded_at[key] = now.monotonic
 
     def end_silent_episodes(self, now: Instant) -> None:
-        """Begin the return to the baseline where events ceased: MonitoringServer forgets episodes at restarts."""
+        """Count a workload as recovered if its events ceased. A restart of MonitoringServer causes that."""
         since = now.monotonic - SILENT_REPEATS * self.settings.monitoring.repeat_s
         for key in [key for key, at in self._degraded_at.items() if at <= since and not self.newest(key)]:
             history = self.history(key)
@@ -210,11 +228,14 @@ class State:
                 self.commit(Change(histories={key: history.well(self.new_id(), now)}), now)
             del self._degraded_at[key]
 
-    def restorable(self) -> list[tuple[Key, MostUsed]]:
-        """Workloads that wait for a return to their baseline, each with the most that it used meanwhile."""
-        return list(self._used.items())
-
     # What is decided
+
+    def unasked(
+        self, key: Key, cause: CauseType, scale: Scale, now: Instant, priority: int = PRIORITY_DEFAULT
+    ) -> ScalingAction:
+        """An action that no event asked for."""
+        action = scaling_action(key, f"{cause.lower()}-{self.new_id()}", cause, scale, now, priority)
+        return action.model_copy(update={"cause": Cause(type=cause)})
 
     def commit(self, change: Change, now: Instant, kind: str = "") -> list[Output]:
         """Store a change and apply it. Returns the messages to publish. `kind` labels the decision counter.
@@ -227,26 +248,53 @@ class State:
             self._remember(key, history)
         for key in change.forgets:
             del self.histories[key]
-            self._used.pop(key, None)
+            self.peaks.pop(key, None)
         if kind:
             self._decisions.labels(kind).inc()
         if change.ends is not None:
             self._end(change.ends)
-        said: list[Output] = [*change.outcomes, *(self._begin(action, now) for action in change.begins)]
+        out: list[Output] = [*change.outcomes, *(self._begin(action, now) for action in change.begins)]
         if change.effect is not None:
             self._effects.labels(str(change.effect.helped).lower()).inc()
-            said.insert(0, change.effect)
+            out.insert(0, change.effect)
         if change.loans is not None:
             node, loans = change.loans.node, change.loans.loans
             self.loans[node] = loans
-            said.append(change.loans if loans else Cleared(NodeLoans, {"node": node}))
-        return said
+            out.append(change.loans if loans else Cleared(NodeLoans, {"node": node}))
+        return out
+
+    def decided(self, event_id: str) -> Decided | None:
+        """The decision on an event; None: there is none yet."""
+        late = self.unwritten.get(event_id)
+        return self._journal.event(event_id) if late is None else Decided(late, late.wire)
+
+    def control(self, control: ScalingControl, _now: Instant) -> list[Output]:
+        """Pause or resume automatic scaling."""
+        if (pauses := after(self.pauses, control)) != self.pauses:
+            self._journal.pause(pauses)
+            self.pauses, self.pauses_unwritten = pauses, False
+        return []
+
+    def enter(self, mode: str | None) -> None:
+        """Use the settings of a vehicle mode."""
+        if mode != self._journal.mode():
+            self._journal.enter(mode)
+        self.settings = self._configured.in_mode(mode)
+
+    def write_late(self, now: Instant) -> None:
+        """Store what the journal could not take before."""
+        if self.pauses_unwritten:
+            self._journal.pause(self.pauses)
+            self.pauses_unwritten = False
+        if self.unwritten:
+            self._journal.write(Change(outcomes=tuple(self.unwritten.values())), now)
+            self.unwritten.clear()
 
     def _begin(self, action: ScalingAction, now: Instant) -> ScalingAction:
         self.open[action.action_id] = self._newest[key_of(action)] = OpenAction(action, now.monotonic)
-        said = signed(action, self._identity)
-        self.requests.repeat(action.action_id, said, now.monotonic)
-        return said
+        request = signed(action, self._identity)
+        self.requests.repeat(action.action_id, request, now.monotonic)
+        return request
 
     def _end(self, action: ScalingAction) -> None:
         self.requests.answered(action.action_id)
@@ -260,9 +308,9 @@ class State:
     def _remember(self, key: Key, history: History) -> None:
         self.histories[key] = history
         if history.recovered is None:
-            self._used.pop(key, None)
+            self.peaks.pop(key, None)
         else:
-            self._used[key] = MostUsed()
+            self.peaks[key] = MostUsed()
 
     def prune(self, now: Instant, keep_s: float) -> list[Output]:
         """Forget what is older than `keep_s`, on disk too. Returns the loans that changed by that."""
@@ -273,9 +321,14 @@ class State:
         ]
         since = now.epoch_ms - round(keep_s * 1000)
         self._journal.prune(since)
-        said = self.commit(Change(forgets=tuple(old)), now)
+        self.commit(Change(forgets=tuple(old)), now)
+        return list(
+            self.end_loans(lambda node, one: one.since <= since and (node, one.lender) not in self.workloads, now)
+        )
+
+    def end_loans(self, is_over: Callable[[str, Loan], bool], now: Instant) -> Iterator[Output]:
+        """End the loans that are over. `is_over` gets the node and the loan."""
         for node, loans in list(self.loans.items()):
-            kept = tuple(one for one in loans if one.since > since or (node, one.lender) in self.workloads)
+            kept = tuple(one for one in loans if not is_over(node, one))
             if kept != loans:
-                said += self.commit(Change(loans=NodeLoans(node=node, loans=kept)), now)
-        return said
+                yield from self.commit(Change(loans=NodeLoans(node=node, loans=kept)), now)

@@ -127,7 +127,7 @@ class Desk:
 
     def break_journal(self, *, broken: bool = True) -> None:
         """Make SQLite refuse every write, as on a read-only disk."""
-        connection = self.manager._journal.database._connection
+        connection = self.manager.state._journal.database._connection
         connection.execute(f"PRAGMA query_only = {'ON' if broken else 'OFF'}")
 
 

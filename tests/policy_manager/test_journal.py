@@ -128,7 +128,7 @@ def test_an_event_decided_before_the_journal_broke_keeps_its_outcome(desk: Desk)
 
 def test_an_event_of_which_nobody_can_know_whether_it_was_decided_is_not_answered(desk: Desk) -> None:
     desk.outcome(recovered("e-1"))
-    desk.manager._journal.close()
+    desk.manager.state._journal.close()
     item = desk.arrived(recovered("e-1"))
     with pytest.raises(StorageError):
         desk.manager.handle(item, desk.instant)
@@ -221,7 +221,7 @@ def test_answered_events_are_forgotten_after_two_days_and_open_ones_are_not(desk
     action = desk.action(degraded("e-2", workload="radio"))
     desk.epoch_ms += 2 * DAY_MS + 1000
     desk.wait(PRUNE_S, step_s=PRUNE_S)
-    journal = desk.manager._journal
+    journal = desk.manager.state._journal
     assert journal.event("e-1") is None
     assert journal.event("e-2") is not None
     assert desk.outcome(final(action)).outcome is EventOutcome.COMPLETED
@@ -271,6 +271,6 @@ def test_workloads_that_are_gone_for_a_day_are_forgotten(desk: Desk) -> None:
     desk.hear(state(workload="radio"))
     desk.manager.state.gone(("hpc-1", "nav"))
     desk.wait(KEEP_S + PRUNE_S, step_s=PRUNE_S)
-    assert set(desk.manager._journal.histories(desk.instant)) == {("hpc-1", "radio")}, (
+    assert set(desk.manager.state._journal.histories(desk.instant)) == {("hpc-1", "radio")}, (
         "its baseline is still known"
     )

@@ -5,7 +5,6 @@ from components.common.repeater import Repeater
 from components.common.settings import Settings
 from components.policy_manager.decision import Scale
 from components.policy_manager.journal import Change, Journal
-from components.policy_manager.messages import unasked
 from components.policy_manager.state import State
 from schemas.enums import CauseType
 from schemas.limits import Limits
@@ -14,7 +13,7 @@ from schemas.limits import Limits
 def test_a_workload_stays_held_back_when_a_return_ends_before_its_older_action() -> None:
     state, key, now = State(Settings(), Journal(None), str, Repeater()), ("n1", "w1"), Instant(0.0, 0)
     scale = Scale(Limits(cpu_limit=1000), Limits(cpu_limit=500), None)
-    older, back = (unasked(key, cause, scale, "1", now) for cause in (CauseType.RESTORE, CauseType.RETURN))
+    older, back = (state.unasked(key, cause, scale, now) for cause in (CauseType.RESTORE, CauseType.RETURN))
     state.commit(Change(begins=(older, back)), now)
 
     state.commit(Change(ends=back), now)

@@ -144,7 +144,7 @@ RULES: Final = (
         "event-decided-once",
         "an event is decided anew each time it comes",
         _POLICY + "_event",
-        "said is not None",
+        "out is not None",
         "False",
     ),
     rule(
