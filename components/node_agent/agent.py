@@ -8,15 +8,15 @@ from typing import Any, Final
 from components.common.component import CallFailed, Component, Instant, Output
 from components.common.labelled import policy_for
 from components.common.settings import Settings
-from components.node_agent.closer import Bursts, Closer
 from components.node_agent.commands import Commands
 from components.node_agent.labels import own_policy
-from components.node_agent.observe import FailedObservation, Observation, Observer
+from components.node_agent.observe import Observation, Observer
 from components.node_agent.reporter import Reporter
 from components.node_agent.runtime import ContainerRuntime, ContainersChanged, RuntimeFound, RuntimeLost
+from components.node_agent.sampling import Bursts, Sampler
 from components.node_agent.snapshots import DEBOUNCE_S, Questions, Snapshots
 from components.node_agent.store import IntentStore
-from components.node_agent.telemetry import Info, Metrics
+from components.node_agent.telemetry import Info
 from components.node_agent.turns import ACTIVE_MAX, Settling
 from components.node_agent.update import UpdateProcedure
 from components.node_agent.work import Done
@@ -57,9 +57,8 @@ class NodeAgent(Component):
     ) -> None:
         """`node_use` measures the node's usage. `clock` gives calls the seconds of `Instant.monotonic`.
 
-        `watch` subscribes to changes in the runtime; `release` closes what the agent uses. `outlive` lets
-        the next boot_id be above the given one; False: it could not be written down. `machine`: see
-        `Component.machine`.
+        `watch` subscribes to changes in the runtime. `release` closes what the agent uses.
+        `outlive` makes the next boot_id larger than the given one, and returns whether that was stored.
         """
         mine = settings.node_agent
         self.instance = mine.node
@@ -80,32 +79,22 @@ class NodeAgent(Component):
         self._commands = Commands(
             mine.node, boot_id, procedure, settling, changed=self._changed, settled=self._settled
         )
-        self._bursts = Bursts(
-            runtime, clock, lambda one: policy_for(settings, one.name, own_policy(one.labels)).lend
-        )
+        self._bursts = Bursts(observer, lambda one: policy_for(settings, one.name, own_policy(one.labels)).lend)
         self._reporter = Reporter(
             self._commands.fence_of, self._commands.turns.was_busy, settings.broker.wire, self._bursts.most
         )
         here = {"node": mine.node, "boot_id": boot_id, "machine": machine}
-        self._snapshots = Snapshots(here, observer, self._reporter, mine.sync_interval_s, self._seen_all)
-        self._questions = Questions(here, observer, self._reporter)
-        self._closer = Closer(mine.node, runtime, observer, self._reporter, mine.metrics_interval_s)
-        self._metrics = Metrics(
-            mine.node,
-            runtime,
-            observer,
-            self._reporter,
-            node_use=node_use,
-            closer=self._closer,
-            interval_s=mine.metrics_interval_s,
-            seen=self._seen,
+        self._snapshots = Snapshots(
+            here, observer, self._reporter, mine.sync_interval_s, self._seen_all, self._commands.unseen
         )
+        self._questions = Questions(here, observer, self._reporter)
+        self._sampler = Sampler(mine, observer, self._reporter, node_use, self._seen)
         self._info = Info(here, runtime, mine.sync_interval_s, self._snapshots.start)
         self.handlers = {
             UpdateRequest: self._commands.request,
             StatusRequest: self._questions.request,
             BadRequest: self._answer_bad,
-            Done: lambda done, now: done.work.take(done.found, now),
+            Done: lambda done, now: done.then(now),
             CallFailed: lambda failed, now: failed.call.run.failed(failed.error, now),
             ContainersChanged: self._containers_changed,
             RuntimeFound: self._runtime_found,
@@ -122,7 +111,7 @@ class NodeAgent(Component):
         self._heeds_from = now.monotonic + HEEDS_AFTER_S
         self._commands.start(now)
         self._watch()
-        return [*self._info.tick(now), *self._metrics.tick(now)]
+        return [*self._info.tick(now), *self._sampler.tick(now)]
 
     def connected(self, now: Instant) -> list[Output]:
         """Publish the retained messages again."""
@@ -136,7 +125,7 @@ class NodeAgent(Component):
 
     def tick(self, now: Instant) -> list[Output]:
         """Handle deadlines, settling, and periodic reports."""
-        parts = (self._commands, self._snapshots, self._info, self._metrics, self._closer, self._bursts)
+        parts = (self._commands, self._snapshots, self._info, self._sampler, self._bursts)
         return [output for part in parts for output in part.tick(now)]
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
@@ -153,7 +142,7 @@ class NodeAgent(Component):
         self._release()
 
     def _heed(self, known: int | None, now: Instant) -> None:
-        """Restart above a later boot id that others know: our state was lost, and the clock went back."""
+        """Restart with a higher boot id if others know a later one: our state was lost, and the clock fell."""
         if known is None or known <= self.boot_id or not credible(known, now.epoch_ms):
             return
         if now.monotonic >= self._heeds_from and self.renewal is None and self._outlive(known):
@@ -186,16 +175,14 @@ class NodeAgent(Component):
         """A call that lost its caller is over. Whether the runtime answers again is worth knowing, too."""
         return self._snapshots.want(SnapshotTrigger.UPDATE, now)
 
-    def _seen_all(self, seen: Observation | FailedObservation, now: Instant) -> list[Output]:
+    def _seen_all(self, seen: Observation, now: Instant) -> list[Output]:
         """Containers were observed for a snapshot."""
-        if isinstance(seen, FailedObservation):
-            return self._commands.unseen(seen.text)
         if seen.complete:
             self._commands.seen(seen.containers)
             self._reporter.seen(seen)
         return self._info.seen_total(seen.total, now)
 
-    def _seen(self, seen: Observation | FailedObservation, now: Instant) -> list[Output]:
+    def _seen(self, seen: Observation, now: Instant) -> list[Output]:
         """Containers were observed for metrics."""
         self._bursts.seen(seen)
         return self._snapshots.compare(seen, now)

@@ -10,7 +10,7 @@ from components.common.component import Instant, Output
 from components.node_agent.runtime import Container
 from components.node_agent.turns import Settling, Turns, Write
 from components.node_agent.update import Updated, UpdateOrder, UpdateProcedure
-from components.node_agent.work import call
+from components.node_agent.work import call, explain
 from schemas.codec import BadRequest
 from schemas.enums import Reason, UpdateState
 from schemas.limits import KINDS, ROOMS
@@ -83,16 +83,17 @@ class Commands:
 
     def request(self, request: UpdateRequest, now: Instant) -> list[Output]:
         """Answer at once what can be answered; let the rest wait its turn."""
+        name = self._name_of(request.workload_id)
         if request.boot_id is not None and request.boot_id != self._boot_id:
             text = f"meant for boot {request.boot_id} of this agent, present is {self._boot_id}"
-            return [self._reply(request, _refused(Reason.EXPIRED, text))]
+            return [self._reply(request, _refused(Reason.EXPIRED, text), name)]
         if not credible(request.generation or 0, now.epoch_ms):
-            text = f"generation {request.generation} is none of ours, and nothing could come after it"
-            return [self._reply(request, _refused(Reason.INVALID_TARGET, text))]
+            text = f"generation {request.generation} is too large: no later command could exceed it"
+            return [self._reply(request, _refused(Reason.INVALID_TARGET, text), name)]
         deadline_s = DEADLINE_DEFAULT_S if request.deadline_ms is None else request.deadline_ms / 1000
         deadline, lifted = now.monotonic + deadline_s, frozenset(ROOMS).intersection(request.unlimited or ())
         order = UpdateOrder(request.workload_id, request.limits, deadline, request.runtime_id, lifted)
-        write = Write(self._name_of(request.workload_id), request, order)
+        write = Write(name, request, order)
         known = self._known_by_hand(write) if write.by_hand else self._known_command(write)
         if known is not None:
             return known
@@ -101,11 +102,17 @@ class Commands:
             return [self._answer(write, _refused(Reason.INVALID_TARGET, text))]
         gives_way = self.turns.queue(write)
         if gives_way is write:
-            text = "too many updates, or a command for this container, wait already; send a new request later"
+            text = "too many updates are waiting, or a command for this container is; send a new request later"
             return [self._answer(write, _refused(Reason.OVERLOADED, text))]
         text = "a newer request for this container came before this one had its turn"
         superseded = [self._answer(gives_way, _refused(Reason.SUPERSEDED, text))] if gives_way else []
         return [*superseded, *self._begin()]
+
+    def _name_of(self, workload: str) -> str:
+        """Resolve a name or full id to the container's name. An unknown value is returned as it is."""
+        if workload in self._ids:
+            return workload
+        return next((name for name, full_id in self._ids.items() if full_id == workload), workload)
 
     def _known_command(self, write: Write) -> list[Output] | None:
         """Raise the fence for a new command and return None. For any other command, return its answer, if any."""
@@ -113,7 +120,7 @@ class Commands:
         known, action_id = self._fenced.get(name), request.action_id or ""
         if known is None and len(self._fenced) >= NAMES_MAX:
             text = "too many container names were commanded since this agent started; restart it"
-            return [self._reply(request, _refused(Reason.OVERLOADED, text))]
+            return [self._reply(request, _refused(Reason.OVERLOADED, text), name)]
         if known is None or fence.key > known.fence.key:
             written = known is not None and known.fence.generation == fence.generation and known.written
             self._fenced[name] = Fenced(fence, action_id, written=written)
@@ -174,8 +181,7 @@ class Commands:
             self._settling.begin(self._ids[write.name], now.monotonic)
         if not write.by_hand:
             self._wrote(write)
-        text = f"the agent failed at it: {type(error).__name__}: {error}; see its log"
-        return [self._answer(write, _refused(Reason.RUNTIME_ERROR, text)), *self._begin()]
+        return [self._answer(write, _refused(Reason.RUNTIME_ERROR, explain(error))), *self._begin()]
 
     def _wrote(self, write: Write) -> None:
         fenced = self._fenced.get(write.name)
@@ -194,7 +200,7 @@ class Commands:
         return [*outputs, *self._settled(now)] if settled else outputs
 
     def seen(self, containers: Sequence[Container]) -> None:
-        """These are all the containers there are."""
+        """Learn the complete list of containers."""
         self._ids = {container.name: container.id for container in containers}
         self._all_seen = True
 
@@ -207,17 +213,18 @@ class Commands:
     # Answers.
 
     def bad(self, bad: BadRequest) -> UpdateReply:
-        """The answer to a request that makes no sense."""
+        """The answer to an invalid request."""
         asked: dict[str, Any] = {**bad.identity, "attempt": 0, "wire": bad.wire}
-        return self._reply(UpdateRequest.model_construct(**asked), _refused(bad.reason, bad.text))
+        request = UpdateRequest.model_construct(**asked)
+        return self._reply(request, _refused(bad.reason, bad.text), self._name_of(request.workload_id))
 
     def failed(self, request: UpdateRequest, error: Exception) -> UpdateReply:
         """The answer to a request whose handling keeps failing."""
-        text = f"the agent cannot handle it: {type(error).__name__}: {error}; see its log"
-        return self._reply(request, _refused(Reason.RUNTIME_ERROR, text))
+        name = self._name_of(request.workload_id)
+        return self._reply(request, _refused(Reason.RUNTIME_ERROR, explain(error)), name)
 
     def _answer(self, write: Write, result: Updated) -> UpdateReply:
-        """The reply to a request, kept for when it comes again."""
+        """Build the reply to a request, and keep it for a repeat."""
         reply = self._reply(write.request, result, write.name)
         if write.by_hand:
             self._by_hand[_hand_key(write)] = reply
@@ -231,9 +238,8 @@ class Commands:
             fenced.answer = reply
         return reply
 
-    def _reply(self, request: UpdateRequest, result: Updated, name: str | None = None) -> UpdateReply:
+    def _reply(self, request: UpdateRequest, result: Updated, name: str) -> UpdateReply:
         container, actual = result.container, result.actual
-        name = name or self._name_of(request.workload_id)
         return UpdateReply(
             in_reply_to=request.id,
             node=self._node,
@@ -257,12 +263,6 @@ class Commands:
             ),
             wire=request.wire,
         )
-
-    def _name_of(self, workload: str) -> str:
-        """Resolve a name or full id to the container's name. An unknown value is returned as it is."""
-        if workload in self._ids:
-            return workload
-        return next((name for name, full_id in self._ids.items() if full_id == workload), workload)
 
 
 def _refused(reason: Reason, text: str) -> Updated:

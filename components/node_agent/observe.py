@@ -1,4 +1,4 @@
-"""Observes containers: the blocking work, and its results."""
+"""Observes containers: lists them, and reads each one from the kernel. All of it blocks."""
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
@@ -10,8 +10,8 @@ from components.node_agent.runtime import (
     ContainerState,
     Enforced,
     NotRunningError,
+    QueryFailedError,
 )
-from schemas.enums import Reason
 from schemas.limits import Amount
 
 
@@ -32,7 +32,7 @@ class Observation:
     """Monotonic seconds."""
     samples: tuple[ContainerSample, ...]
     total: Amount
-    """What the machine has."""
+    """The size of the machine."""
     problem: str | None = None
     """Something that could not be read, and what to do."""
     complete: bool = True
@@ -44,70 +44,54 @@ class Observation:
         return [sample.container for sample in self.samples]
 
 
-@dataclass(frozen=True, slots=True)
-class FailedObservation:
-    """Nothing could be observed, and why."""
-
-    reason: Reason
-    text: str
-
-
+@dataclass(frozen=True)
 class Observer:
-    """Reads containers. Thread-safe."""
+    """Reads containers. Thread-safe. Its methods raise ContainerRuntimeError if nothing can be observed."""
 
-    def __init__(self, runtime: ContainerRuntime, stamp: Callable[[], int], clock: Callable[[], float]) -> None:
-        """`stamp` numbers observations. It is called right before the kernel is read, and always increases."""
-        self._runtime = runtime
-        self._stamp = stamp
-        self._clock = clock
+    runtime: ContainerRuntime
+    stamp: Callable[[], int]
+    """Numbers observations. It is called right before the kernel is read, and always increases."""
+    clock: Callable[[], float]
 
-    def all(self, *, fresh: bool) -> Observation | FailedObservation:
-        """Every container. Not `fresh`: the runtime is asked only if what it said last turns out to be stale.
+    def all(self, *, fresh: bool) -> Observation:
+        """Every container. Unless `fresh`, the runtime is asked only if its last list turns out to be stale.
 
         If the runtime cannot be asked, the containers that were seen last are still read from the kernel.
         """
         try:
-            observation, stale = self._look(self._runtime.containers(fresh=fresh))
-            if stale and not fresh:
-                observation, _ = self._look(self._runtime.containers(fresh=True))
+            observation, stale = self._look(self.runtime.containers(fresh=fresh))
+            return self.some(self.runtime.containers(fresh=True)) if stale and not fresh else observation
         except ContainerRuntimeError as error:
-            return self._last_seen(f"cannot tell which containers there are: {error}")
-        return observation
-
-    def _last_seen(self, problem: str) -> Observation | FailedObservation:
+            problem = f"cannot tell which containers there are: {error}"
         try:
-            observation, _ = self._look(self._runtime.containers(fresh=False))
+            observation = self.some(self.runtime.containers(fresh=False))
         except ContainerRuntimeError:
-            return FailedObservation(Reason.QUERY_FAILED, problem)
+            raise QueryFailedError(problem) from None
         living = tuple(sample for sample in observation.samples if sample.reading is not None)
         return replace(observation, samples=living, problem=problem, complete=False)
 
     def some(self, containers: Iterable[Container]) -> Observation:
-        """These containers, as they were seen last; one that is gone has no reading."""
+        """These containers, as they were seen last. One that is gone has no reading."""
         return self._look(containers)[0]
 
-    def one(self, workload: str) -> Observation | FailedObservation:
+    def one(self, workload: str) -> Observation:
         """One container, by exact name or full id."""
-        try:
-            observation, _ = self._look([self._runtime.resolve(workload)])
-        except ContainerRuntimeError as error:
-            unknown = error.reason is Reason.UNKNOWN_WORKLOAD
-            return FailedObservation(error.reason if unknown else Reason.QUERY_FAILED, str(error))
+        observation = self.some([self.runtime.resolve(workload)])
         if observation.problem is not None:
-            return FailedObservation(Reason.QUERY_FAILED, observation.problem)
+            raise QueryFailedError(observation.problem)
         return observation
 
     def _look(self, containers: Iterable[Container]) -> tuple[Observation, bool]:
         """Read each live container. Also returns whether any was dead although the runtime listed it as alive."""
-        seq, at = self._stamp(), self._clock()
+        seq, at = self.stamp(), self.clock()
         samples, stale, problem = [], False, None
         for container in containers:
             try:
-                sample = ContainerSample(container, self._runtime.read(container) if container.alive else None)
+                sample = ContainerSample(container, self.runtime.read(container) if container.alive else None)
             except NotRunningError:
                 state = ContainerState.RESTARTING if container.restarts else ContainerState.STOPPED
                 stale, sample = True, ContainerSample(replace(container, state=state))
             except ContainerRuntimeError as error:
                 problem, sample = str(error), ContainerSample(container)
             samples.append(sample)
-        return Observation(seq, at, tuple(samples), self._runtime.host().total, problem), stale
+        return Observation(seq, at, tuple(samples), self.runtime.host().total, problem), stale

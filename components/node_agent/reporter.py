@@ -1,8 +1,7 @@
-"""Observations as messages: reports of containers, cut to what a message may carry."""
+"""Turns observations into reports of containers, cut to the size that a message may have."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from types import MappingProxyType
 from typing import Final, TypeVar
 
 from components.node_agent.labels import own_policy, pullpiris
@@ -18,10 +17,8 @@ from schemas.resources import Fence
 
 ENVELOPE_BYTES: Final = 4096
 """Room for all fields of a message besides its containers."""
-NO_DEATHS: Final[Mapping[str, int]] = MappingProxyType({})
 
 Part = TypeVar("Part", ContainerReport, ContainerUse)
-Uses = tuple[ContainerUse, ...]
 
 
 class Reporter:
@@ -69,7 +66,7 @@ class Reporter:
     def reports(
         self, seen: Observation, asked_at: float, epoch_ms: int, wire: Wire | None = None
     ) -> tuple[tuple[ContainerReport, ...], bool]:
-        """One report a container, living ones first, then by name; and whether all fit into a message."""
+        """A report for each container, living ones first, then by name. Also returns whether all fit."""
         samples = sorted(seen.samples, key=lambda sample: (not sample.container.alive, sample.container.name))
         reports = [self._report(sample, seen.at, asked_at, epoch_ms) for sample in samples]
         fitting = self._fitting(reports, wire)
@@ -97,7 +94,7 @@ class Reporter:
         read = {"actual": reading.limits, "usage": usage, "peak": peak, "parents": reading.groups or None}
         return report.model_copy(update=read)
 
-    def uses(self, seen: Observation, epoch_ms: int, deaths: Mapping[str, int] = NO_DEATHS) -> Iterator[Uses]:
+    def uses(self, seen: Observation, epoch_ms: int, deaths: Mapping[str, int]) -> list[tuple[ContainerUse, ...]]:
         """Usage, limits and strain of living containers, in as few batches as the message size allows.
 
         `deaths` are OOM kills that ended containers, by id. They go with the new sample, else with the last one.
@@ -123,11 +120,11 @@ class Reporter:
                     oom_kills=deaths[gone],
                 )
             )
-        first = True
-        while uses or first:
-            batch = self._fitting(uses)
-            yield tuple(batch)
-            uses, first = uses[len(batch) :], False
+        batches: list[tuple[ContainerUse, ...]] = []
+        while uses or not batches:
+            batches.append(tuple(self._fitting(uses)))
+            uses = uses[len(batches[-1]) :]
+        return batches
 
     def _use(
         self, container: Container, reading: Enforced, at: float, epoch_ms: int, deaths: Mapping[str, int]
@@ -142,7 +139,7 @@ class Reporter:
         )
 
     def _fitting(self, parts: Sequence[Part], wire: Wire | None = None) -> Sequence[Part]:
-        """As many of the first as fit into one message. JSON needs more room; None: the configured format."""
+        """The first parts that fit into one message. JSON needs more room; None: the configured format."""
         room = MESSAGE_BYTES_MAX - ENVELOPE_BYTES
         for number, part in enumerate(parts):
             room -= len(pack(part.model_dump(exclude_none=True), wire or self._wire)) + 1

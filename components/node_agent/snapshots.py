@@ -7,11 +7,13 @@ from functools import partial
 from typing import Any, Final
 
 from components.common.component import Instant, Output
-from components.node_agent.observe import FailedObservation, Observation, Observer
+from components.node_agent.observe import Observation, Observer
 from components.node_agent.reporter import Reporter
-from components.node_agent.work import Poller, call
+from components.node_agent.runtime import UnknownContainerError
+from components.node_agent.work import Poller, Take, call, explain
 from schemas.codec import BadRequest
 from schemas.enums import Reason, SnapshotTrigger
+from schemas.limits import ROOMS
 from schemas.node import NodeSnapshot, RuntimeStatus, StatusReply, StatusRequest
 
 _log = logging.getLogger(__name__)
@@ -23,12 +25,8 @@ RETRY_S: Final = 2.0
 OPEN_MAX: Final = 16
 """The most status requests handled at the same time."""
 
-_WEIGHT: Final = {
-    SnapshotTrigger.PERIODIC: 0,
-    SnapshotTrigger.UPDATE: 1,
-    SnapshotTrigger.CONTAINER: 2,
-    SnapshotTrigger.START: 3,
-}
+_RANK: Final = (SnapshotTrigger.PERIODIC, SnapshotTrigger.UPDATE, SnapshotTrigger.CONTAINER, SnapshotTrigger.START)
+"""The least important trigger first."""
 
 
 class Snapshots:
@@ -40,9 +38,10 @@ class Snapshots:
         observer: Observer,
         reporter: Reporter,
         interval_s: float,
-        seen: Callable[[Observation | FailedObservation, Instant], list[Output]],
+        seen: Take[Observation],
+        unseen: Callable[[str], list[Output]],
     ) -> None:
-        """`here`: the fields that identify the sender. `seen` receives each observation of all containers."""
+        """`here` identifies the sender. `seen` receives each observation, `unseen` the cause of a failure."""
         self.last: NodeSnapshot | None = None
         self.problem: str | None = None
         """Why the last observation failed, or was incomplete."""
@@ -51,10 +50,10 @@ class Snapshots:
         self._reporter = reporter
         self._interval_s = interval_s
         self._seen = seen
+        self._unseen = unseen
         self._started = False
         self._wanted: SnapshotTrigger | None = None
         self._wanted_fresh = False
-        self._due_at = 0.0
         self._periodic_at = math.inf
         self._poller = Poller("snapshot")
 
@@ -71,9 +70,8 @@ class Snapshots:
     ) -> list[Output]:
         """Request a snapshot. The most important trigger is reported. Unless `fresh`, a cached list will do."""
         due_at = now.monotonic + after_s
-        self._due_at = due_at if self._wanted is None else min(self._due_at, due_at)
-        if self._wanted is None or _WEIGHT[trigger] > _WEIGHT[self._wanted]:
-            self._wanted = trigger
+        self._poller.due_at = due_at if self._wanted is None else min(self._poller.due_at, due_at)
+        self._wanted = max(self._wanted or trigger, trigger, key=_RANK.index)
         self._wanted_fresh = self._wanted_fresh or fresh
         return self._begin(now)
 
@@ -84,9 +82,9 @@ class Snapshots:
             return self.want(SnapshotTrigger.PERIODIC, now)
         return self._begin(now)
 
-    def compare(self, seen: Observation | FailedObservation, now: Instant) -> list[Output]:
+    def compare(self, seen: Observation, now: Instant) -> list[Output]:
         """Request a snapshot if a later observation shows other limits than reported: no event may announce it."""
-        if self.last is None or isinstance(seen, FailedObservation) or seen.seq <= self.last.seq:
+        if self.last is None or seen.seq <= self.last.seq:
             return []
         told = {report.runtime_id: report.actual for report in self.last.containers}
         for sample in seen.samples:
@@ -96,20 +94,14 @@ class Snapshots:
         return []
 
     def _begin(self, now: Instant) -> list[Output]:
-        if not self._started or self._poller.busy or self._wanted is None or now.monotonic < self._due_at:
+        if not self._started or self._wanted is None or not self._poller.due(now):
             return []
         trigger, look = self._wanted, partial(self._observer.all, fresh=self._wanted_fresh)
         self._wanted, self._wanted_fresh = None, False
-        return self._poller.poll(
-            look, partial(self._read, trigger, now.monotonic), partial(self._crashed, trigger)
-        )
+        return self._poller.poll(look, partial(self._read, trigger, now.monotonic), partial(self._failed, trigger))
 
-    def _read(
-        self, trigger: SnapshotTrigger, asked_at: float, seen: Observation | FailedObservation, now: Instant
-    ) -> list[Output]:
+    def _read(self, trigger: SnapshotTrigger, asked_at: float, seen: Observation, now: Instant) -> list[Output]:
         """Publish what was seen, and begin the next if one was asked for meanwhile."""
-        if isinstance(seen, FailedObservation):
-            return [*self._failed(trigger, seen.text, now), *self._seen(seen, now)]
         if seen.problem is not None and seen.problem != self.problem:
             _log.warning("%s", seen.problem)
         self.problem = seen.problem
@@ -128,16 +120,13 @@ class Snapshots:
         again = self._begin(now) if seen.complete else self.want(trigger, now, after_s=RETRY_S)
         return [self.last, *again, *told]
 
-    def _crashed(self, trigger: SnapshotTrigger, error: Exception, now: Instant) -> list[Output]:
-        """A bug ended an observation."""
-        return self._failed(trigger, f"the agent failed to look at its containers: {error}; see its log", now)
-
-    def _failed(self, trigger: SnapshotTrigger, text: str, now: Instant) -> list[Output]:
+    def _failed(self, trigger: SnapshotTrigger, error: Exception, now: Instant) -> list[Output]:
         """Publish nothing, since an empty snapshot would mean that all containers are gone. Retry soon."""
+        text = explain(error)
         if self.problem != text:
             _log.warning("no snapshot: %s", text)
         self.problem = text
-        return self.want(trigger, now, after_s=RETRY_S)
+        return [*self.want(trigger, now, after_s=RETRY_S), *self._unseen(text)]
 
 
 class Questions:
@@ -156,68 +145,50 @@ class Questions:
             return []
         if len(self._open) >= OPEN_MAX:
             text = f"{OPEN_MAX} requests are being answered already; ask again"
-            return [self._refusal(request, Reason.OVERLOADED, text)]
+            return [self._reply(request, Reason.OVERLOADED, text)]
         self._open.add(request.id)
         workload, observer = request.workload_id, self._observer
         look = partial(observer.all, fresh=True) if workload is None else partial(observer.one, workload)
-        read, crashed = partial(self._read, request, now.monotonic), partial(self._crashed, request)
-        return [call("status", look, read, crashed)]
+        read, failed = partial(self._read, request, now.monotonic), partial(self._unread, request)
+        return [call("status", look, read, failed)]
 
-    def _read(
-        self, request: StatusRequest, asked_at: float, seen: Observation | FailedObservation, now: Instant
-    ) -> list[Output]:
+    def _read(self, request: StatusRequest, asked_at: float, seen: Observation, now: Instant) -> list[Output]:
         self._open.discard(request.id)
-        if isinstance(seen, FailedObservation):
-            return [self._refusal(request, seen.reason, seen.text)]
         reports, whole = self._reporter.reports(seen, asked_at, now.epoch_ms, request.wire)
-        message, status = seen.problem or "", None
+        text, status = seen.problem or "", None
         if not whole:
-            message = (
+            text = (
                 f"only {len(reports)} of {len(seen.samples)} containers fit into one message; ask for single ones"
             )
         if request.workload_id is not None and reports:
             (report,) = reports
-            actual = report.actual
-            status = RuntimeStatus(
-                cpu_limit=None if actual is None else actual.cpu_limit,
-                memory_limit=None if actual is None else actual.memory_limit,
-                runtime_id=report.runtime_id,
-            )
-            if actual is None:
-                message = f"{report.workload_id} does not run, so no limits are in force"
-        return [
-            StatusReply(
-                **self._here,
-                in_reply_to=request.id,
-                success=True,
-                message=message[:4096],
-                seq=seen.seq,
-                containers=reports,
-                status=status,
-                wire=request.wire,
-            )
-        ]
+            limits = report.actual.only(ROOMS).asked if report.actual else {}
+            status = RuntimeStatus(**limits, runtime_id=report.runtime_id)
+            if report.actual is None:
+                text = f"{report.workload_id} does not run, so no limits are in force"
+        return [self._reply(request, None, text, seq=seen.seq, containers=reports, status=status)]
 
-    def _crashed(self, request: StatusRequest, error: Exception, _now: Instant) -> list[Output]:
+    def _unread(self, request: StatusRequest, error: Exception, _now: Instant) -> list[Output]:
         self._open.discard(request.id)
         return [self.failed(request, error)]
 
-    def bad(self, bad: BadRequest) -> StatusReply:
-        """The answer to a request that makes no sense."""
-        asked: dict[str, Any] = {**bad.identity, "wire": bad.wire}
-        return self._refusal(StatusRequest.model_construct(**asked), bad.reason, bad.text)
-
     def failed(self, request: StatusRequest, error: Exception) -> StatusReply:
-        """The answer to a request whose handling keeps failing."""
-        text = f"the agent failed at it: {type(error).__name__}: {error}; see its log"
-        return self._refusal(request, Reason.QUERY_FAILED, text)
+        """The answer to a request that ended in an exception."""
+        reason = Reason.UNKNOWN_WORKLOAD if isinstance(error, UnknownContainerError) else Reason.QUERY_FAILED
+        return self._reply(request, reason, explain(error))
 
-    def _refusal(self, request: StatusRequest, reason: Reason, text: str) -> StatusReply:
+    def bad(self, bad: BadRequest) -> StatusReply:
+        """The answer to an invalid request."""
+        asked: dict[str, Any] = {**bad.identity, "wire": bad.wire}
+        return self._reply(StatusRequest.model_construct(**asked), bad.reason, bad.text)
+
+    def _reply(self, request: StatusRequest, reason: Reason | None, text: str, **found: Any) -> StatusReply:
         return StatusReply(
             **self._here,
             in_reply_to=request.id,
-            success=False,
+            success=reason is None,
             reason=reason,
             message=text[:4096],
             wire=request.wire,
+            **found,
         )

@@ -1,19 +1,15 @@
-"""What an agent reports by itself about its node: periodic metrics, and the node's size and capabilities."""
+"""What an agent reports about its node as a whole: its use, its size and its capabilities."""
 
 from collections.abc import Callable, Mapping
-from itertools import chain
 from typing import Any, Final
 
 import psutil
 
 from components.common.component import Instant, Output
-from components.node_agent.closer import Closer
-from components.node_agent.observe import FailedObservation, Observation, Observer
-from components.node_agent.reporter import Reporter
-from components.node_agent.runtime import ContainerRuntime, ContainerRuntimeError, RuntimeInfo
-from components.node_agent.work import Poller
+from components.node_agent.runtime import ContainerRuntime, RuntimeInfo
+from components.node_agent.work import Poller, explain
 from schemas.limits import Amount, Limits
-from schemas.metrics import ContainerMetrics, NodeMetrics
+from schemas.metrics import NodeMetrics
 from schemas.node import Capability, NodeInfo
 
 INFO_RETRY_S: Final = 5.0
@@ -50,59 +46,6 @@ class MachineUse:
         )
 
 
-class Metrics:
-    """Use of node and containers, every period. A period is left out while the one before is still being read."""
-
-    def __init__(
-        self,
-        node: str,
-        runtime: ContainerRuntime,
-        observer: Observer,
-        reporter: Reporter,
-        *,
-        node_use: Callable[[str], NodeMetrics],
-        closer: Closer,
-        interval_s: float,
-        seen: Callable[[Observation | FailedObservation, Instant], list[Output]],
-    ) -> None:
-        """`seen` receives each observation."""
-        self._node = node
-        self._node_use = node_use
-        self._runtime = runtime
-        self._observer = observer
-        self._reporter = reporter
-        self._closer = closer
-        self._interval_s = interval_s
-        self._seen = seen
-        self._due_at = 0.0
-        self._poller = Poller("metrics")
-
-    def tick(self, now: Instant) -> list[Output]:
-        """Begin when due."""
-        if self._poller.busy or now.monotonic < self._due_at:
-            return []
-        self._due_at = max(self._due_at + self._interval_s, now.monotonic + self._interval_s / 2)
-        return self._poller.poll(self._look, self._read)
-
-    def _look(self) -> tuple[NodeMetrics, Observation | FailedObservation, Mapping[str, int]]:
-        """The node, its containers, and those that ended by an OOM kill. Blocks."""
-        seen = self._observer.all(fresh=False)
-        return self._node_use(self._node), seen, self._runtime.oom_deaths()
-
-    def _read(
-        self, found: tuple[NodeMetrics, Observation | FailedObservation, Mapping[str, int]], now: Instant
-    ) -> list[Output]:
-        """The metrics; of the node alone, when the containers could not be seen."""
-        node, seen, oom_deaths = found
-        outputs: list[Output] = [node]
-        if isinstance(seen, Observation):
-            still = self._reporter.still_running(seen)
-            batches = list(self._reporter.uses(still, now.epoch_ms, oom_deaths))
-            self._closer.seen(still, chain.from_iterable(batches), now)
-            outputs += [ContainerMetrics(node=self._node, containers=batch) for batch in batches]
-        return [*outputs, *self._seen(seen, now)]
-
-
 class Info:
     """The node's info: published at the start, on changes, and periodically, in case somebody deleted it."""
 
@@ -121,56 +64,44 @@ class Info:
         self._known = known
         self._wanted = True
         self._poller = Poller("info")
-        self._due_at = 0.0
         self._interval_s = interval_s
         self._again_at = 0.0
 
     def want(self, now: Instant) -> list[Output]:
-        """Ask the runtime again: it may be another version since."""
-        self._wanted, self._due_at = True, now.monotonic
+        """Ask the runtime again: its version may have changed."""
+        self._wanted, self._poller.due_at = True, now.monotonic
         return self.tick(now)
 
     def seen_total(self, total: Amount, now: Instant) -> list[Output]:
-        """Ask again if the machine is not what it was: a CPU went away, or came."""
+        """Ask again if the machine's size has changed, such as when a CPU went offline."""
         return self.want(now) if self.last is not None and self.last.total != total else []
 
     def tick(self, now: Instant) -> list[Output]:
         """Begin when due."""
         if self.last is not None and now.monotonic >= self._again_at:
             return self._say(self.last, now)
-        if self._poller.busy or not self._wanted or now.monotonic < self._due_at:
+        if not self._wanted or not self._poller.due(now):
             return []
         self._wanted = False
-        return self._poller.poll(self._ask, self._read, self._failed)
+        return self._poller.poll(self._runtime.info, self._read, self._failed)
 
-    def _ask(self) -> RuntimeInfo | str:
-        """The runtime's info, or a text that says why it is unavailable. Blocks."""
-        try:
-            return self._runtime.info()
-        except ContainerRuntimeError as error:
-            return str(error)
-
-    def _read(self, found: RuntimeInfo | str, now: Instant) -> list[Output]:
+    def _read(self, found: RuntimeInfo, now: Instant) -> list[Output]:
         """Publish the info if it has changed."""
-        said: list[Output] = []
-        if isinstance(found, str):
-            missed = self._wanted  # the runtime may have come while it was asked
-            self._wanted, self._due_at = True, now.monotonic + (0.0 if missed else INFO_RETRY_S)
-        elif (news := self._told(found)) != self.last:
-            said = self._say(news, now)
-        self.problem = found if isinstance(found, str) else None
-        return [*said, *self._known(now)]
+        self.problem, news = None, self._message(found)
+        return [*(self._say(news, now) if news != self.last else ()), *self._known(now)]
 
     def _failed(self, error: Exception, now: Instant) -> list[Output]:
-        """A bug ended the query. It is treated like a runtime that cannot answer."""
-        return self._read(f"the agent failed to ask the runtime what it is: {error}; see its log", now)
+        missed = self._wanted  # the runtime may have started while it was asked
+        self._poller.due_at = now.monotonic + (0.0 if missed else INFO_RETRY_S)
+        self._wanted, self.problem = True, explain(error)
+        return self._known(now)
 
     def _say(self, info: NodeInfo, now: Instant) -> list[Output]:
         self.last = info
         self._again_at = now.monotonic + self._interval_s
         return [info]
 
-    def _told(self, info: RuntimeInfo) -> NodeInfo:
+    def _message(self, info: RuntimeInfo) -> NodeInfo:
         capabilities = {
             limit: Capability(supported=limit not in info.unsupported, reason=info.unsupported.get(limit))
             for limit in Limits.model_fields

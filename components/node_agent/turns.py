@@ -1,4 +1,4 @@
-"""Whose turn it is: one write at a time for each container, and none while an earlier one may still be at work."""
+"""The order of writes: one at a time for each container, and none while an earlier one may still take effect."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
@@ -24,7 +24,7 @@ class Write:
     """One request on its way to the runtime."""
 
     name: str
-    """The container's name, as far as it is known."""
+    """The container's name. If the container was never seen, this is what the request calls it."""
     request: UpdateRequest
     order: UpdateOrder
 
@@ -79,7 +79,7 @@ class Turns:
         return late
 
     def begin(self, id_of: Callable[[str], str | None]) -> list[Write]:
-        """Waiting writes whose turn has come; they become active."""
+        """Make the waiting writes active whose turn has come, and return them."""
         free = ACTIVE_MAX - len(self._active)
         ready = [write for write in self._waiting.values() if not self._is_held(write, id_of)][:free]
         for write in ready:
@@ -127,9 +127,9 @@ class Turns:
 
 
 class Settling:
-    """Containers that a call may still be at work on, though nobody waits for its answer any more.
+    """Containers with an orphan: a call that may still take effect, though nobody waits for its answer.
 
-    They are busy until it is known that the call has ended; where that cannot be known, for `settle_s`.
+    They are busy until the call has ended. If its end cannot be seen, they are busy for `settle_s`.
     """
 
     def __init__(self, runtime: ContainerRuntime, intents: IntentStore, settle_s: float) -> None:
@@ -140,7 +140,6 @@ class Settling:
         self._elsewhere: set[str] = set()
         """Containers whose call has another origin than this agent's, so that its end cannot be known."""
         self._asker = Poller("orphans")
-        self._ask_at = 0.0
 
     def start(self, now: float) -> None:
         """Mark the containers as busy that an earlier agent was writing to when it died."""
@@ -154,7 +153,7 @@ class Settling:
         """A call on this container lost its caller."""
         self._until[container_id] = now + self._settle_s
         self._elsewhere.discard(container_id)
-        self._ask_at = now
+        self._asker.due_at = now
 
     def __contains__(self, container_id: object) -> bool:
         """Whether the container is busy."""
@@ -167,9 +166,9 @@ class Settling:
     def ask(self, now: Instant, then: Callable[[Instant], list[Output]]) -> list[Output]:
         """Ask the runtime which calls have ended, when that is due; `then` is called after the answer."""
         breaks = {key: until for key, until in self._until.items() if key not in self._elsewhere}
-        if self._asker.busy or not breaks or now.monotonic < self._ask_at:
+        if not breaks or not self._asker.due(now):
             return []
-        self._ask_at = now.monotonic + ASK_EVERY_S
+        self._asker.due_at = now.monotonic + ASK_EVERY_S
 
         def answered(ended: frozenset[str], now: Instant) -> list[Output]:
             self._end(ended, breaks, now.monotonic)

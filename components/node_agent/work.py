@@ -1,11 +1,12 @@
-"""Blocking work of the agent: it runs in the pool, and what it finds goes to whoever asked for it."""
+"""Blocking work of the agent. It runs in the pool, and its result goes to the function that asked for it."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any, TypeVar
 
 from components.common.component import Call, Instant, Output
+from components.node_agent.runtime import ContainerRuntimeError
 from schemas.node import UpdateRequest
 
 Found = TypeVar("Found")
@@ -14,34 +15,33 @@ Take = Callable[[Found, Instant], list[Output]]
 
 
 @dataclass(frozen=True)
-class Work(Generic[Found]):
-    """What a call runs."""
+class Done:
+    """Work that has ended. The agent calls `then` in its turn."""
 
     name: str
-    run: Callable[[], Found]
-    """Blocks, outside of the agent's turn."""
-    take: Take[Found]
-    failed: Take[Exception]
-    """Called after a bug in `run`."""
-    request: UpdateRequest | None = None
-    """The request that this work carries out, for the log."""
-
-    def __call__(self) -> "Done[Found]":
-        """Blocks."""
-        return Done(self, self.run())
+    then: Callable[[Instant], list[Output]]
+    action_id: str | None
 
 
 @dataclass(frozen=True)
-class Done(Generic[Found]):
-    """Work that has ended."""
+class Work:
+    """What a call runs. `run` blocks; `take` receives its result, or `failed` its exception."""
 
-    work: Work[Found]
-    found: Found
+    name: str
+    run: Callable[[], Any]
+    take: Take[Any]
+    failed: Take[Exception]
+    request: UpdateRequest | None
 
-    @property
-    def action_id(self) -> str | None:
-        """For the log."""
-        return None if self.work.request is None else self.work.request.action_id
+    def __call__(self) -> Done:
+        """Blocks. A runtime may fail during a read. Any other exception is a bug, which the shell logs."""
+        try:
+            then = partial(self.take, self.run())
+        except ContainerRuntimeError as error:
+            if self.request is not None:  # an update handles these errors itself
+                raise
+            then = partial(self.failed, error)
+        return Done(self.name, then, self.request.action_id if self.request else None)
 
 
 def call(
@@ -51,24 +51,41 @@ def call(
     failed: Take[Exception],
     request: UpdateRequest | None = None,
 ) -> Call:
-    """Work to be done in the pool."""
+    """Work for the pool. `request`: the update that it carries out."""
     return Call(name, Work(name, run, take, failed, request), request.action_id if request else None)
 
 
+def explain(error: Exception) -> str:
+    """Why work failed, for people."""
+    if isinstance(error, ContainerRuntimeError):
+        return str(error)
+    return f"the agent failed: {type(error).__name__}: {error}; see its log"
+
+
+def next_period(due_at: float, now: Instant, period_s: float) -> float:
+    """When periodic work is due next. It keeps its rhythm, but does not catch up on missed periods."""
+    return max(due_at + period_s, now.monotonic + period_s / 2)
+
+
 class Poller:
-    """Runs a read repeatedly. `busy` shows callers that the previous read has not ended."""
+    """Runs a read again and again, one at a time."""
 
     def __init__(self, name: str) -> None:
-        self.busy = False
+        self.due_at = 0.0
+        self._busy = False
         self._name = name
+
+    def due(self, now: Instant) -> bool:
+        """Whether the last read has ended, and it is time for the next."""
+        return not self._busy and now.monotonic >= self.due_at
 
     def poll(
         self, read: Callable[[], Found], take: Take[Found], failed: Take[Exception] = lambda _error, _now: []
     ) -> list[Output]:
-        """Begin a read. After a bug in `read`, the next poll tries again."""
-        self.busy = True
+        """Begin a read. If it fails, the next poll tries again."""
+        self._busy = True
         return [call(self._name, read, partial(self._ended, take), partial(self._ended, failed))]
 
     def _ended(self, then: Take[Any], found: Any, now: Instant) -> list[Output]:
-        self.busy = False
+        self._busy = False
         return then(found, now)

@@ -15,10 +15,10 @@ from typing import Any
 import pytest
 
 from components.common.settings import NodeAgentSettings
-from components.node_agent.podman.private import PrivatePodman
 from components.tools.cli.doctor.checks import Level
 from components.tools.cli.doctor.podman import Cgroups, check_podman, judge_host, read_cgroups
 from tests.cli.findings import HYBRID, V1, V2, all_ok, only_wrong
+from tests.fixtures.podman import FaultyPodman
 from tests.requirements import require
 
 
@@ -66,7 +66,7 @@ def test_a_podman_that_can_change_limits_is_fine(tmp_path: Path) -> None:
         assert all_ok(check_podman(settings, V2))
 
 
-def test_the_podman_of_this_machine_is_fine(private_podman: PrivatePodman) -> None:
+def test_the_podman_of_this_machine_is_fine(private_podman: FaultyPodman) -> None:
     levels = {
         found.level for found in check_podman(NodeAgentSettings(podman_url=private_podman.url), read_cgroups())
     }
@@ -74,7 +74,7 @@ def test_the_podman_of_this_machine_is_fine(private_podman: PrivatePodman) -> No
     assert Level.WRONG not in levels
 
 
-def test_the_podman_of_this_machine_with_crun_where_cgroups_are_mixed(own_podman: PrivatePodman) -> None:
+def test_the_podman_of_this_machine_with_crun_where_cgroups_are_mixed(own_podman: FaultyPodman) -> None:
     """It would start no container, and say so only then."""
     require(read_cgroups().hybrid, "a machine that mixes cgroup v1 and v2")
     require(shutil.which("crun") is not None, "crun (apt-get install crun)")

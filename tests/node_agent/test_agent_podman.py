@@ -7,24 +7,23 @@ from pathlib import Path
 
 import pytest
 
-from components.node_agent.podman.private import PrivatePodman
 from components.node_agent.podman.rest import start_command
 from schemas.enums import Reason, SnapshotTrigger
 from schemas.metrics import ContainerMetrics, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot, UpdateReply
-from tests.fixtures.podman import Box, MakeBox
+from tests.fixtures.podman import Box, FaultyPodman, MakeBox
 from tests.node_agent.live import LiveAgent
 from tests.node_agent.updater import wait_for
 
 
 @pytest.fixture
-def live(private_podman: PrivatePodman, tmp_path: Path) -> Iterator[LiveAgent]:
+def live(private_podman: FaultyPodman, tmp_path: Path) -> Iterator[LiveAgent]:
     agent = LiveAgent(private_podman.url, tmp_path)
     yield agent
     agent.stop()
 
 
-def test_it_tells_what_the_node_is(live: LiveAgent, private_podman: PrivatePodman) -> None:
+def test_it_tells_what_the_node_is(live: LiveAgent, private_podman: FaultyPodman) -> None:
     info = live.wait(NodeInfo)
     assert info.podman_version == private_podman.command("version", "--format", "{{.Client.Version}}")
     assert info.total.cpu == (os.cpu_count() or 0) * 1000
@@ -33,7 +32,7 @@ def test_it_tells_what_the_node_is(live: LiveAgent, private_podman: PrivatePodma
 
 
 def test_a_container_is_seen_from_its_start_to_its_end(
-    live: LiveAgent, box: MakeBox, private_podman: PrivatePodman
+    live: LiveAgent, box: MakeBox, private_podman: FaultyPodman
 ) -> None:
     assert live.wait(NodeSnapshot).trigger is SnapshotTrigger.START
     container = box(
@@ -71,7 +70,7 @@ def test_a_container_whose_name_fits_no_topic_is_seen_and_scaled_by_its_id(live:
     assert container.quota_and_period[0] == 70_000
 
 
-def test_limits_lost_by_a_restart_are_seen(live: LiveAgent, box: MakeBox, private_podman: PrivatePodman) -> None:
+def test_limits_lost_by_a_restart_are_seen(live: LiveAgent, box: MakeBox, private_podman: FaultyPodman) -> None:
     """Podman before 5.1 reverts to what the container was created with."""
     container = box(cpus=0.5)
     assert live.update(workload_id=container.name, cpu_limit=1000).success
@@ -124,7 +123,7 @@ def test_many_updates_of_many_containers_at_once(live: LiveAgent, box: MakeBox) 
 class TestPodmanInTrouble:
     """Its service dies, hangs, or is not there at first."""
 
-    def test_it_starts_before_podman_does(self, own_podman: PrivatePodman, tmp_path: Path) -> None:
+    def test_it_starts_before_podman_does(self, own_podman: FaultyPodman, tmp_path: Path) -> None:
         own_podman.run("early", cpus=0.5)
         own_podman.stop_service()
         live = LiveAgent(own_podman.url, tmp_path)
@@ -140,7 +139,7 @@ class TestPodmanInTrouble:
         live.stop()
 
     def test_while_podman_hangs_others_are_read_and_the_container_is_busy_until_it_settled(
-        self, own_podman: PrivatePodman, tmp_path: Path
+        self, own_podman: FaultyPodman, tmp_path: Path
     ) -> None:
         container = Box(own_podman, "hung", own_podman.run("hung", cpus=0.5))
         own_podman.run("other", cpus=0.5)
@@ -160,7 +159,7 @@ class TestPodmanInTrouble:
         live.stop()
 
     def test_what_started_while_podman_was_away_is_seen_when_it_is_back(
-        self, own_podman: PrivatePodman, tmp_path: Path
+        self, own_podman: FaultyPodman, tmp_path: Path
     ) -> None:
         live = LiveAgent(own_podman.url, tmp_path)
         live.wait(NodeSnapshot)
@@ -171,7 +170,7 @@ class TestPodmanInTrouble:
         live.stop()
 
 
-def test_a_restarted_agent_has_a_larger_boot_id(private_podman: PrivatePodman, tmp_path: Path) -> None:
+def test_a_restarted_agent_has_a_larger_boot_id(private_podman: FaultyPodman, tmp_path: Path) -> None:
     boots = []
     for _ in range(2):
         live = LiveAgent(private_podman.url, tmp_path)

@@ -11,11 +11,10 @@ import pytest
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.podman.cgroups import Levels, Placement
 from components.node_agent.podman.kernel import Kernel, put_back
-from components.node_agent.podman.private import PrivatePodman
 from components.node_agent.update import Updated, UpdateOrder, UpdateProcedure
 from schemas.enums import Reason
 from schemas.limits import Limits
-from tests.fixtures.podman import Box, MakeBox
+from tests.fixtures.podman import Box, FaultyPodman, MakeBox
 from tests.fixtures.store import MemoryStore
 from tests.node_agent.newer import NewerPodman
 from tests.node_agent.test_cgroups import CONTAINER, ID
@@ -53,7 +52,7 @@ class TestRealPodman:
     """Here it can be made to hang."""
 
     def test_it_is_in_force_while_podman_hangs_and_taken_back_when_it_does_not_answer(
-        self, own_podman: PrivatePodman
+        self, own_podman: FaultyPodman
     ) -> None:
         box = Box(own_podman, "app", own_podman.run("app", cpus=0.5))
         update = Updater(own_podman.url, timeout_s=2.0)
@@ -70,7 +69,7 @@ class TestRealPodman:
         os.kill(own_podman.service_pid, signal.SIGCONT)
         wait_for(lambda: box.quota_and_period == (100_000, 100_000), "Podman carries it out late")
 
-    def test_it_is_taken_back_when_podman_is_not_there(self, own_podman: PrivatePodman) -> None:
+    def test_it_is_taken_back_when_podman_is_not_there(self, own_podman: FaultyPodman) -> None:
         box = Box(own_podman, "app", own_podman.run("app", cpus=0.5))
         update = Updater(own_podman.url)
         assert update(box, cpu_limit=600).success
@@ -78,7 +77,7 @@ class TestRealPodman:
         result = update(box, cpu_limit=1000)
         assert (result.reason, box.quota_and_period) == (Reason.RUNTIME_ERROR, (60_000, 100_000))
 
-    def test_what_falls_waits_for_podman(self, own_podman: PrivatePodman) -> None:
+    def test_what_falls_waits_for_podman(self, own_podman: FaultyPodman) -> None:
         box = Box(own_podman, "app", own_podman.run("app", cpus=0.5))
         update = Updater(own_podman.url, timeout_s=1.0)
         update.runtime._rest.version()

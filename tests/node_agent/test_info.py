@@ -30,8 +30,7 @@ def ask(info: Info, second: float) -> Call | None:
 
 def answer(call: Call | None, second: float) -> None:
     assert call is not None
-    done = call.run()
-    done.work.take(done.found, Instant(second, 0))
+    call.run().then(Instant(second, 0))
 
 
 def test_a_runtime_that_cannot_tell_is_asked_again_after_a_while(info: Info) -> None:

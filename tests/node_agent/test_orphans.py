@@ -16,11 +16,10 @@ from typing import Final
 import pytest
 
 from components.node_agent.podman.adapter import PodmanRuntime
-from components.node_agent.podman.private import PrivatePodman
 from components.node_agent.runtime import RuntimeTimeoutError
 from schemas.limits import Limits
 from tests.fixtures.oci import HeldRuntime
-from tests.fixtures.podman import Box
+from tests.fixtures.podman import Box, FaultyPodman
 from tests.node_agent.updater import wait_for
 
 BORN_US: Final = 50_000
@@ -31,7 +30,7 @@ LATE_S: Final = 0.2
 class Place:
     """A Podman, a container in it, and updates whose callers go away."""
 
-    def __init__(self, podman: PrivatePodman) -> None:
+    def __init__(self, podman: FaultyPodman) -> None:
         self.podman = podman
         self.oci = HeldRuntime(podman)
         self.box = Box(podman, "app", podman.run("app", cpus=BORN_US / 100_000))
@@ -77,7 +76,7 @@ def _state(pid: int) -> str:
 
 @pytest.fixture(scope="module")
 def place() -> Iterator[Place]:
-    with PrivatePodman(Path(tempfile.mkdtemp(prefix="ps-podman-"))) as podman:
+    with FaultyPodman(Path(tempfile.mkdtemp(prefix="ps-podman-"))) as podman:
         made = Place(podman)
         yield made
         made.runtime.close()

@@ -1,7 +1,7 @@
 """What a real Podman does with careless calls, and what it tells: why the agent asks and reads as it does."""
 
 from schemas.limits import Limits
-from tests.fixtures.podman import MakeBox
+from tests.fixtures.podman import FaultyPodman, MakeBox
 from tests.node_agent.updater import Updater
 
 MIB = 1024 * 1024
@@ -22,11 +22,13 @@ def test_podman_gives_more_cpu_than_the_machine_has(box: MakeBox, update: Update
     assert container.quota_and_period[0] == more * 100
 
 
-def test_what_podman_tells_of_limits_is_not_what_is_in_force(box: MakeBox, update: Updater) -> None:
+def test_what_podman_tells_of_limits_is_not_what_is_in_force(
+    box: MakeBox, update: Updater, private_podman: FaultyPodman
+) -> None:
     container = box(cpus=0.5, memory_mib=64)
     container.write_cpu(30_000)
     container.write_memory(48 * MIB)
-    host_config = container.podman.inspect(container.name)["HostConfig"]
+    host_config = private_podman.inspect(container.name)["HostConfig"]
     assert isinstance(host_config, dict)
     assert host_config["Memory"] == 64 * MIB
     limits = update.runtime.read(update.runtime.resolve(container.name)).limits

@@ -8,12 +8,11 @@ from typing import Any
 
 import pytest
 
-from components.node_agent.podman.private import PrivatePodman
 from components.node_agent.podman.rest import start_command
 from components.node_agent.runtime import NotRunningError, RuntimeRefusedError
 from schemas.enums import Reason
 from schemas.limits import Limits
-from tests.fixtures.podman import Box, MakeBox
+from tests.fixtures.podman import Box, FaultyPodman, MakeBox
 from tests.node_agent.pods import Pod
 from tests.node_agent.updater import Updater, wait_for
 
@@ -134,7 +133,7 @@ def test_what_stands_for_unlimited_is_lifted_in_the_kernel(box: MakeBox, update:
 
 
 def test_a_paused_container_is_changed_and_stays_paused(
-    box: MakeBox, update: Updater, private_podman: PrivatePodman
+    box: MakeBox, update: Updater, private_podman: FaultyPodman
 ) -> None:
     container = box(cpus=0.5, memory_mib=64)
     private_podman.command("pause", container.name)
@@ -291,7 +290,7 @@ def test_a_burst_above_the_new_quota_is_lowered_first(box: MakeBox, update: Upda
     assert burst.read_text().strip() == "50000"
 
 
-def test_a_burst_is_as_it_was_when_podman_cannot_be_reached(own_podman: PrivatePodman) -> None:
+def test_a_burst_is_as_it_was_when_podman_cannot_be_reached(own_podman: FaultyPodman) -> None:
     update = Updater(own_podman.url)
     container = Box(own_podman, "c", own_podman.run("c", cpus=1))
     assert update(container, cpu_limit=900).success
@@ -306,7 +305,7 @@ def test_a_burst_is_as_it_was_when_podman_cannot_be_reached(own_podman: PrivateP
 class TestServiceInTrouble:
     """Podman's service hangs, dies, or is not there."""
 
-    def test_a_service_that_is_not_there_is_named_and_nothing_is_pending(self, own_podman: PrivatePodman) -> None:
+    def test_a_service_that_is_not_there_is_named_and_nothing_is_pending(self, own_podman: FaultyPodman) -> None:
         update = Updater(own_podman.url)
         container = Box(own_podman, "c", own_podman.run("c", cpus=0.5))
         assert update(container, cpu_limit=600).success
@@ -322,7 +321,7 @@ class TestServiceInTrouble:
         update.runtime.close()
 
     def test_a_service_that_hangs_leaves_the_outcome_open_and_it_may_come_late(
-        self, own_podman: PrivatePodman
+        self, own_podman: FaultyPodman
     ) -> None:
         update = Updater(own_podman.url, timeout_s=0.5)
         container = Box(own_podman, "c", own_podman.run("c", cpus=0.5))
@@ -336,7 +335,7 @@ class TestServiceInTrouble:
         wait_for(lambda: container.quota_and_period == (100_000, 100_000), "the late update comes into force")
         update.runtime.close()
 
-    def test_a_service_that_dies_in_the_call_leaves_the_outcome_open(self, own_podman: PrivatePodman) -> None:
+    def test_a_service_that_dies_in_the_call_leaves_the_outcome_open(self, own_podman: FaultyPodman) -> None:
         update = Updater(own_podman.url)
         container = Box(own_podman, "c", own_podman.run("c", cpus=0.5))
         assert update(container, cpu_limit=600).success

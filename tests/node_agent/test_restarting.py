@@ -11,12 +11,11 @@ import pytest
 
 from components.node_agent.podman.catalog import from_inspect
 from components.node_agent.podman.cgroups import Levels
-from components.node_agent.podman.private import PrivatePodman
 from components.node_agent.runtime import Container, Enforced, NotRunningError
 from schemas.enums import Reason
 from schemas.limits import Limits
 from schemas.node import ContainerReport
-from tests.fixtures.podman import Box
+from tests.fixtures.podman import Box, FaultyPodman
 from tests.node_agent.driver import Driver
 from tests.node_agent.live import LiveAgent
 from tests.node_agent.test_cgroups import CONTAINER, ID, PID, V2_ALL, V2_FREE, crun_with_systemd, unified
@@ -228,7 +227,7 @@ OPTIONS = ("--restart", "always", "--memory-swap", "24m", "--shm-size", "200m")
 
 
 @pytest.fixture
-def loop(own_podman: PrivatePodman) -> Box:
+def loop(own_podman: FaultyPodman) -> Box:
     script = "dd if=/dev/zero of=/dev/shm/x bs=60M count=2 && sleep 1000000"
     box = Box(own_podman, "loop", own_podman.run("loop", "sh", "-c", script, memory_mib=24, options=OPTIONS))
     wait_for(lambda: int(str(own_podman.inspect("loop")["RestartCount"])) > 1, "it was started again", 30.0)
@@ -244,7 +243,7 @@ def _lives(box: Box) -> bool:
 class TestPodman:
     """A real one, in a crash loop for want of memory."""
 
-    def test_it_gets_its_memory_at_a_start_and_lives(self, loop: Box, own_podman: PrivatePodman) -> None:
+    def test_it_gets_its_memory_at_a_start_and_lives(self, loop: Box, own_podman: FaultyPodman) -> None:
         update = Updater(own_podman.url)
         tries = (update("loop", memory_limit=256) for _ in range(4))  # as an action does, on a busy machine
         result = next(filter(lambda tried: tried.success, tries), None)
@@ -255,7 +254,7 @@ class TestPodman:
         assert loop.memory == 256 * 1024 * 1024, "the OCI runtime knows of it, too"
 
     def test_the_agent_tells_that_it_restarts_and_never_that_it_has_no_cgroup(
-        self, loop: Box, own_podman: PrivatePodman, tmp_path: Path
+        self, loop: Box, own_podman: FaultyPodman, tmp_path: Path
     ) -> None:
         live = LiveAgent(own_podman.url, tmp_path)
         live.wait_for_report("loop", lambda report: report.restarting is True and report.running)
@@ -272,13 +271,13 @@ class TestPodman:
         live.stop()
 
 
-def test_a_container_without_a_restart_policy_is_stopped_when_it_ends(own_podman: PrivatePodman) -> None:
+def test_a_container_without_a_restart_policy_is_stopped_when_it_ends(own_podman: FaultyPodman) -> None:
     own_podman.run("once", "true")
     result = Updater(own_podman.url)("once", memory_limit=256)
     assert result.reason is Reason.NOT_RUNNING
 
 
-def test_a_first_death_that_podman_has_not_noticed_is_no_stop(own_podman: PrivatePodman) -> None:
+def test_a_first_death_that_podman_has_not_noticed_is_no_stop(own_podman: FaultyPodman) -> None:
     box = Box(own_podman, "first", own_podman.run("first", memory_mib=24, options=OPTIONS))
     process = psutil.Process(box.pid)
     conmon = psutil.Process(process.ppid())  # it tells Podman of the end

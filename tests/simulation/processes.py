@@ -138,7 +138,7 @@ class Process:
 
     def strikes(self, item: object) -> bool:
         """Whether this item is the one to be killed after."""
-        kind = item.work.name if isinstance(item, Done) else type(item).__name__
+        kind = item.name if isinstance(item, Done) else type(item).__name__
         if self.kill_on is None or (item if isinstance(item, str) else kind) != self.kill_on:
             return False
         self.kill_on = None

@@ -12,7 +12,7 @@ from types import ModuleType, SimpleNamespace
 from typing import Final
 
 from components.common.shell import dispatch, outbox, status
-from components.node_agent import closer, meters
+from components.node_agent import meters, sampling
 from components.resource_manager import drift
 from schemas.enums import SyncState
 from schemas.limits import Limits, mismatches
@@ -84,7 +84,7 @@ def _prepare() -> None:
     _replace(drift, AGAIN_WITHIN_S=CONTEST_S[0], QUIET_S=CONTEST_S[1])
     _replace(meters, REMEMBERED_S=LENT_AFTER_S)
     # Nothing here falls short between two usual looks.
-    _replace(closer, REMEMBERED_S=LENT_AFTER_S, LOOK_S=1.0, USUAL_MAX_S=0.0)
+    _replace(sampling, REMEMBERED_S=LENT_AFTER_S, LOOK_S=1.0, USUAL_MAX_S=0.0)
 
 
 def _replace(module: ModuleType, **names: object) -> None:

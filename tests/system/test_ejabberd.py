@@ -12,11 +12,10 @@ import pytest
 
 from broker.access import COMPONENTS
 from components.common.broker_settings import BrokerSettings
-from components.node_agent.podman.private import PrivatePodman
 from components.tools.cli.doctor.broker import check_cluster
 from components.tools.cli.doctor.checks import Level
 from tests.fixtures.ejabberd import Ejabberd, Locked, locked_ejabberd
-from tests.fixtures.podman import Box
+from tests.fixtures.podman import Box, FaultyPodman
 from tests.security.secured import until
 from tests.system.fleet import NODE, Fleet
 from tests.system.foreign import ForeignClient
@@ -45,7 +44,7 @@ def client_at(locked: Locked, member: Ejabberd, identity: str = PERSON) -> Forei
 @contextmanager
 def place_on(locked: Locked) -> Iterator[Place]:
     """The control plane prefers the first member, which is the one to be killed. The agent prefers the last."""
-    with tempfile.TemporaryDirectory(prefix="ps-ej-") as name, PrivatePodman(Path(name) / "p") as podman:
+    with tempfile.TemporaryDirectory(prefix="ps-ej-") as name, FaultyPodman(Path(name) / "p") as podman:
         container = Box(podman, "victim", podman.run("victim", cpus=0.2, memory_mib=64))
         agent, sections = {"podman_url": podman.url, **AGENT}, {**SECTIONS, "broker": locked.login}
         fleet = Fleet(Path(name), locked.urls, agent, sections, agent_url=locked.urls[::-1])

@@ -13,10 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from components.node_agent.podman.private import PrivatePodman
 from tests.fixtures.broker import RunningBroker, running_broker
 from tests.fixtures.ejabberd import Ejabberd
-from tests.fixtures.podman import Box
+from tests.fixtures.podman import Box, FaultyPodman
 from tests.system.checker import Checker
 from tests.system.fleet import COMPONENTS, NODE, Fleet
 from tests.system.foreign import Body, ForeignClient
@@ -51,7 +50,7 @@ class Place:
 
     fleet: Fleet
     broker: RunningBroker | Ejabberd
-    podman: PrivatePodman
+    podman: FaultyPodman
     client: ForeignClient
     container: Box
     generations: list[int] = field(default_factory=list)
@@ -95,7 +94,7 @@ class Place:
 @pytest.fixture(scope="module")
 def place() -> Iterator[Place]:
     folder = Path(tempfile.mkdtemp(prefix="ps-kill-"))
-    with running_broker() as broker, PrivatePodman(folder / "p") as podman:
+    with running_broker() as broker, FaultyPodman(folder / "p") as podman:
         container = Box(podman, "victim", podman.run("victim", cpus=0.2, memory_mib=64))
         agent = {"podman_url": podman.url, **AGENT}
         url = f"mqtt://{broker.host}:{broker.port}"

@@ -16,9 +16,8 @@ from pathlib import Path
 import pytest
 
 from broker.configuration import MosquittoConfiguration
-from components.node_agent.podman.private import PrivatePodman
 from tests.fixtures.broker import RunningBroker, free_port, running_broker
-from tests.fixtures.podman import Box
+from tests.fixtures.podman import Box, FaultyPodman
 from tests.requirements import require
 from tests.system.checker import Checker
 from tests.system.fleet import COMPONENTS, NODE, Fleet
@@ -43,7 +42,7 @@ class Place:
 
     fleet: Fleet
     broker: RunningBroker
-    podman: PrivatePodman
+    podman: FaultyPodman
     client: ForeignClient
     container: Box
 
@@ -86,7 +85,7 @@ def place(
         "action_controller": {"retry_interval_s": 0.5, "deadline_ms": 2000},
         "resource_manager": {"lease_s": 10},
     }
-    with PrivatePodman(folder / "p") as podman:
+    with FaultyPodman(folder / "p") as podman:
         container = Box(podman, "victim", podman.run("victim", cpus=0.2, memory_mib=64))
         agent = {"podman_url": podman.url, "sync_interval_s": 2, "settle_s": 2, "call_timeout_s": 2}
         url = f"mqtt://{host}:{broker.port}"

@@ -16,10 +16,9 @@ from pathlib import Path
 
 import pytest
 
-from components.node_agent.podman.private import PrivatePodman
 from tests.fixtures.broker import RunningBroker, free_port, running_broker
 from tests.fixtures.oci import HeldRuntime
-from tests.fixtures.podman import Box
+from tests.fixtures.podman import Box, FaultyPodman
 from tests.fixtures.up import toml
 from tests.system.checker import Checker
 from tests.system.foreign import ForeignClient
@@ -40,7 +39,7 @@ class Place:
 
     folder: Path
     broker: RunningBroker
-    podman: PrivatePodman
+    podman: FaultyPodman
     oci: HeldRuntime
     box: Box
     rng: random.Random
@@ -133,7 +132,7 @@ class Place:
 @pytest.fixture
 def place() -> Iterator[Place]:
     folder = Path(tempfile.mkdtemp(prefix="ps-rec-"))
-    with running_broker() as broker, PrivatePodman(folder / "p") as podman:
+    with running_broker() as broker, FaultyPodman(folder / "p") as podman:
         oci = HeldRuntime(podman)
         box = Box(podman, "victim", podman.run("victim", cpus=0.2, memory_mib=64))
         with Checker(broker.port):

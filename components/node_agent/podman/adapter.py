@@ -1,4 +1,4 @@
-"""Podman as a container runtime: changes go through its REST API, a higher CPU limit to the kernel first."""
+"""Podman as a container runtime. Changes go through its REST API. A higher CPU limit goes to the kernel first."""
 
 import logging
 import platform
@@ -7,9 +7,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
-from urllib.parse import quote
 
-from components.node_agent.podman.catalog import Catalog, from_inspect, from_list
+from components.node_agent.podman.catalog import Catalog
 from components.node_agent.podman.deaths import OomDeaths
 from components.node_agent.podman.events import EventWatcher
 from components.node_agent.podman.kernel import Kernel, no_file, put_back
@@ -37,10 +36,6 @@ _log = logging.getLogger(__name__)
 FIRST_WITH_UPDATE: Final = (4, 3)
 FIRST_THAT_STORES: Final = (5, 1)
 FIRST_THAT_MERGES: Final = (5, 4)
-CLOSE_LOOKS_MAX: Final = 200
-"""The most containers inspected for their exact start in one listing. Other starts are known to the second."""
-ASK_AGAIN_S: Final = 5.0
-"""After Podman failed to list its containers, the cached list is used for this long where possible."""
 START_LOOK_S: Final = 0.01
 """How often to check whether a restarting container has started; it may crash some milliseconds later."""
 LIVES_S: Final = 0.3
@@ -59,9 +54,8 @@ class PodmanRuntime(ContainerRuntime):
         self.origin = self._orphans.origin
         self._kernel = Kernel(root)
         self._deaths = OomDeaths(self._kernel.oom_kills)
-        self._catalog = Catalog()
+        self._catalog = Catalog(self._rest)
         self._watcher: EventWatcher | None = None
-        self._ask_again_at = 0.0
 
     def watch(self, tell: Callable[[Notice], None]) -> None:
         """Subscribe to Podman's events."""
@@ -128,9 +122,9 @@ class PodmanRuntime(ContainerRuntime):
     def _store_again(
         self, container: Container, changes: Limits, own: OwnValues, shown: Limits, cause: RuntimeRefusedError
     ) -> None:
-        """Post the old values of what did not come into force, or the next start would bring the new ones.
+        """Send the old values of the refused limits. Otherwise the next start would apply the new ones.
 
-        Where that fails, too, raises RuntimeTimeoutError when its outcome is unknown, else RuntimeRefusedError.
+        If that fails too, raises RuntimeTimeoutError for an unknown outcome, else RuntimeRefusedError.
         """
         try:
             lost = changes.only(set(mismatches(changes, self._kernel.read(container).limits)))
@@ -160,7 +154,7 @@ class PodmanRuntime(ContainerRuntime):
         """Poll until the container runs. During a start, Podman answers as soon as the start is done."""
         give_up = time.monotonic() + within_s
         while True:
-            seen = self._inspect(container.id)
+            seen = self._catalog.inspect(container.id)
             if seen.alive:
                 return replace(seen, state=container.state)
             if not seen.restarting:
@@ -180,7 +174,7 @@ class PodmanRuntime(ContainerRuntime):
         return True
 
     def has_ended(self, container_id: str) -> bool:
-        """Ask the kernel. That needs Podman's /proc, recognized by any container's first process in it."""
+        """Ask the kernel. This needs Podman's /proc: it must show the first process of some container."""
         return any(map(self._kernel.cgroups.alive, self._catalog.all())) and self._orphans.ended(container_id)
 
     # What there is.
@@ -204,47 +198,15 @@ class PodmanRuntime(ContainerRuntime):
         return self._kernel.host()
 
     def containers(self, *, fresh: bool) -> Sequence[Container]:
-        """All containers. Unless `fresh`, from the cache if no event reported a change or Podman is down."""
-        known = [] if fresh else self._catalog.all()
-        if not fresh and (self._catalog.complete or (known and time.monotonic() < self._ask_again_at)):
-            return known
-        changes = self._catalog.changes
-        try:
-            rows = self._rest.get("/containers/json", all="true")
-        except ContainerRuntimeError:
-            self._ask_again_at = time.monotonic() + ASK_AGAIN_S
-            if known:
-                return known
-            raise
-        listed = [from_list(row) for row in rows]
-        containers = self._with_exact_starts([container for container in listed if container.name])
-        self._catalog.replace(containers, changes)
-        return containers
-
-    def _with_exact_starts(self, containers: list[Container]) -> list[Container]:
-        """A restart within one second of the last would go unnoticed if starts were known to the second only."""
-        looks = CLOSE_LOOKS_MAX
-        exact = []
-        for container in containers:
-            known = self._catalog.precise_start(container)
-            if (known is None and container.alive and looks > 0) or container.restarting:
-                looks -= 1
-                try:
-                    known = self._inspect(container.id)
-                except UnknownContainerError:
-                    continue  # removed meanwhile
-                except ContainerRuntimeError as error:
-                    _log.warning("cannot look closely at %s: %s", container.name, error)
-                    looks = 0
-            exact.append(known or container)
-        return exact
+        """All containers, stopped ones too."""
+        return self._catalog.listed(fresh=fresh)
 
     def resolve(self, workload: str) -> Container:
-        """The container of this exact name, else full id; Podman is asked unless it was seen, and still runs."""
+        """The container with this exact name, else full id. Podman is not asked if it is known and runs."""
         known = self._catalog.find(workload)
         if known is not None and self._kernel.cgroups.alive(known):
             return known
-        found = self._inspect(workload) if workload.strip(".") else None  # "." would be another address
+        found = self._catalog.inspect(workload) if workload.strip(".") else None  # "." would be another address
         # Podman also takes the beginning of an id.
         if found is None or workload not in (found.name, found.id):
             raise UnknownContainerError(f"no container is named {workload} or has it as its full id")
@@ -252,11 +214,6 @@ class PodmanRuntime(ContainerRuntime):
             named = (other for other in self.containers(fresh=True) if other.name == workload)
             return next(named, found)
         return found
-
-    def _inspect(self, workload: str) -> Container:
-        container = from_inspect(self._rest.get(f"/containers/{quote(workload, safe='')}/json"))
-        self._catalog.put(container)
-        return container
 
     def read(self, container: Container) -> Enforced:
         """What the kernel enforces on the container."""

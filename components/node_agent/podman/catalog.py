@@ -1,16 +1,33 @@
 """Which containers there are, as Podman last reported, so that hot paths need not ask again."""
 
+import logging
 import threading
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any, Final
+from urllib.parse import quote
 
 from pydantic import ValidationError
 
 from components.node_agent.podman.kinds import CGROUP_KINDS
-from components.node_agent.runtime import Container, ContainerState, workload_name
+from components.node_agent.podman.rest import PodmanRest
+from components.node_agent.runtime import (
+    Container,
+    ContainerRuntimeError,
+    ContainerState,
+    UnknownContainerError,
+    workload_name,
+)
 from schemas.limits import Limits
+
+_log = logging.getLogger(__name__)
+
+CLOSE_LOOKS_MAX: Final = 200
+"""The most containers inspected for their exact start in one listing. Other starts are known to the second."""
+ASK_AGAIN_S: Final = 5.0
+"""After Podman failed to list its containers, the cached list is used for this long where possible."""
 
 _STATES: Final = {
     "running": ContainerState.RUNNING,
@@ -83,7 +100,7 @@ def _restarts(body: Mapping[str, Any], *, failed: bool) -> bool:
 
 
 def epoch_ms(text: str) -> int:
-    """Milliseconds of a time as Go writes it; 0 for its zero time, the year 1, and for what is no time."""
+    """Epoch milliseconds of a time as Go writes it. 0 for Go's zero time (the year 1), and for invalid text."""
     try:
         moment = datetime.fromisoformat(text)
     except ValueError:
@@ -94,10 +111,12 @@ def epoch_ms(text: str) -> int:
 
 
 class Catalog:
-    """The containers last seen. Thread-safe."""
+    """Asks Podman for its containers, and remembers them. Thread-safe."""
 
-    def __init__(self) -> None:
-        self.changes = 0
+    def __init__(self, rest: PodmanRest) -> None:
+        self._rest = rest
+        self._ask_again_at = 0.0
+        self._changes = 0
         """Grows whenever something happened to a container."""
         self._containers: dict[str, Container] = {}
         """By id."""
@@ -121,24 +140,57 @@ class Catalog:
         named = (container for container in self.all() if container.name == workload)
         return next(named, self._containers.get(workload))
 
-    def replace(self, containers: Sequence[Container], changes: int) -> None:
-        """Store a complete list. `changes` is the change count at the time the list was requested."""
+    def listed(self, *, fresh: bool) -> Sequence[Container]:
+        """All containers. Unless `fresh`, from the cache if no event reported a change or Podman is down."""
+        known = [] if fresh else self.all()
+        if not fresh and (self.complete or (known and time.monotonic() < self._ask_again_at)):
+            return known
+        changes = self._changes
+        try:
+            rows = self._rest.get("/containers/json", all="true")
+        except ContainerRuntimeError:
+            self._ask_again_at = time.monotonic() + ASK_AGAIN_S
+            if known:
+                return known
+            raise
+        containers = self._with_exact_starts([container for container in map(from_list, rows) if container.name])
         with self._lock:
             self._containers = {container.id: container for container in containers}
             self._starts = {key: run for key, run in self._starts.items() if key in self._containers}
-            self._complete = changes == self.changes
+            self._complete = changes == self._changes
+        return containers
 
-    def put(self, container: Container) -> None:
-        """Store an inspected container, and drop any other container with the same name."""
+    def _with_exact_starts(self, containers: list[Container]) -> list[Container]:
+        """A restart within one second of the last would go unnoticed if starts were known to the second only."""
+        looks = CLOSE_LOOKS_MAX
+        exact = []
+        for container in containers:
+            known = self._precise_start(container)
+            if (known is None and container.alive and looks > 0) or container.restarting:
+                looks -= 1
+                try:
+                    known = self.inspect(container.id)
+                except UnknownContainerError:
+                    continue  # removed meanwhile
+                except ContainerRuntimeError as error:
+                    _log.warning("cannot inspect %s: %s", container.name, error)
+                    looks = 0
+            exact.append(known or container)
+        return exact
+
+    def inspect(self, workload: str) -> Container:
+        """Ask Podman for one container. It replaces any other container with the same name."""
+        container = from_inspect(self._rest.get(f"/containers/{quote(workload, safe='')}/json"))
         with self._lock:
             others = {key: one for key, one in self._containers.items() if one.name != container.name}
             self._containers = others | {container.id: container}
             self._starts[container.id] = container
+        return container
 
     def changed(self, container_id: str) -> None:
         """Something happened to a container: its cached data is no longer valid."""
         with self._lock:
-            self.changes += 1
+            self._changes += 1
             self._complete = False
             self._containers.pop(container_id, None)
 
@@ -146,10 +198,10 @@ class Catalog:
         """A stream of events begins or ends; what happened in between may have been missed."""
         with self._lock:
             self._watchers += 1 if begins else -1
-            self.changes += 1
+            self._changes += 1
             self._complete = False
 
-    def precise_start(self, container: Container) -> Container | None:
+    def _precise_start(self, container: Container) -> Container | None:
         """The same container with its start to the millisecond, if it was not started again since; else None."""
         known = self._starts.get(container.id)
         if known is None or container.pid not in (0, known.pid):
@@ -157,8 +209,5 @@ class Catalog:
         if known.started_at // 1000 != container.started_at // 1000:
             return None
         return replace(
-            container,
-            started_at=known.started_at,
-            created_with=known.created_with,
-            restarts=known.restarts,
+            container, started_at=known.started_at, created_with=known.created_with, restarts=known.restarts
         )

@@ -1,20 +1,17 @@
-"""A Podman of our own: own storage, own socket, containers without network; the machine's is not touched.
+"""A private Podman for the demo, with its own storage and socket. The machine's Podman is not touched.
 
-For demonstrations and tests, as root. Works on small and nested machines too: cgroup v1/v2 hybrids (where crun
-cannot create containers, but runc can), no CAP_SYS_RESOURCE, no registry within reach.
+It needs root. It also works on small and nested machines: without a registry, without CAP_SYS_RESOURCE, and on
+hybrids of cgroup v1 and v2, where crun cannot create containers but runc can.
 """
 
-import json
 import os
 import shutil
-import signal
 import subprocess
 import tarfile
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from types import TracebackType
 from typing import Final, Self
 
 import psutil
@@ -59,7 +56,7 @@ class PrivatePodman:
     """A Podman with its service running, and an image to run. Ends with its containers and files."""
 
     def __init__(self, directory: Path) -> None:
-        """`directory` is made if need be, and removed at the end. Its path must be short, for a socket's sake."""
+        """`directory` is created if needed, and removed at the end. Its path must be short: it holds a socket."""
         self.directory = directory
         self.socket = directory / "api.sock"
         self.url = f"unix://{self.socket}"
@@ -79,10 +76,8 @@ class PrivatePodman:
             raise
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        """Remove all."""
+    def __exit__(self, *_: object) -> None:
+        """Remove everything."""
         self.close()
 
     def _lay_out(self) -> None:
@@ -140,13 +135,8 @@ class PrivatePodman:
                 raise PrivatePodmanError(f"podman system service did not start: {self.service_log()[-2000:]}")
             time.sleep(0.02)
 
-    @property
-    def service_pid(self) -> int:
-        """Process id of the REST service; 0 when it does not run."""
-        return 0 if self._service is None else self._service.pid
-
     def service_log(self) -> str:
-        """What the service, and the OCI runtimes it ran, complained of."""
+        """The error output of the service and of the OCI runtimes that it ran."""
         path = self.directory / "service.log"
         return path.read_text(encoding="utf-8", errors="replace") if path.exists() else ""
 
@@ -155,18 +145,10 @@ class PrivatePodman:
         service, self._service = self._service, None
         if service is None or service.poll() is not None:
             return
-        service.send_signal(signal.SIGCONT)  # in case a test froze it
         service.terminate()
         try:
             service.wait(5)
         except subprocess.TimeoutExpired:
-            service.kill()
-            service.wait(5)
-
-    def kill_service(self) -> None:
-        """End the REST service at once, whatever it is doing; containers live on."""
-        service, self._service = self._service, None
-        if service is not None:
             service.kill()
             service.wait(5)
 
@@ -185,10 +167,9 @@ class PrivatePodman:
         *command: str,
         cpus: float | None = None,
         memory_mib: int | None = None,
-        labels: Mapping[str, str] | None = None,
         options: Sequence[str] = (),
     ) -> str:
-        """Start a container without network; its full id. `command` is busybox's, `sleep` for ever by default."""
+        """Start a container without network, and return its full id. busybox runs `command`, or sleeps."""
         arguments = ["run", "--detach", "--name", name, *options]
         if not any(option.startswith(("--network", "--pod")) for option in options):
             arguments += ["--network", "none"]
@@ -196,14 +177,7 @@ class PrivatePodman:
             arguments += ["--cpus", str(cpus)]
         if memory_mib is not None:
             arguments += ["--memory", f"{memory_mib}m"]
-        for key, value in (labels or {}).items():
-            arguments += ["--label", f"{key}={value}"]
         return self.command(*arguments, IMAGE, "/bin/busybox", *(command or ("sleep", "1000000")))
-
-    def inspect(self, name: str) -> dict[str, object]:
-        """What Podman says of a container."""
-        found: list[dict[str, object]] = json.loads(self.command("inspect", "--type", "container", name))
-        return found[0]
 
     def close(self) -> None:
         """Remove containers, end the service, unmount and delete everything. May be called twice."""

@@ -1,23 +1,25 @@
-"""Fast sampling of some containers, between the cheap regular observations of all containers each second.
+"""The periodic metrics: a regular sample of all containers each second, and fast samples of some in between.
 
 A container at its limit is sampled ten times a second for a while. A glance finds such containers: it reads how
 often the kernel throttled each one, and how quickly its memory fills. For containers that may lend room, the peak
 CPU usage is measured too.
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import chain
 from typing import Final
 
 from components.common.component import Instant, Output
+from components.common.settings import NodeAgentSettings
 from components.node_agent.meters import REMEMBERED_S, Highest
-from components.node_agent.observe import FailedObservation, Observation, Observer
+from components.node_agent.observe import Observation, Observer
 from components.node_agent.reporter import Reporter
-from components.node_agent.runtime import Container, ContainerRuntime, Glance
-from components.node_agent.work import Poller
+from components.node_agent.runtime import Container, ContainerRuntimeError, Glance
+from components.node_agent.work import Poller, Take, next_period
 from schemas.limits import ROOMS, Limits
-from schemas.metrics import ContainerMetrics, ContainerUse
+from schemas.metrics import ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.units import BYTES_PER_MIB
 
 GLANCE_S: Final = 0.2
@@ -64,52 +66,62 @@ class _Sampled:
     hurt_at: float
 
 
-class Closer:
-    """Decides which containers are sampled fast, and when."""
+class Sampler:
+    """Decides which containers are sampled, and when. A period is skipped while the last read is running."""
 
     def __init__(
-        self, node: str, runtime: ContainerRuntime, observer: Observer, reporter: Reporter, usual_s: float
+        self,
+        settings: NodeAgentSettings,
+        observer: Observer,
+        reporter: Reporter,
+        node_use: Callable[[str], NodeMetrics],
+        seen: Take[Observation],
     ) -> None:
-        self._node = node
-        self._runtime = runtime
+        """`seen` receives each regular observation."""
+        self._node, self._interval_s = settings.node, settings.metrics_interval_s
         self._observer = observer
         self._reporter = reporter
-        self._wanted = LOOK_S < usual_s <= USUAL_MAX_S
+        self._node_use = node_use
+        self._seen = seen
         self._there: dict[str, Container] = {}
         self._limited: tuple[Container, ...] = ()
         """The containers that may reach a limit before the next regular observation."""
         self._glances: Mapping[str, Glance] = {}
         self._memory: dict[str, _Memory] = {}
-        self._closer: dict[str, _Sampled] = {}
+        self._fast: dict[str, _Sampled] = {}
         self._rests: dict[str, float] = {}
         """When fast sampling may resume for containers that had it for LONGEST_S, by id."""
         self._glance_at = self._look_at = 0.0
-        self._poller = Poller("closer look")
+        self._regular, self._between = Poller("metrics"), Poller("closer look")
 
     def tick(self, now: Instant) -> list[Output]:
-        """Begin what is due: a sample of containers near a limit, or a glance at all that may get there."""
-        at = now.monotonic
-        if not self._wanted or self._poller.busy or not (self._closer or self._limited):
-            return []
-        look, glance = bool(self._closer) and at >= self._look_at, at >= self._glance_at
-        if not look and not glance:
-            return []
-        self._look_at = max(self._look_at + LOOK_S, at + LOOK_S / 2) if look else self._look_at
-        self._glance_at = at + GLANCE_S if glance else self._glance_at
-        closer = tuple(one.container for one in self._closer.values()) if look else ()
-        read = partial(self._look, closer, self._limited if glance else (), self._memory.keys())
-        return self._poller.poll(read, self._read)
+        """Begin what is due."""
+        return [*self._begin_regular(now), *self._begin_between(now)]
 
-    def _look(
-        self, closer: tuple[Container, ...], glanced: tuple[Container, ...], fills: Collection[str]
-    ) -> tuple[Observation | None, Mapping[str, Glance]]:
-        """Sample the `closer` containers and glance at the others. Glances are returned by id. Blocks."""
-        glances = {one.id: self._runtime.glance(one, memory=one.id in fills) for one in glanced}
-        return self._observer.some(closer) if closer else None, glances
+    # The regular sample.
 
-    def seen(self, observation: Observation, uses: Iterable[ContainerUse], now: Instant) -> None:
-        """Learn from a regular observation which containers exist, and which are near a limit."""
-        read = [(sample.container, sample.reading) for sample in observation.samples if sample.reading is not None]
+    def _begin_regular(self, now: Instant) -> list[Output]:
+        def read() -> tuple[NodeMetrics, Observation | None, Mapping[str, int]]:
+            try:
+                seen = self._observer.all(fresh=False)
+            except ContainerRuntimeError:  # the node's own metrics are still published
+                seen = None
+            return self._node_use(self._node), seen, self._observer.runtime.oom_deaths()
+
+        if not self._regular.due(now):
+            return []
+        self._regular.due_at = next_period(self._regular.due_at, now, self._interval_s)
+        return self._regular.poll(read, lambda found, now: self._publish_all(*found, now))
+
+    def _publish_all(
+        self, node: NodeMetrics, seen: Observation | None, oom_deaths: Mapping[str, int], now: Instant
+    ) -> list[Output]:
+        """Publish the metrics, and learn which containers exist and which are near a limit."""
+        if seen is None:
+            return [node]
+        still = self._reporter.still_running(seen)
+        batches = self._reporter.uses(still, now.epoch_ms, oom_deaths)
+        read = [(sample.container, sample.reading) for sample in still.samples if sample.reading is not None]
         self._memory = {
             one.id: _Memory(kernel.memory_bytes, limit)
             for one, kernel in read
@@ -118,48 +130,69 @@ class Closer:
         self._limited = tuple(one for one, kernel in read if kernel.limits.cpu_limit or one.id in self._memory)
         self._there = {container.id: container for container, _ in read}
         self._rests = {key: until for key, until in self._rests.items() if until > now.monotonic}
-        self._heed(uses, now.monotonic)
+        self._heed(chain.from_iterable(batches), now.monotonic)
+        metrics = [ContainerMetrics(node=self._node, containers=batch) for batch in batches]
+        return [node, *metrics, *self._seen(seen, now)]
 
-    def _read(self, found: tuple[Observation | None, Mapping[str, Glance]], now: Instant) -> list[Output]:
-        """Turn the result of fast sampling into metrics of those containers alone."""
-        seen, glances = found
+    # Between two regular samples.
+
+    def _begin_between(self, now: Instant) -> list[Output]:
+        """Begin a sample of the containers near a limit, or a glance at all that may get there, or both."""
+        if not (LOOK_S < self._interval_s <= USUAL_MAX_S and (self._fast or self._limited)):
+            return []
+        look, glance = bool(self._fast) and now.monotonic >= self._look_at, now.monotonic >= self._glance_at
+        if not self._between.due(now) or not (look or glance):
+            return []
+        self._look_at = next_period(self._look_at, now, LOOK_S) if look else self._look_at
+        self._glance_at = now.monotonic + GLANCE_S if glance else self._glance_at
+        fast = tuple(one.container for one in self._fast.values()) if look else ()
+        glanced, fills = self._limited if glance else (), self._memory.keys()
+
+        def read() -> tuple[Observation | None, Mapping[str, Glance]]:
+            glances = {one.id: self._observer.runtime.glance(one, memory=one.id in fills) for one in glanced}
+            return self._observer.some(fast) if fast else None, glances
+
+        return self._between.poll(read, lambda found, now: self._publish_some(*found, now))
+
+    def _publish_some(self, seen: Observation | None, glances: Mapping[str, Glance], now: Instant) -> list[Output]:
+        """Publish the fast samples, and decide which containers are sampled fast from now on."""
         at, said = now.monotonic, list[Output]()
         if seen is not None:
-            for batch in self._reporter.uses(self._reporter.still_running(seen), now.epoch_ms):
+            for batch in self._reporter.uses(self._reporter.still_running(seen), now.epoch_ms, {}):
                 self._heed(batch, at)
                 said += [ContainerMetrics(node=self._node, containers=batch)] if batch else []
         for key, glance in glances.items():
             before, memory = self._glances.get(key, glance), self._memory.get(key)
             fills = memory is not None and memory.fills(before.memory_bytes, glance.memory_bytes)
             if (glance.throttled > before.throttled or fills) and key in self._there:
-                self._begin(self._there[key], Limits(), at)
+                self._enter(self._there[key], Limits(), at)
         self._glances = glances or self._glances
         self._leave(at)
         return said
 
     def _heed(self, uses: Iterable[ContainerUse], at: float) -> None:
         for use in uses:
-            sampled = self._closer.get(use.runtime_id)
+            sampled = self._fast.get(use.runtime_id)
             if sampled is not None and sampled.limits != use.limits:
                 sampled.limits, sampled.until = use.limits, at + LONGEST_S
             if hurts(use) and use.runtime_id in self._there:
                 if sampled is not None:
                     sampled.hurt_at = at
                 else:
-                    self._begin(self._there[use.runtime_id], use.limits, at)
+                    self._enter(self._there[use.runtime_id], use.limits, at)
 
-    def _begin(self, container: Container, limits: Limits, at: float) -> None:
-        free = len(self._closer) < AT_ONCE_MAX and container.id not in self._closer
+    def _enter(self, container: Container, limits: Limits, at: float) -> None:
+        free = len(self._fast) < AT_ONCE_MAX and container.id not in self._fast
         if free and self._rests.get(container.id, at) <= at:
-            self._closer[container.id] = _Sampled(container, limits, at + LONGEST_S, at)
+            self._fast[container.id] = _Sampled(container, limits, at + LONGEST_S, at)
             self._look_at = min(self._look_at, at)
 
     def _leave(self, at: float) -> None:
-        for key, sampled in list(self._closer.items()):
+        for key, sampled in list(self._fast.items()):
             if at >= sampled.until:
                 self._rests[key] = at + REST_S
             if at >= sampled.until or at - sampled.hurt_at > CALM_S:
-                del self._closer[key]
+                del self._fast[key]
 
 
 def hurts(use: ContainerUse) -> bool:
@@ -191,37 +224,31 @@ class Bursts:
     containers that may lend room are measured: they must keep what their bursts take.
     """
 
-    def __init__(
-        self, runtime: ContainerRuntime, clock: Callable[[], float], lends: Callable[[Container], bool]
-    ) -> None:
-        self._runtime = runtime
-        self._clock = clock
+    def __init__(self, observer: Observer, lends: Callable[[Container], bool]) -> None:
+        self._observer = observer
         self._lends = lends
         self._lenders: tuple[Container, ...] = ()
         self._seen: dict[tuple[str, int], _Burst] = {}
         """By container and run."""
-        self._due_at = 0.0
         self._poller = Poller("bursts")
 
-    def seen(self, seen: Observation | FailedObservation) -> None:
+    def seen(self, seen: Observation) -> None:
         """Learn from a regular observation which containers there are."""
-        if isinstance(seen, FailedObservation):
-            return
         self._lenders = tuple(one.container for one in seen.samples if one.reading and self._lends(one.container))
         runs = {(one.id, one.pid) for one in self._lenders}
         self._seen = {run: known for run, known in self._seen.items() if run in runs}
 
     def tick(self, now: Instant) -> list[Output]:
         """Begin when due."""
-        if self._poller.busy or not self._lenders or now.monotonic < self._due_at:
+        if not self._lenders or not self._poller.due(now):
             return []
-        self._due_at = max(self._due_at + LOOK_S, now.monotonic + LOOK_S / 2)
+        self._poller.due_at = next_period(self._poller.due_at, now, LOOK_S)
         return self._poller.poll(partial(self._look, self._lenders), self._read)
 
     def _look(self, lenders: tuple[Container, ...]) -> tuple[float, Mapping[tuple[str, int], int]]:
         """The time of reading, and the total CPU time of each container run in microseconds. Blocks."""
-        times = {(one.id, one.pid): self._runtime.glance(one).cpu_time_us for one in lenders}
-        return self._clock(), times
+        times = {(one.id, one.pid): self._observer.runtime.glance(one).cpu_time_us for one in lenders}
+        return self._observer.clock(), times
 
     def _read(self, found: tuple[float, Mapping[tuple[str, int], int]], _now: Instant) -> list[Output]:
         at, times = found

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from components.common.component import CallFailed
-from components.node_agent.closer import AT_ONCE_MAX, LONGEST_S, REST_S, _Memory, hurts
+from components.node_agent.sampling import AT_ONCE_MAX, LONGEST_S, REST_S, _Memory, hurts
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
 from tests.node_agent.driver import Driver
@@ -80,7 +80,7 @@ def test_one_that_is_gone_is_left_soon() -> None:
     made.advance(1.5, run=True)
     made.runtime.stop("app-1")
     made.advance(1.5, run=True)
-    assert made.agent._closer._closer == {}
+    assert made.agent._sampler._fast == {}
 
 
 def test_a_closer_look_tells_the_use_of_that_short_while() -> None:
