@@ -164,4 +164,4 @@ def _explain(broker: SecuredBroker, written: Path) -> None:
             f"it will run as root, since the user mosquitto does not reach {broker.folder}; --into another folder"
         )
     print(f"start it: mosquitto -c {written}; tell a running one of the change: kill -HUP its process id")
-    print("of another application or bridge it hears when it is started anew")
+    print("after you add an application or a bridge, restart it")

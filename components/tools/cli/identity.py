@@ -81,9 +81,9 @@ def _password(settings: BrokerSettings) -> str | None:
 
 
 def connector_for(settings: BrokerSettings, certificates: dict[str, Path] | None = None) -> Connect:
-    """What gives each component its own connection, under its own identity. What it gives raises UsageError.
+    """A function that connects each component under its own identity. That function raises UsageError.
 
-    It notes in `certificates`, by component, the file of the one with which it connects.
+    It notes each component's certificate file in `certificates`.
     """
 
     def connect(identity: Identity, deliver: Deliver) -> MqttBus:
@@ -98,7 +98,7 @@ def connector_for(settings: BrokerSettings, certificates: dict[str, Path] | None
 
 
 def _warn_of_end(cert_file: Path) -> None:
-    """Tell in the log when a certificate ends soon."""
+    """Log a warning if a certificate expires soon."""
     from broker.certificates import CertificateError, read_certificate  # heavy, and not needed by most
 
     try:

@@ -36,7 +36,7 @@ def as_kept(settings: Settings) -> Settings:
 
 
 def _is_ours(folder: Path) -> bool:
-    """Whether it is a folder of this user: anybody may put links of that name where temporary files are."""
+    """Whether it is a folder of this user. Anybody can put a link of that name among the temporary files."""
     try:
         found = folder.lstat()
     except FileNotFoundError:
@@ -45,10 +45,10 @@ def _is_ours(folder: Path) -> bool:
 
 
 def add_journals(seen: Overview, settings: Settings) -> None:
-    """Complete the picture from the journals that are here, if they are those of this broker.
+    """Complete the picture from the journals on this machine, if they belong to this broker.
 
-    They are taken to be when they are configured, or when the broker is on this machine. What cannot be read adds
-    nothing: the picture then says itself what it does not know.
+    A journal belongs to it if its path is configured, or if the broker is on this machine. An unreadable journal
+    adds nothing. The picture then says what it does not know.
     """
     settings = as_kept(settings)
     for role, add in (
@@ -80,7 +80,7 @@ def _add_open_actions(seen: Overview, path: Path) -> None:
 
 
 def _add_endings(seen: Overview, path: Path) -> None:
-    """What was done for workloads that are degraded, since they are."""
+    """The scalings of each degraded workload since its episode began."""
     for ending in reversed(read_endings(path, _OPEN_MAX, None, None) if seen.degraded else []):
         episode = seen.degraded.get((ending.final.node, ending.final.workload_id))
         if episode is not None and ending.at_ms >= episode.since:

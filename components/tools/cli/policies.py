@@ -1,7 +1,7 @@
 """The thresholds and policy of each workload, and their source: the configuration, or a label of its container."""
 
 from fnmatch import fnmatchcase
-from typing import Any
+from typing import Any, Final
 
 from pydantic import BaseModel
 from rich.console import Console
@@ -16,9 +16,11 @@ from schemas.labels import OwnPolicy
 from schemas.limits import KINDS
 from schemas.resources import ResourceState
 
+_BY_OPTION: Final = {kind.option: kind for kind in KINDS.values()}
+
 
 def show_policies(states: dict[Key, ResourceState], settings: Settings, screen: Console) -> None:
-    """A row for each workload of which the configuration or a label says something; nothing if there is none."""
+    """Print a row for each workload that the configuration or a label names. Without rows, print nothing."""
     try:
         settings = with_models(settings)
     except ModelError as error:  # they may be on the control plane's machine only
@@ -58,8 +60,8 @@ def _values(section: BaseModel | None, **options: Any) -> dict[str, str]:
         for name, part in value.items() if isinstance(value, dict) else [("", value)]:
             if kind := KINDS.get(name):
                 words[f"{kind.option}_{key}"] = kind.show(part)
-            elif name == "cpu":  # of a start
-                words[f"{key}_cpu"] = KINDS["cpu_limit"].show(part)
+            elif kind := _BY_OPTION.get(name):  # as in `startup = {cpu = "2"}`
+                words[f"{key}_{name}"] = kind.show(part)
             else:
                 words[f"{key}_{name}".strip("_")] = f"{part:g}" if isinstance(part, float) else str(part).lower()
     return words

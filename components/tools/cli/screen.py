@@ -1,4 +1,4 @@
-"""How things are shown to people: consoles, tables, and quantities in words."""
+"""How things are shown to people: consoles, tables and colours."""
 
 import errno
 import os
@@ -38,18 +38,18 @@ STYLE_OF: Final[dict[str, str]] = {
 
 
 def printable(text: str) -> str:
-    """The text with control characters escaped: what strangers sent must not command a terminal or fake lines."""
+    """The text with control characters escaped, so that a foreign message cannot control the terminal."""
     return "".join(char if char.isprintable() else ascii(char)[1:-1] for char in text)
 
 
 class _Screen(Console):
-    """A console on which text is only shown. For a `Text` made of what came from the bus, see `printable`."""
+    """A console that escapes control characters in strings. A `Text` from the bus needs `printable` first."""
 
     def render_str(self, text: str, **options: Any) -> Text:
         return super().render_str(printable(text), **options)
 
     def on_broken_pipe(self) -> None:
-        """Leave it to whoever shows something; rich would end the process, or the thread, with exit code 1."""
+        """Raise the error for the caller. Rich would end the process, or the thread, with exit code 1."""
         raise BrokenPipeError(errno.EPIPE, os.strerror(errno.EPIPE))
 
 
@@ -65,7 +65,7 @@ def show_table(
 ) -> None:
     """Print a table, without its empty columns. If there are no rows, print `none`.
 
-    On a terminal that is too narrow the last columns stand below each row, and names that are too long above it.
+    On a narrow terminal the last columns move below each row. Names that are too long move above it.
     In a pipe a row is always one line.
     """
     cells = [[one if isinstance(one, Text) else Text(printable(one)) for one in row] for row in rows]

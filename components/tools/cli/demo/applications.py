@@ -1,4 +1,4 @@
-"""What is slow in the demo: a service in a real container, or one that is simulated."""
+"""What the demo starts: a slow service, in a real container or simulated, and child processes."""
 
 import contextlib
 import socket
@@ -13,11 +13,19 @@ from components.node_agent.podman.private import PrivatePodman, PrivatePodmanErr
 from components.tools.cli.errors import CliError
 from schemas.limits import Limits
 
-ANSWERS_WITHIN_S: Final = 30.0
 END_WITHIN_S: Final = 15.0
 PYTHON: Final = "/usr/bin/python3"
 SHARED: Final = ("/usr", "/lib", "/lib64")
 """The host's Python and libraries, read-only in the container, so that no image must be fetched."""
+
+
+@dataclass(frozen=True)
+class Answer:
+    """What the kernel says at the end of a request: the limits, and the CPU periods counted so far."""
+
+    limits: Limits
+    periods: int = 0
+    throttled: int = 0
 
 
 @dataclass(frozen=True)
@@ -31,13 +39,13 @@ class Application:
     """The lines of [node_agent] that lead the agent to it."""
     cpu_percent: int
     """CPU counts as short from this use on."""
-    ask: Callable[[Limits], Limits]
-    """One request: takes the limits that piriscale reports, returns those of the kernel. Raises OSError."""
+    ask: Callable[[Limits], Answer]
+    """One request. It gets the limits that piriscale reports. Raises OSError when there is no answer."""
 
 
-def _ask_simulated(reported: Limits) -> Limits:
+def _ask_simulated(reported: Limits) -> Answer:
     time.sleep(125 / (reported.cpu_limit or 1000))
-    return reported
+    return Answer(reported)
 
 
 SIMULATED: Final = Application(
@@ -63,33 +71,23 @@ def contained(folder: Path) -> Iterator[Application]:
             command = ("env", PYTHON, "/service.py", str(port))
             podman.run(name, *command, cpus=0.2, memory_mib=64, options=("--network=host", *mounts))
             runtime = f"podman {podman.command('version', '--format', '{{.Client.Version}}')}"
-            _await_answer(port, lambda: podman.command("logs", name))
-            yield Application(name, runtime, f'podman_url = "{podman.url}"', 80, lambda _: _ask(port))
+            try:
+                yield Application(name, runtime, f'podman_url = "{podman.url}"', 80, lambda _: _ask(port))
+            except CliError as error:
+                raise CliError(f"{error}\n{podman.command('logs', name)}".rstrip()) from error
     except PrivatePodmanError as error:
         raise CliError(str(error)) from error
 
 
-def _ask(port: int) -> Limits:
+def _ask(port: int) -> Answer:
     with socket.create_connection(("127.0.0.1", port), timeout=10) as connection:
-        answer = connection.recv(1024)
-    try:
-        quota, period, memory = map(int, answer.split())
-    except ValueError as error:
-        raise OSError(f"{answer!r} are not its limits") from error
-    return Limits(cpu_limit=quota * 1000 // period, memory_limit=memory // 2**20)
-
-
-def _await_answer(port: int, log: Callable[[], str]) -> None:
-    give_up = time.monotonic() + ANSWERS_WITHIN_S
-    while True:
-        try:
-            _ask(port)
-        except OSError as error:
-            if time.monotonic() > give_up:
-                raise CliError(f"the application does not answer: {error}\n{log()}") from error
-            time.sleep(0.1)
-        else:
-            return
+        words = connection.recv(4096).decode().split()
+    if not words:
+        raise OSError("it closed the connection")
+    quota, period, memory = map(int, words[:3])
+    stat = dict(zip(words[3::2], map(int, words[4::2]), strict=True))
+    limits = Limits(cpu_limit=quota * 1000 // period, memory_limit=memory // 2**20)
+    return Answer(limits, stat["nr_periods"], stat["nr_throttled"])
 
 
 @contextlib.contextmanager

@@ -1,6 +1,6 @@
 """The application of the demo, alone in its container: `python3 service.py PORT`.
 
-It works for 50 ms of CPU time for each connection. Then it answers with the limits that the kernel enforces.
+It works for 50 ms of CPU time for each connection. Then it answers with what the kernel says of its cgroup.
 """
 
 import socketserver
@@ -10,12 +10,12 @@ from pathlib import Path
 
 CPU_S = 0.05
 CGROUP = Path("/sys/fs/cgroup")
-FILES_V2 = ("cpu.max", "memory.max")
-FILES_V1 = ("cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us", "memory/memory.limit_in_bytes")
+FILES_V2 = ("cpu.max", "memory.max", "cpu.stat")
+FILES_V1 = ("cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us", "memory/memory.limit_in_bytes", "cpu/cpu.stat")
 
 
 class Handler(socketserver.BaseRequestHandler):
-    """Answers with three numbers: CPU quota, CPU period, and bytes of memory."""
+    """Answers with CPU quota, CPU period, bytes of memory, and then the lines of `cpu.stat`."""
 
     def handle(self) -> None:
         """Work, then answer."""

@@ -11,11 +11,10 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from statistics import median
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, TypeVar
 
 import typer
 from rich.console import Console
@@ -23,14 +22,24 @@ from rich.text import Text
 
 from components.common.broker_settings import BrokerSettings
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
-from components.tools.cli.demo.applications import SIMULATED, Application, child, contained, free_port, last_lines
+from components.tools.cli.demo.applications import (
+    SIMULATED,
+    Answer,
+    Application,
+    child,
+    contained,
+    free_port,
+    last_lines,
+)
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError
 from components.tools.cli.options import Json
 from components.tools.cli.screen import STYLE_OF_LEVEL, console, printable, show_table
 from components.tools.overview.steps import CHAIN, ChainMessage, Step, step_of
 from components.tools.overview.words import lasting
+from schemas.codec import Decoded
 from schemas.enums import ActionOutcome, SyncState
 from schemas.limits import KINDS, Limits, mismatches
+from schemas.message import Message
 from schemas.metrics import AppMetrics, ContainerMetrics
 from schemas.performance import PerfDegraded
 from schemas.resources import ResourceState
@@ -49,7 +58,9 @@ STEADY_MS: Final = 2000
 """The demo ends when the application has been fast for this long."""
 BARS: Final = "▁▂▃▄▅▆▇█"
 BARS_MAX: Final = 64
-UNKNOWN: Final = ResourceState(node=NODE, workload_id="none", sync_state=SyncState.UNKNOWN)
+
+T = TypeVar("T")
+M = TypeVar("M", bound=Message)
 
 CONFIGURATION: Final = """\
 [broker]
@@ -79,9 +90,7 @@ port = 0
 
 
 def demo(
-    simulated: Annotated[
-        bool, typer.Option("--simulated", help="Simulate the container: needs no Podman.")
-    ] = False,
+    simulated: Annotated[bool, typer.Option("--simulated", help="Simulate the container: no Podman.")] = False,
     as_json: Json = False,
 ) -> int:
     """Watch a slow application get more CPU and become fast.
@@ -113,150 +122,137 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
     text = CONFIGURATION.format(port=port, node=NODE, threshold_ms=THRESHOLD_MS, application=application)
     file.write_text(text, encoding="utf-8")
     program, log = "from components.tools.cli.main import main; main()", folder / "piriscale.log"
-    system = cleanup.enter_context(
-        child([sys.executable, "-c", program, "up", "--temporary", "-c", str(file)], log)
-    )
+    command = [sys.executable, "-c", program, "up", "--temporary", "-c", str(file)]
+    system = cleanup.enter_context(child(command, log))
+    broker, topics = BrokerSettings(port=port), subscriptions_to(*CHAIN, ContainerMetrics, AppMetrics)
     try:
-        story = Story(screen, application, _connected(port, system, cleanup))
-        story.await_system()
-        screen.print(
-            f"• an ECU measures the application's latency and publishes it; threshold {THRESHOLD_MS:.0f} ms"
-        )
-        result = story.tell()
+        session = _awaited("the broker", system, lambda: cleanup.enter_context(Session(broker, topics)))
+        story = Story(screen, application, session)
+        reported = _awaited("piriscale", system, story.reported)
+        first = _awaited("the application", system, lambda: application.ask(reported))
+        screen.print(f"• an ECU measures the latency and publishes it; threshold {THRESHOLD_MS:.0f} ms")
+        result = story.tell(first)
     except CliError as error:
         raise CliError(f"{error}\n{last_lines(log)}") from error
-    _show_result(screen, result, [latency_ms for _, latency_ms in story.latencies[-BARS_MAX:]])
+    _show_result(screen, result, story.latencies()[-BARS_MAX:])
     return result
 
 
-def _connected(port: int, system: "subprocess.Popen[bytes]", cleanup: contextlib.ExitStack) -> Session:
-    """A connection, as soon as the broker answers. Raises CliError."""
+def _awaited(what: str, system: "subprocess.Popen[bytes]", attempt: Callable[[], T]) -> T:
+    """Try until it works. Raises CliError when the time is up, or `piriscale up` has ended."""
     give_up = time.monotonic() + READY_WITHIN_S
     while True:
         try:
-            return cleanup.enter_context(
-                Session(BrokerSettings(port=port), subscriptions_to(*CHAIN, ContainerMetrics))
-            )
-        except CliError:
+            return attempt()
+        except (CliError, OSError) as error:
             if system.poll() is not None or time.monotonic() > give_up:
-                raise
-            time.sleep(PERIOD_S)
+                raise CliError(f"{what} is not ready: {error}") from error
+            time.sleep(PAUSE_S)
 
 
-@dataclass
 class Story:
     """Sends requests to the application, publishes its latency, and prints each step of the chain."""
 
-    screen: Console
-    application: Application
-    session: Session
-    began_ms: int = field(default_factory=now_ms)
-    state: ResourceState = UNKNOWN
-    events_ms: dict[str | None, int] = field(default_factory=dict)
-    """When each `perf/degraded` was published, by its event_id."""
-    first_scaling: tuple[str, int] | None = None
-    """The first completed action: its id, and the ms from its event to its end."""
-    shown: set[tuple[str, str, str]] = field(default_factory=set)
-    """The steps since the last event, so that a repeated message is printed once."""
-    enforced: Limits = field(default_factory=Limits)
-    """The kernel's limits at the last answer."""
-    latencies: list[tuple[int, float]] = field(default_factory=list)
-    """When each answer came, and how long it took, ms."""
-    throttled: list[tuple[int, float]] = field(default_factory=list)
-    """When each sample came, and the share of throttled CPU periods, %."""
+    def __init__(self, screen: Console, application: Application, session: Session) -> None:
+        self._screen, self._application, self._session = screen, application, session
+        self._began_ms = now_ms()
+        self._messages: list[Decoded] = []
+        self._shown: set[tuple[str, str, str]] = set()
+        """The steps since the last `perf/degraded`, so that a repeated message is printed once."""
+        self._answers: list[tuple[int, Answer]] = []
+        """When each answer came, and what it said."""
 
-    def await_system(self) -> None:
-        """Wait until piriscale knows the application and measures it. Raises CliError."""
-        give_up = time.monotonic() + READY_WITHIN_S
-        while self.state.actual is None or not self.throttled:
-            if time.monotonic() > give_up:
-                raise CliError(f"not ready after {READY_WITHIN_S:.0f} s: the application is not known yet")
-            self._listen(PERIOD_S)
+    def reported(self) -> Limits:
+        """The limits that piriscale reports. Raises CliError until it knows the application and measures it."""
+        self._listen(PAUSE_S)
+        if not self._heard(ContainerMetrics) or not self._heard(ResourceState) or not self._state.actual:
+            raise CliError("the application is not known yet")
+        return self._state.actual
 
-    def tell(self) -> dict[str, Any]:
+    def tell(self, first: Answer) -> dict[str, Any]:
         """Go on until the application was slow and is fast again. Returns the result, as `--json` prints it."""
         began_ms, give_up = now_ms(), time.monotonic() + FAST_WITHIN_S
-        while not self.latencies and time.monotonic() < give_up:
+        self._answers.append((began_ms, first))
+        while not self._heard(PerfDegraded) and time.monotonic() < give_up:
             self._ask()
-        first_limits = self.enforced
-        while not self.events_ms and time.monotonic() < give_up:
-            self._ask()
-        before = self._side(first_limits, began_ms)
+        before = self._side(began_ms)
         while not self._steady and time.monotonic() < give_up:
             self._ask()
-        after = self._side(self.enforced, now_ms() - STEADY_MS)
-        action_id, took_ms = self.first_scaling or (None, None)
+        after = self._side(now_ms() - STEADY_MS)
+        done = next((one for one in self._heard(ScalingStatus) if one.outcome is ActionOutcome.COMPLETED), None)
+        events = (one for one in self._heard(PerfDegraded) if done and one.event_id == done.cause.event_id)
         return {
-            "runtime": self.application.runtime,
-            "simulated": self.application is SIMULATED,
+            "runtime": self._application.runtime,
+            "simulated": self._application is SIMULATED,
             "before": before,
             "after": after,
-            "sync_state": self.state.sync_state,
-            "event_to_verified_ms": took_ms,
-            "action_id": action_id,
+            "sync_state": self._state.sync_state,
+            "event_to_verified_ms": done and next((_at_ms(done) - _at_ms(one) for one in events), None),
+            "action_id": done and done.action_id,
             "threshold_ms": THRESHOLD_MS,
             "problems": list(self._problems(before, after)),
         }
+
+    def latencies(self, since_ms: int = 0) -> list[float]:
+        """How long each answer took, ms."""
+        return [one.latency_ms or 0.0 for one in self._heard(AppMetrics, since_ms)]
+
+    def _heard(self, kind: type[M], since_ms: int = 0) -> list[M]:
+        return [one for one in self._messages if isinstance(one, kind) and _at_ms(one) >= since_ms]
+
+    @property
+    def _state(self) -> ResourceState:
+        return self._heard(ResourceState)[-1]
 
     def _ask(self) -> None:
         """Send one request, and publish its latency as an ECU would."""
         began = time.perf_counter()
         with contextlib.suppress(OSError):
-            self.enforced = self.application.ask(self.state.actual or Limits())
+            answer = self._application.ask(self._state.actual or Limits())
+            self._answers.append((now_ms(), answer))
             latency_ms = round((time.perf_counter() - began) * 1000, 2)
-            self.latencies.append((now_ms(), latency_ms))
-            self.session.publish(
-                AppMetrics(node=NODE, workload_id=self.application.workload, latency_ms=latency_ms)
-            )
+            name = self._application.workload
+            self._session.publish(AppMetrics(node=NODE, workload_id=name, latency_ms=latency_ms))
         self._listen(max(PAUSE_S, began + PERIOD_S - time.perf_counter()))
 
     def _listen(self, seconds: float) -> None:
-        for heard in self.session.until(time.monotonic() + seconds):
-            message = heard.decoded
-            at_ms = getattr(message, "ts", None) or now_ms()  # all components have this machine's clock
-            match message:
-                case ContainerMetrics(containers=[sample]):
-                    self.throttled.append((at_ms, sample.cpu_throttled_percent or 0.0))
-                case ResourceState():
-                    self.state = message
-                case PerfDegraded() if message.event_id not in self.events_ms:
-                    self.events_ms[message.event_id] = at_ms
-                    self.shown.clear()
-                case ScalingStatus(outcome=ActionOutcome.COMPLETED) if self.first_scaling is None:
-                    self.first_scaling = (
-                        message.action_id,
-                        at_ms - self.events_ms.get(message.cause.event_id, at_ms),
-                    )
-            if self.events_ms and isinstance(message, ChainMessage):
-                self._show(step_of(message), at_ms)
+        for heard in self._session.until(time.monotonic() + seconds):
+            self._messages.append(message := heard.decoded)
+            if isinstance(message, PerfDegraded):
+                self._shown.clear()
+            if isinstance(message, ChainMessage) and self._heard(PerfDegraded):
+                self._show(step_of(message), _at_ms(message))
 
     def _show(self, step: Step, at_ms: int) -> None:
-        if (step.topic, step.title, step.text) not in self.shown:
-            self.shown.add((step.topic, step.title, step.text))
-            text = Text(f"{(at_ms - self.began_ms) / 1000:7.3f} s  ", "dim")
+        if (step.topic, step.title, step.text) not in self._shown:
+            self._shown.add((step.topic, step.title, step.text))
+            text = Text(f"{(at_ms - self._began_ms) / 1000:7.3f} s  ", "dim")
             text.append(f"{step.topic:<34} {step.title}", STYLE_OF_LEVEL[step.level])
-            self.screen.print(text.append(f": {printable(step.text)}" if step.text else "", "default"))
+            self._screen.print(text.append(f": {printable(step.text)}" if step.text else "", "default"))
 
     @property
     def _steady(self) -> bool:
         """Whether the limits are synchronized, and the application has been fast for a while since."""
         since_ms = now_ms() - STEADY_MS
-        recent = _since(self.latencies, since_ms)
-        agreed = self.state.sync_state is SyncState.SYNCHRONIZED and self.state.since < since_ms
+        recent = self.latencies(since_ms)
+        agreed = self._state.sync_state is SyncState.SYNCHRONIZED and self._state.since < since_ms
         return agreed and len(recent) >= 5 and median(recent) < THRESHOLD_MS
 
-    def _side(self, limits: Limits, since_ms: int) -> dict[str, float | None]:
-        """One side of the comparison."""
+    def _side(self, since_ms: int) -> dict[str, float | None]:
+        """One side of the comparison: from that moment until now."""
+        last = self._answers[-1][1]
+        first = next((answer for at_ms, answer in self._answers if at_ms >= since_ms), last)
+        throttled = (last.throttled - first.throttled) / (last.periods - first.periods or 1)
         return {
-            "cpu_limit": limits.cpu_limit,
-            "memory_limit": limits.memory_limit,
-            "latency_ms_p50": round(median(_since(self.latencies, since_ms) or [0.0]), 1),
-            "throttled_percent": round(median(_since(self.throttled, since_ms) or [0.0]), 1),
+            "cpu_limit": first.limits.cpu_limit,
+            "memory_limit": first.limits.memory_limit,
+            "latency_ms_p50": round(median(self.latencies(since_ms) or [0.0]), 1),
+            "throttled_percent": round(100 * throttled, 1),
         }
 
     def _problems(self, before: dict[str, float | None], after: dict[str, float | None]) -> Iterator[str]:
         """What is missing for a success."""
-        state, enforced = self.state, self.enforced
+        state, enforced = self._state, self._answers[-1][1].limits
         if (after["cpu_limit"] or 0) <= (before["cpu_limit"] or 0):
             yield f"the CPU limit did not rise: {before['cpu_limit']}m before, {after['cpu_limit']}m after"
         if state.sync_state is not SyncState.SYNCHRONIZED or mismatches(state.desired or Limits(), enforced):
@@ -288,5 +284,6 @@ def _show_result(screen: Console, result: dict[str, Any], latencies: Sequence[fl
         screen.print('What next: README, "Use it with a container of yours". It takes three minutes.')
 
 
-def _since(values: Sequence[tuple[int, float]], at_ms: int) -> list[float]:
-    return [value for came_ms, value in values if came_ms >= at_ms]
+def _at_ms(message: Message) -> int:
+    """When it was published. All components have this machine's clock."""
+    return message.ts or 0

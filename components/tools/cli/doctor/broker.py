@@ -1,7 +1,6 @@
 """Whether there is a broker, whether it lets us in, and what it promises."""
 
 import time
-import uuid
 from collections.abc import Callable
 from functools import partial
 from typing import Final
@@ -15,7 +14,7 @@ from broker.packets import Promises
 from broker.probe import Probe
 from components.common.broker_settings import BrokerSettings
 from components.tools.cli.connection import Session, subscriptions_to
-from components.tools.cli.doctor.checks import Finding, note, ok, wrong
+from components.tools.cli.doctor.checks import Finding, client_id, note, ok, wrong
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.identity import options_of
 from schemas.codec import MESSAGE_BYTES_MAX
@@ -25,14 +24,14 @@ ANSWER_WITHIN_S: Final = 7.0
 PACKET_NEEDED: Final = MESSAGE_BYTES_MAX + 1024
 """Bytes of the largest of our packets: payload, topic and header."""
 SESSION_S_MIN: Final = 3600
-"""So long a component may be away without losing requests that wait for it."""
+"""A component may be away for this long without losing the requests that wait for it."""
 _OF_TLS: Final = ("CERTIFICATE", "SSL", "refuses us", "does not let")
 
 _NEEDED: Final[tuple[tuple[Callable[[Promises], bool], str, str], ...]] = (
     (lambda broker: broker.qos_max > 0, "has no QoS 1: messages are lost unnoticed", "set max_qos 2"),
     (
         lambda broker: broker.retains,
-        "keeps no retained messages: whoever starts later never hears any state",
+        "keeps no retained messages: a client that starts later never gets any state",
         "set retain_available true",
     ),
     (lambda broker: broker.wildcards, "refuses wildcards in subscriptions", "allow them"),
@@ -51,7 +50,7 @@ _NEEDED: Final[tuple[tuple[Callable[[Promises], bool], str, str], ...]] = (
 
 
 def check_connection(settings: BrokerSettings) -> list[Finding]:
-    """The program, if we manage the broker ourselves, and a connection to each member of a cluster."""
+    """Connect to the broker, or to each member of a cluster. A managed broker also needs its program."""
     findings = []
     if settings.url is None:
         try:
@@ -68,7 +67,7 @@ def check_connection(settings: BrokerSettings) -> list[Finding]:
 
 def _connection(options: BrokerOptions, *, managed: bool) -> Finding:
     inbox = Inbox()
-    bus = MqttBus(options, Identity(f"piriscale-doctor-{uuid.uuid4().hex[:8]}"), inbox.deliver)
+    bus = MqttBus(options, Identity(client_id()), inbox.deliver)
     began = time.monotonic()
     bus.start()
     event = inbox.take(ANSWER_WITHIN_S)
@@ -94,15 +93,14 @@ def _connection(options: BrokerOptions, *, managed: bool) -> Finding:
 
 
 def check_promises(settings: BrokerSettings) -> list[Finding]:
-    """What the broker says of itself when one connects."""
+    """Judge the limits that the broker announces when a client connects."""
     options = options_of(settings)
-    client_id = f"piriscale-doctor-{uuid.uuid4().hex[:8]}"
-    with Probe(options, client_id, ANSWER_WITHIN_S, session_expiry_s=options.session_expiry_s) as probe:
+    with Probe(options, client_id(), ANSWER_WITHIN_S, session_expiry_s=options.session_expiry_s) as probe:
         return judge(probe.promises)
 
 
 def judge(promises: Promises) -> list[Finding]:
-    """What the broker promises too little of."""
+    """A finding for each promise that the broker does not make."""
     lacking = [
         wrong(f"the broker {means}", f"{remedy} in its configuration, and restart it")
         for kept, means, remedy in _NEEDED

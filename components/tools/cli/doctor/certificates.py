@@ -20,16 +20,13 @@ ANSWER_WITHIN_S: Final = 5.0
 
 
 def check_certificates(settings: Settings, now: datetime | None = None) -> list[Finding]:
-    """Of each identity whose certificate is here and can be read, and of the broker; nothing without TLS.
-
-    `now` is UTC.
-    """
+    """Judge the readable certificates on this machine, and the broker's. `now` is UTC."""
     now = now or datetime.now(UTC)
     return [*judge(_certificates(settings), now), *_judge_broker(settings, now)]
 
 
 def judge(certificates: Iterable[Issued], now: datetime) -> Iterator[Finding]:
-    """What is not valid or ends soon, one by one; all others in one line."""
+    """A finding for each certificate that is not valid or expires soon, and one for all others."""
     good = []
     for each in certificates:
         renew = f"piriscale certs DIRECTORY {each.name} --force, bring its files here, and restart its owner"
@@ -63,7 +60,7 @@ def _expires(until: datetime, now: datetime) -> str:
 
 
 def _certificates(settings: Settings) -> list[Issued]:
-    """Each once, where several connect with the same one."""
+    """The certificates on this machine. One that several identities share is listed once."""
     found: dict[Path, Issued] = {}
     for identity in (*(component_identity(role, settings.node_agent.node) for role in ROLES), person()):
         tls = settings.broker.of(identity).tls

@@ -3,10 +3,11 @@
 import logging
 import threading
 import time
+import uuid
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from enum import StrEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 _log = logging.getLogger(__name__)
 
@@ -19,7 +20,7 @@ class Level(StrEnum):
 
     OK = "ok"
     NOTE = "note"
-    """Works, but less than it could, or is not needed now."""
+    """It works with a restriction, or it is not needed now."""
     WRONG = "wrong"
 
 
@@ -40,7 +41,7 @@ def ok(text: str) -> Finding:
 
 
 def note(text: str, remedy: str = "") -> Finding:
-    """It works less than it could."""
+    """It works with a restriction."""
     return Finding(Level.NOTE, text, remedy)
 
 
@@ -49,35 +50,36 @@ def wrong(text: str, remedy: str) -> Finding:
     return Finding(Level.WRONG, text, remedy)
 
 
-@dataclass
-class Check:
-    """One thing to look at, in a thread of its own, which is left alone when it hangs."""
+class Check(NamedTuple):
+    """One thing to look at."""
 
     area: str
     find: Callable[[], Iterable[Finding]]
     remedy: str
-    """What to do when it does not come back."""
-    findings: list[Finding] | None = field(default=None, init=False)
-
-    def run(self) -> None:
-        """Check, and keep what was found."""
-        try:
-            self.findings = list(self.find())
-        except Exception as error:  # noqa: BLE001 - whatever breaks one check, the others are still to be told
-            _log.exception("the check of %s failed", self.area)
-            text = f"could not be looked at: {type(error).__name__}: {error}"
-            self.findings = [wrong(text, "please report this with the output of piriscale doctor --json")]
+    """What to do when it hangs."""
 
 
 def run_all(checks: Sequence[Check], within_s: float = WITHIN_S) -> list[Finding]:
-    """What was found, in the order of the checks. Returns after `within_s` at the latest."""
-    threads = [threading.Thread(target=check.run, name=check.area, daemon=True) for check in checks]
+    """The findings, in the order of the checks. A check that hangs for `within_s` is left behind in its thread."""
+    results = [[wrong(f"no answer within {within_s:g} s", check.remedy)] for check in checks]
+
+    def run(number: int, check: Check) -> None:
+        try:
+            results[number] = list(check.find())
+        except Exception as error:  # noqa: BLE001 - a broken check must not hide the findings of the others
+            _log.exception("the check of %s failed", check.area)
+            text = f"could not be looked at: {type(error).__name__}: {error}"
+            results[number] = [wrong(text, "please report this with the output of piriscale doctor --json")]
+
+    threads = [threading.Thread(target=run, args=one, daemon=True) for one in enumerate(checks)]
     until = time.monotonic() + within_s
     for thread in threads:
         thread.start()
-    found: list[Finding] = []
-    for check, thread in zip(checks, threads, strict=True):
+    for thread in threads:
         thread.join(max(0.0, until - time.monotonic()))
-        late = [wrong(f"no answer within {within_s:g} s", check.remedy)]
-        found += [replace(one, area=check.area) for one in (late if check.findings is None else check.findings)]
-    return found
+    return [replace(one, area=check.area) for check, found in zip(checks, results, strict=True) for one in found]
+
+
+def client_id() -> str:
+    """A new name for one connection to the broker."""
+    return f"piriscale-doctor-{uuid.uuid4().hex[:8]}"

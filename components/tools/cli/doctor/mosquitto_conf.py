@@ -16,8 +16,8 @@ from schemas.codec import MESSAGE_BYTES_MAX
 
 AUTOSAVE_S_MAX: Final = 60
 _LEAST: Final = {
-    "max_queued_messages": (1000, 10_000, "what is above that for one who is away is dropped"),
-    "max_queued_bytes": (0, 16 * 2**20, "what is above that for one who is away is dropped"),
+    "max_queued_messages": (1000, 10_000, "further messages for an absent client are dropped"),
+    "max_queued_bytes": (0, 16 * 2**20, "further messages for an absent client are dropped"),
     "message_size_limit": (0, MESSAGE_BYTES_MAX, "snapshots of many containers are larger, and dropped"),
 }
 """By option: its default, the least that is enough (0 is unlimited), and what happens below that."""
@@ -80,9 +80,9 @@ def _read(command: list[str], folder: Path) -> tuple[Path | None, Options]:
 
 
 def _options(file: Path, folder: Path) -> Iterator[tuple[str, str]]:
-    """Option and value of each line, those of included folders in their place; the last of an option counts.
+    """Option and value of each line, with included folders in their place. The last value of an option counts.
 
-    As Mosquitto does, which includes from its main file only, and by names in which case hardly counts.
+    Like Mosquitto, it follows `include_dir` in the main file only, and sorts file names without regard to case.
     """
     for option, value in _lines(file):
         yield option, value

@@ -30,7 +30,7 @@ class Cgroups:
 
 
 def read_cgroups(root: Path = Path("/")) -> Cgroups:
-    """From /proc/self/mounts below `root`, which tests bring themselves."""
+    """Read /proc/self/mounts below `root`."""
     lines = (root / "proc/self/mounts").read_text(encoding="utf-8").splitlines()
     mounts = [fields for line in lines if len(fields := line.split()) > 3]
     v1 = {option for fields in mounts if fields[2] == "cgroup" for option in fields[3].split(",")}
@@ -61,7 +61,7 @@ def check_podman(settings: NodeAgentSettings, cgroups: Cgroups) -> list[Finding]
 
 
 def _judge_socket(path: Path, url: str) -> Finding | None:
-    """Why there is no way through this socket; None: there may be one."""
+    """Why this socket cannot be used. None if it may work."""
     try:
         there = path.is_socket()
     except PermissionError:
@@ -113,7 +113,7 @@ def _judge_controllers(controllers: set[str], *, rootless: bool) -> Iterator[Fin
 
 
 def judge_sight(running: Mapping[str, int], root: Path = Path("/")) -> Iterator[Finding]:
-    """Whether an agent here, which may be shut in, would see these containers: process ids by container id."""
+    """Whether an agent here would see the containers. `running`: process ids by container id."""
     names = [
         text
         for kind, (text, number) in _FIRST_NAMESPACES.items()

@@ -1,12 +1,11 @@
-"""Whether the broker lets identities say and hear what they must. Nobody hears these questions.
+"""Whether the broker lets each identity publish and subscribe to what it needs. No client receives these probes.
 
-What cannot be seen here: Mosquitto grants subscriptions that its ACL forbids, and then delivers nothing. So
-`system.py` tells what stays silent although it should be heard.
+Mosquitto grants subscriptions that its ACL forbids, and then delivers nothing. That cannot be seen here, so
+`system.py` reports topics that stay silent.
 """
 
 import contextlib
 import re
-import uuid
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -20,14 +19,14 @@ from broker.probe import Probe, ask_to_publish
 from components.common.broker_settings import BrokerSettings
 from components.common.settings import Settings
 from components.tools.cli.assembly import ROLES
-from components.tools.cli.doctor.checks import Finding, note, ok, wrong
+from components.tools.cli.doctor.checks import Finding, client_id, note, ok, wrong
 from components.tools.cli.errors import UsageError
 from components.tools.cli.identity import options_of, person
 from schemas.topics import Role
 
 ANSWER_WITHIN_S: Final = 5.0
 PROBE_BODY: Final = b'{"v": 0, "note": "a question of piriscale doctor, to be ignored"}'
-"""For a broker that hands on what was not released: readable for people, and no message to any component."""
+"""Some brokers deliver a probe although it is never released. People can read it, and no component accepts it."""
 LISTED_MAX: Final = 6
 
 
@@ -40,7 +39,7 @@ class Account:
     options: BrokerOptions
     needs: tuple[Principal, ...]
     signs: bool
-    """Whether it says actions below its own name."""
+    """Whether it publishes actions on a topic with its own name."""
 
     def __str__(self) -> str:
         return f"user {self.name}" if self.name else "an anonymous client"
@@ -48,7 +47,7 @@ class Account:
     def says(self, principal: Principal) -> list[str]:
         """A topic for each right to publish."""
         said = rights_of(principal).publish
-        if principal.kind is Role.CLI:  # people may ask the nodes that the broker knows, which this need not be
+        if principal.kind is Role.CLI:  # people may ask only known nodes, and the probe's node is not one
             said = tuple(one for one in said if not one.startswith("node/"))
         topics = [re.sub("[+#]", "piriscale-doctor", one) for one in said]
         return [one for one in topics if self.signs or not one.startswith("scaling/action/")]
@@ -76,7 +75,7 @@ def ourselves(settings: Settings) -> BrokerSettings:
 
 
 def identity_of(settings: BrokerSettings) -> str:
-    """The name by which the broker's ACL knows us: of the certificate, else of the user; empty: none."""
+    """Our name in the broker's ACL: that of the certificate, else the user name. Empty if there is none."""
     if settings.tls is not None and settings.tls.cert_file is not None:
         with contextlib.suppress(CertificateError):  # one without a common name
             return read_certificate(settings.tls.cert_file).name
@@ -84,7 +83,7 @@ def identity_of(settings: BrokerSettings) -> str:
 
 
 def needed_by(name: str, node: str) -> tuple[Principal, ...]:
-    """Whose rights an identity needs, as its name says; under another name everybody's."""
+    """Whose rights an identity needs, judged by its name. An unknown name needs everybody's."""
     try:
         found = Principal.parse(name)
     except ValueError:
@@ -118,13 +117,12 @@ def accounts_of(settings: Settings, roles: Sequence[Role] = ()) -> tuple[list[Ac
 
 
 def judge(account: Account, topic_prefix: str) -> list[Finding]:
-    """Ask the broker. A finding for each identity that lacks rights; one in all when none does. Raises OSError."""
-    client_id = f"piriscale-doctor-{uuid.uuid4().hex[:8]}"
+    """Ask the broker. Returns a finding for each identity that lacks rights, else one `ok`. Raises OSError."""
     topics = list(dict.fromkeys(topic for one in account.needs for topic in account.says(one)))
     filters = list(dict.fromkeys(topic for one in account.needs for topic in rights_of(one).subscribe))
-    with Probe(account.options, client_id, ANSWER_WITHIN_S) as probe:
+    with Probe(account.options, client_id(), ANSWER_WITHIN_S) as probe:
         heard = probe.may_subscribe(filters)
-    said = ask_to_publish(account.options, client_id, topics, PROBE_BODY, ANSWER_WITHIN_S)
+    said = ask_to_publish(account.options, client_id(), topics, PROBE_BODY, ANSWER_WITHIN_S)
     found = [one for each in account.needs for one in _judge(account, each, topic_prefix, said, heard)]
     if not said and topics:
         text = "what may be said cannot be asked without an effect: the broker has no QoS 2"

@@ -10,7 +10,7 @@ from components.tools.cli.assembly import WITH_DATABASE, database_of
 from components.tools.cli.doctor.checks import Finding, ok, wrong
 
 FREE_MIB_MIN: Final = 64
-"""Less than this free is a full disk: the next write may fail, and then nothing is granted."""
+"""With less free space the disk counts as full: the next write may fail, and then nothing is granted."""
 
 
 def directories(settings: Settings) -> list[Path]:

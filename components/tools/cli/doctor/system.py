@@ -1,4 +1,4 @@
-"""The running system, as heard for some seconds: its picture, its clocks, silence, and what the broker keeps."""
+"""Listens to the running system for some seconds. Judges its state, its clocks, silence and retained messages."""
 
 import statistics
 import time
@@ -29,12 +29,12 @@ from schemas.topics import DEBUG_PREFIX, Role, may_be_retained, topic_of
 
 LISTEN_S: Final = 5.0
 OFF_S_MAX: Final = 10.0
-"""Two clocks further apart are far off: ages and histories mislead, and certificates may seem not valid yet."""
+"""If two clocks differ by more, ages and histories mislead, and certificates may seem not valid yet."""
 FULL: Final = MEMORY_MAX * 3 // 4
 SILENT_MAX: Final = 10
 """Silent applications that are named."""
 OF_AGENT: Final = (NodeInfo, NodeSnapshot, NodeMetrics)
-"""What a ready agent has said, or says by itself."""
+"""The messages that a ready agent publishes without being asked."""
 _MIB: Final = 2**20
 
 
@@ -42,7 +42,7 @@ class System:
     """What was heard."""
 
     def __init__(self, settings: Settings, name: str) -> None:
-        """`name`: of our identity at the broker, which tells what we are to hear."""
+        """`name` is our identity at the broker. It decides which messages we may receive."""
         self.settings = settings
         self.seen = Overview()
         self._filters = {
@@ -62,7 +62,7 @@ class System:
         """Bytes that the broker uses; 0: it does not tell."""
 
     def hears(self, kind: type[Message]) -> bool:
-        """Whether we are to hear all messages of a kind."""
+        """Whether our identity may receive all messages of a kind."""
         return topic_of(kind).filter() in self._filters
 
     def hear(self, heard: Delivery, now_ms: int) -> None:
@@ -99,7 +99,7 @@ def check_system(settings: Settings, ours: BrokerSettings, listen_s: float = LIS
 
 
 def judge(system: System) -> list[Finding]:
-    """What is wrong with it; in one line, when nothing is."""
+    """What is wrong with the system, else one `ok`."""
     judges = (_judge_picture, _judge_silence, _judge_clocks, _judge_broker)
     found = [one for check in judges for one in check(system)]
     return found or [ok(f"agents of {', '.join(sorted(system.said))}: all that is to be heard is heard")]
@@ -153,7 +153,7 @@ def _judge_clocks(system: System) -> Iterator[Finding]:
 
 
 def _judge_broker(system: System) -> Iterator[Finding]:
-    """A broker that is nearly full, and what is retained although it is no state."""
+    """A broker that is nearly full, and retained messages that should not be retained."""
     if system.memory > FULL:
         most = ", ".join(f"{topic} {size / _MIB:.1f} MiB" for topic, size in system.retained.most_common(3))
         used = f"{system.memory / _MIB:.0f} of {MEMORY_MAX / _MIB:.0f} MiB"

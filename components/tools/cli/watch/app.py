@@ -35,7 +35,7 @@ TAKE_S: Final = 0.1
 DRAW_S: Final = 0.5
 """Shortest time between two pictures that no key asked for."""
 REST: Final = 4
-"""How much longer to rest than the last picture took: a large fleet is drawn less often."""
+"""The pause after drawing is this many times the drawing's duration. So a large fleet is drawn less often."""
 ROWS_MAX: Final = 500
 """Those in need come first; the filter finds the others."""
 EVENTS_SHOWN: Final = 30
@@ -60,7 +60,7 @@ class View(Screen[None]):
 
     @property
     def chosen(self) -> Key | None:
-        """The workload that keys are about."""
+        """The workload that the keys act on."""
         raise NotImplementedError
 
     def draw(self) -> None:
@@ -123,7 +123,7 @@ class Fleet(View):
         self._find = Input(placeholder="a part of the name of a workload or its node; esc shows all")
 
     def compose(self) -> ComposeResult:
-        """The parts from above."""
+        """The widgets, from top to bottom."""
         yield Static(id="head")
         yield Static(id="problems")
         yield Static(id="nodes")
@@ -138,7 +138,7 @@ class Fleet(View):
 
     @property
     def chosen(self) -> Key | None:
-        """The one below the cursor."""
+        """The workload at the cursor."""
         row = self._table.cursor_row
         return self._keys[row] if 0 <= row < len(self._keys) else None
 
@@ -217,7 +217,7 @@ class Detail(View):
         return self._key
 
     def compose(self) -> ComposeResult:
-        """The parts from above."""
+        """The widgets, from top to bottom."""
         for part in ("head", "facts", "latency"):
             yield Static(id=part)
         yield self._line
@@ -270,7 +270,7 @@ class ScaleForm(ModalScreen[None]):
             yield Input(placeholder=f"{kind.title}: {kind.write}", id=kind.option)
 
     def on_input_submitted(self) -> None:
-        """Say the action, or what is wrong with it."""
+        """Publish the action, or show what is wrong with it."""
         node, workload = self._key
         written = {kind.option: self.query_one(f"#{kind.option}", Input).value for kind in KINDS.values()}
         written |= {"node": node, "workload": workload}

@@ -16,7 +16,7 @@ SIGN_OF_LEVEL: Final = {Level.BAD: "✗", Level.WARN: "▲", Level.BUSY: "◐", 
 """So that nobody needs to see colours; the gravest first."""
 
 WIDE: Final = 120
-"""Columns from which on use and latency stand in columns of their own."""
+"""On a terminal of this width or more, use and latency have columns of their own."""
 PROBLEMS_MAX: Final = 4
 NODES_MAX: Final = 24
 FREE: Final = "CPU free  "
@@ -45,7 +45,7 @@ def cells(row: WorkloadRow, width: int) -> list[Text]:
 
 
 def middle(name: str, width: int) -> str:
-    """A name in so many columns, cut in its middle: its end tells it from others."""
+    """A name cut to this width. The middle is cut out, because names often differ at their end."""
     shown = printable(name)
     if len(shown) <= width:
         return shown
@@ -54,7 +54,7 @@ def middle(name: str, width: int) -> str:
 
 
 def problems(needs: Iterable[Need]) -> Text:
-    """What needs attention and is no single workload's: those have a row. At most a few lines."""
+    """What needs attention, in a few lines. Single workloads are left out: each has its row."""
     others = grouped(need for need in needs if need.workload is None)
     lines = [
         Text(
