@@ -11,12 +11,12 @@ info:
       answered in JSON.
     - On input only the fields listed as required are needed; those that the topic carries may be left out. On output
       absent values are left out, never null. Unknown fields are ignored, but an unknown *limit* is refused
-      (`UNSUPPORTED`): ignoring it would be a lie.
+      (`UNSUPPORTED`), so that the sender knows that it is not set.
     - At most 131072 bytes; no NaN, no infinities, no binary values.
     - CPU is millicores, memory MiB, both integers. In a target or a desired state an absent limit is not asked for;
       in an actual state it is unlimited.
     - MQTT 3.1.1 is enough: nothing depends on properties of MQTT 5. Metrics may be published with QoS 0 or 1.
-    - A configured `topic_prefix` stands before every address. Under `debug/` every message is repeated as
+    - A configured `topic_prefix` is put before every address. Under `debug/` every message is repeated as
       JSON, for people. An empty payload on a retained topic deletes what is retained.
   license:
     name: Apache-2.0
@@ -41,7 +41,7 @@ info:
   - name: application
     description: an application, or an ECU that watches it
   - name: anyone
-    description: whoever the broker's access rules let in
+    description: any client that the broker's access rules allow
 defaultContentType: application/vnd.msgpack
 servers:
   vehicle:
@@ -1940,7 +1940,7 @@ operations:
 components:
   parameters:
     node:
-      description: The node, as its agent is called. Letters, digits, '.', '_' and '-', at most 128.
+      description: The node's name, as configured for its agent. Letters, digits, '.', '_' and '-', at most 128.
       examples:
       - hpc-1
     workload:
@@ -1948,17 +1948,17 @@ components:
       examples:
       - navigation
     component:
-      description: What kind of component. Letters, digits, '.', '_' and '-', at most 128.
+      description: The kind of component. Letters, digits, '.', '_' and '-', at most 128.
       examples:
       - node_agent
     instance:
-      description: 'Which one: the node for agents, else main. Letters, digits, ''.'', ''_'' and ''-'', at most 128.'
+      description: The node's name for an agent, else main. Letters, digits, '.', '_' and '-', at most 128.
       examples:
       - main
   messages:
     NodeMetrics:
       name: NodeMetrics
-      summary: Use of one node as a whole.
+      summary: The resource use of a whole node.
       payload:
         $ref: '#/components/schemas/NodeMetrics'
       examples:
@@ -1980,7 +1980,7 @@ components:
       x-messagepack-hex: 8da17601a26964a56d73672d31a27473cf0000019e70448801a6736f75726365b06e6f64655f6167656e742f6870632d31a46e6f6465a56870632d31a96370755f7573616765cb4042c00000000000a96370755f636f756e7408ab757365645f6d656d6f7279cf0000000180000000ac746f74616c5f6d656d6f7279cf0000000400000000a872785f6279746573ce00014000a874785f6279746573cda000aa726561645f6279746573ce00100000ab77726974655f6279746573ce00080000
     ContainerMetrics:
       name: ContainerMetrics
-      summary: Use of all containers of a node, one batch a period; beside it, of some alone that fall short.
+      summary: The use of all containers of a node, once each period. Containers near a limit are also sent in between.
       payload:
         $ref: '#/components/schemas/ContainerMetrics'
       examples:
@@ -2009,7 +2009,7 @@ components:
       x-messagepack-hex: 86a17601a26964a56d73672d32a27473cf0000019e70448802a6736f75726365b06e6f64655f6167656e742f6870632d31a46e6f6465a56870632d31aa636f6e7461696e657273918ab56370755f7468726f74746c65645f70657263656e74cb4051800000000000b06370755f7468726f74746c65645f6d73cb4081800000000000b46370755f70726573737572655f70657263656e74cb4044c00000000000b76d656d6f72795f70726573737572655f70657263656e74cb0000000000000000b16d656d6f72795f6c696d69745f6869747300a96f6f6d5f6b696c6c7300ab776f726b6c6f61645f6964aa6e617669676174696f6eaa72756e74696d655f6964d94034663163346631633466316334663163346631633466316334663163346631633466316334663163346631633466316334663163346631633466316334663163a5757361676582a3637075cd03dea66d656d6f7279cd0262a66c696d69747382a96370755f6c696d6974cd03e8ac6d656d6f72795f6c696d6974cd0400
     AppMetrics:
       name: AppMetrics
-      summary: What an application, or an ECU that watches it, measures of itself.
+      summary: The performance of an application, measured by itself or by an ECU that watches it.
       payload:
         $ref: '#/components/schemas/AppMetrics'
       examples:
@@ -2025,8 +2025,8 @@ components:
           values:
             queue_length: 12.0
       x-messagepack-hex: 88a17601a26964a0a46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6eaa6c6174656e63795f6d73cb407c200000000000aa7468726f756768707574cb4032800000000000a3667073cb4038000000000000a676616c75657381ac71756575655f6c656e677468cb4028000000000000
-      description: 'A stress metric of Pullpiri is read as it is: its `latency` is ms, its `cpu_loads` become numbers
-        in `values`.'
+      description: Pullpiri's stress metric is accepted too. Its `latency` is in ms. Its `cpu_loads` become numbers in
+        `values`.
     PerfDegraded:
       name: PerfDegraded
       summary: A workload performs worse than its thresholds allow.
@@ -2094,7 +2094,7 @@ components:
         location: $message.payload#/event_id
     PerfOutcome:
       name: PerfOutcome
-      summary: 'What came of a performance event: exactly one distinct outcome each.'
+      summary: The outcome of a performance event. Each event has exactly one, which may be repeated.
       payload:
         $ref: '#/components/schemas/PerfOutcome'
       examples:
@@ -2115,7 +2115,7 @@ components:
         location: $message.payload#/action_id
     PerfEffect:
       name: PerfEffect
-      summary: 'Whether a scaling helped: what was degraded, before and after it.'
+      summary: Whether a scaling helped. It compares the degraded metric before and after the scaling.
       payload:
         $ref: '#/components/schemas/PerfEffect'
       examples:
@@ -2140,7 +2140,7 @@ components:
         location: $message.payload#/action_id
     PerfState:
       name: PerfState
-      summary: An episode of degradation that lasts, for whoever comes later; emptied when it ends.
+      summary: An ongoing episode of degradation, retained for later subscribers. It is deleted when the episode ends.
       payload:
         $ref: '#/components/schemas/PerfState'
       examples:
@@ -2189,12 +2189,12 @@ components:
             type: PERF
             event_id: e-7f3a
       x-messagepack-hex: 8fa17601a26964a56d73672d39a27473cf0000019e70448809a6736f75726365b3706f6c6963795f6d616e616765722f6d61696ea9616374696f6e5f6964aa6163742d652d37663361a46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6ea763757272656e7482a96370755f6c696d6974cd03e8ac6d656d6f72795f6c696d6974cd0400a674617267657481a96370755f6c696d6974cd07d0af626173655f67656e65726174696f6ece6a0962c1a76472795f72756ec2ab6f6e5f73686f7274616765a672656a656374a6776169745f73cb404e000000000000aa6b656570735f726f6f6dc2a5636175736582a474797065a450455246a86576656e745f6964a6652d37663361
-      description: Repeated by its sender until the final status of its `action_id` comes.
+      description: The sender repeats it until the final status for its `action_id` arrives.
       correlationId:
         location: $message.payload#/action_id
     SignedAction:
       name: SignedAction
-      summary: A ScalingAction below its sender's own name, where a broker with access rules lets nobody else say one.
+      summary: A ScalingAction on a topic with its sender's name. Access rules let only that sender publish there.
       payload:
         $ref: '#/components/schemas/SignedAction'
       examples:
@@ -2222,7 +2222,7 @@ components:
         location: $message.payload#/action_id
     ScalingStatus:
       name: ScalingStatus
-      summary: How far an action is. `outcome` is present in the final status only.
+      summary: The progress of an action. Only the final status has an `outcome`.
       payload:
         $ref: '#/components/schemas/ScalingStatus'
       examples:
@@ -2261,7 +2261,7 @@ components:
         location: $message.payload#/action_id
     NodeLoans:
       name: NodeLoans
-      summary: Who lends room to whom on a node; emptied when nobody does.
+      summary: The loans on a node. It is deleted when there are none.
       payload:
         $ref: '#/components/schemas/NodeLoans'
       examples:
@@ -2285,7 +2285,7 @@ components:
       x-messagepack-hex: 86a17601a26964a66d73672d3132a27473cf0000019e7044880ca6736f75726365b3706f6c6963795f6d616e616765722f6d61696ea46e6f6465a56870632d31a56c6f616e739185a66c656e646572a56d65646961a8626f72726f776572aa6e617669676174696f6ea46c656e7482a3637075cd0384a66d656d6f727900a368616482a3637075cd05dca66d656d6f7279cd0200a573696e6365cf0000019e70448800
     ValidateRequest:
       name: ValidateRequest
-      summary: May these limits be given (ValidateResourceUpdate)? With `reserve`, a yes is a reservation.
+      summary: Ask whether a node has room for these limits (ValidateResourceUpdate). `reserve` also reserves it.
       payload:
         $ref: '#/components/schemas/ValidateRequest'
       examples:
@@ -2308,7 +2308,7 @@ components:
         location: $message.payload#/id
     ValidateReply:
       name: ValidateReply
-      summary: Whether the limits may be given, and why not.
+      summary: Whether the limits are allowed, and if not, why.
       payload:
         $ref: '#/components/schemas/ValidateReply'
       examples:
@@ -2354,7 +2354,7 @@ components:
         location: $message.payload#/id
     DesiredReply:
       name: DesiredReply
-      summary: The whole desired state, its generation, and the container and agent it is meant for.
+      summary: The whole desired state and its generation. `runtime_id` and `boot_id` name its container and agent.
       payload:
         $ref: '#/components/schemas/DesiredReply'
       examples:
@@ -2378,7 +2378,7 @@ components:
         location: $message.payload#/in_reply_to
     ActualReport:
       name: ActualReport
-      summary: What an update led to, reported for judgement.
+      summary: The result of an update. ResourceManager judges it.
       payload:
         $ref: '#/components/schemas/ActualReport'
       examples:
@@ -2408,7 +2408,7 @@ components:
         location: $message.payload#/id
     ActualReply:
       name: ActualReply
-      summary: The judgement of a report.
+      summary: ResourceManager's verdict on the result of an update.
       payload:
         $ref: '#/components/schemas/ActualReply'
       examples:
@@ -2431,7 +2431,7 @@ components:
         location: $message.payload#/in_reply_to
     Reconcile:
       name: Reconcile
-      summary: Restore a desired state; repeated until a report of that generation comes.
+      summary: Restore a desired state. It is repeated until a report for that generation arrives.
       payload:
         $ref: '#/components/schemas/Reconcile'
       examples:
@@ -2457,7 +2457,7 @@ components:
         location: $message.payload#/action_id
     ResourceState:
       name: ResourceState
-      summary: Desired and actual state of one container; unmanaged ones are UNKNOWN with generation 0.
+      summary: The desired and actual state of one container. An unmanaged container is UNKNOWN with generation 0.
       payload:
         $ref: '#/components/schemas/ResourceState'
       examples:
@@ -2480,8 +2480,8 @@ components:
           since: 1780000000057
           revision: 9
       x-messagepack-hex: 8ca17601a26964a66d73672d3232a27473cf0000019e70448816a6736f75726365b57265736f757263655f6d616e616765722f6d61696ea46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6ea76465736972656482a96370755f6c696d6974cd07d0ac6d656d6f72795f6c696d6974cd0400a661637475616c82a96370755f6c696d6974cd07d0ac6d656d6f72795f6c696d6974cd0400aa73796e635f7374617465ac53594e4348524f4e495a4544aa67656e65726174696f6ece6a0962c2a573696e6365cf0000019e70448839a87265766973696f6e09
-      description: A container that is stopped (NOT_RUNNING) or gone (UNKNOWN_WORKLOAD) is UNKNOWN, without `actual`;
-        what is `desired` of it stays, and so does its room, until the message says.
+      description: A container that is stopped (NOT_RUNNING) or gone (UNKNOWN_WORKLOAD) is UNKNOWN, and has no `actual`.
+        It keeps its `desired` limits and its room. `message` says for how long.
     NodeCapacity:
       name: NodeCapacity
       summary: 'Capacity of one node: available = total - allocated - reserved, never below 0.'
@@ -2514,7 +2514,7 @@ components:
       x-messagepack-hex: 8ba17601a26964a66d73672d3233a27473cf0000019e70448817a6736f75726365b57265736f757263655f6d616e616765722f6d61696ea46e6f6465a56870632d31a5746f74616c82a3637075cd1f40a66d656d6f7279cd4000a9616c6c6f636174656482a3637075cd1388a66d656d6f7279cd1830a8726573657276656482a3637075cd0320a66d656d6f7279cd0666a9617661696c61626c6582a3637075cd0898a66d656d6f7279cd216aa9756e6c696d6974656491a974656c656d65747279ac7265736572766174696f6e7391b56e617669676174696f6e206163742d652d37663361
     UpdateRequest:
       name: UpdateRequest
-      summary: 'Give a running container these limits (UpdateResourcesRequest): any of them, the others stay.'
+      summary: Give a running container these limits (UpdateResourcesRequest). Absent limits stay as they are.
       payload:
         $ref: '#/components/schemas/UpdateRequest'
       examples:
@@ -2535,12 +2535,13 @@ components:
           boot_id: 1779990000
           deadline_ms: 10000
       x-messagepack-hex: 8ea96370755f6c696d6974cd07d0ac6d656d6f72795f6c696d6974cd0400a17601a26964a3752d31a27473cf0000019e70448818a6736f75726365b6616374696f6e5f636f6e74726f6c6c65722f6d61696ea46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6ea9616374696f6e5f6964aa6163742d652d37663361a7617474656d707401aa72756e74696d655f6964d94034663163346631633466316334663163346631633466316334663163346631633466316334663163346631633466316334663163346631633466316334663163aa67656e65726174696f6ece6a0962c2a7626f6f745f6964ce6a187df0ab646561646c696e655f6d73cd2710
-      description: ActionController always names generation, boot_id and runtime_id; without them it is a change by hand.
+      description: ActionController always sets generation, boot_id and runtime_id. A request without them is a manual
+        change.
       correlationId:
         location: $message.payload#/id
     UpdateReply:
       name: UpdateReply
-      summary: How an update went, judged by what the kernel enforces (UpdateResourcesResponse).
+      summary: The result of an update, judged by what the kernel enforces (UpdateResourcesResponse).
       payload:
         $ref: '#/components/schemas/UpdateReply'
       examples:
@@ -2577,7 +2578,7 @@ components:
         location: $message.payload#/in_reply_to
     StatusRequest:
       name: StatusRequest
-      summary: What is in force (GetResourceStatus), for one container or all.
+      summary: Ask for the limits in force (GetResourceStatus), of one container or of all.
       payload:
         $ref: '#/components/schemas/StatusRequest'
       examples:
@@ -2594,7 +2595,7 @@ components:
         location: $message.payload#/id
     StatusReply:
       name: StatusReply
-      summary: Limits in force, with the stamp of the kernel read.
+      summary: The limits in force. `boot_id` and `seq` say when they were read from the kernel.
       payload:
         $ref: '#/components/schemas/StatusReply'
       examples:
@@ -2637,7 +2638,7 @@ components:
         location: $message.payload#/in_reply_to
     NodeSnapshot:
       name: NodeSnapshot
-      summary: 'All containers of a node. Truncated: absence of a container proves nothing.'
+      summary: All containers of a node. If it is `truncated`, a container that is not listed may still exist.
       payload:
         $ref: '#/components/schemas/NodeSnapshot'
       examples:
@@ -2673,7 +2674,7 @@ components:
       x-messagepack-hex: 8aa17601a26964a66d73672d3238a27473cf0000019e7044881ca6736f75726365b06e6f64655f6167656e742f6870632d31a46e6f6465a56870632d31a7626f6f745f6964ce6a187df0a3736571cd128ea774726967676572a8504552494f444943a97472756e6361746564c2aa636f6e7461696e657273918aab776f726b6c6f61645f6964aa6e617669676174696f6eaa72756e74696d655f6964d94034663163346631633466316334663163346631633466316334663163346631633466316334663163346631633466316334663163346631633466316334663163a8696d6167655f6964d94039613265396132653961326539613265396132653961326539613265396132653961326539613265396132653961326539613265396132653961326539613265aa737461727465645f6174cf0000019e703b6040a772756e6e696e67c3a661637475616c82a96370755f6c696d6974cd07d0ac6d656d6f72795f6c696d6974cd0400a5757361676582a3637075cd03dea66d656d6f7279cd0262a566656e636582aa67656e65726174696f6ece6a0962c2a7617474656d707401a462757379c2a66c6162656c7381bd696f2e70756c6c706972692e616e6e6f746174696f6e732e6d6f64656caa6e617669676174696f6e
     NodeInfo:
       name: NodeInfo
-      summary: What a node is and can do.
+      summary: The size of a node, its container runtime, and the limits that can be changed there.
       payload:
         $ref: '#/components/schemas/NodeInfo'
       examples:
@@ -2701,7 +2702,7 @@ components:
       x-messagepack-hex: 8ca17601a26964a66d73672d3239a27473cf0000019e7044881da6736f75726365b06e6f64655f6167656e742f6870632d31a46e6f6465a56870632d31a7626f6f745f6964ce6a187df0a5746f74616c82a3637075cd1f40a66d656d6f7279cd4000ae706f646d616e5f76657273696f6ea5342e332e31ae6367726f75705f76657273696f6e02a8726f6f746c657373c2a973696d756c61746564c2ac6361706162696c697469657382a96370755f6c696d697481a9737570706f72746564c3ab6370757365745f6370757382a9737570706f72746564c2a6726561736f6ed9267468652063707573657420636f6e74726f6c6c6572206973206e6f742064656c656761746564
     ComponentStatus:
       name: ComponentStatus
-      summary: 'Birth, readiness and end of a component. `lost` is the will: the broker says it.'
+      summary: The state of a component. The broker publishes `lost` as the component's MQTT will.
       payload:
         $ref: '#/components/schemas/ComponentStatus'
       examples:
@@ -2721,7 +2722,7 @@ components:
       x-messagepack-hex: 8ba17601a26964a66d73672d3330a27473cf0000019e7044881ea6736f75726365b06e6f64655f6167656e742f6870632d31a9636f6d706f6e656e74aa6e6f64655f6167656e74a8696e7374616e6365a56870632d31a57374617465a57265616479a7626f6f745f6964ce6a187df0a776657273696f6ea5302e312e30a76d697372656164d95f6d6574726963732f6870632d312f6170702f6e6176206d65617375726573206e6f7468696e673a20697420686173206c6174656e637920286c6174656e63795f6d733f293b206b6e6f776e20617265206c6174656e63795f6d732c20667073a76d616368696e65ac366230663263396434313765
     ScalingControl:
       name: ScalingControl
-      summary: Automatic scaling paused or resumed; for one node or workload if named. Actions by hand still run.
+      summary: Pause or resume automatic scaling, everywhere or for one node or workload. Manual actions still run.
       payload:
         $ref: '#/components/schemas/ScalingControl'
       examples:
@@ -2736,7 +2737,7 @@ components:
       x-messagepack-hex: 86a17601a26964a66d73672d3133a27473cf0000019e7044880da6736f75726365a3636c69a6706175736564c3a46e6f6465a56870632d31
     VehicleMode:
       name: VehicleMode
-      summary: 'The mode of the vehicle: which policies and thresholds hold. Deleted: none.'
+      summary: The vehicle's mode, which selects policies and thresholds. If it is deleted, no mode is set.
       payload:
         $ref: '#/components/schemas/VehicleMode'
       examples:
@@ -2750,7 +2751,7 @@ components:
       x-messagepack-hex: 85a17601a26964a66d73672d3134a27473cf0000019e7044880ea6736f75726365a3636c69a46d6f6465a77061726b696e67
     DeadLetter:
       name: DeadLetter
-      summary: 'A message nobody could use: where it came, why, and how it begins.'
+      summary: 'Reports an unusable message: its topic, the reason, and its first bytes.'
       payload:
         $ref: '#/components/schemas/DeadLetter'
       examples:
@@ -2776,7 +2777,7 @@ components:
       - INCONSISTENT
       type: string
     ActualReply:
-      description: The judgement of a report.
+      description: ResourceManager's verdict on the result of an update.
       properties:
         v:
           const: 1
@@ -2792,7 +2793,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -2815,9 +2816,9 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: number of the desired state; grows with every one recorded
+          description: number of the desired state; grows with each recorded one
         desired:
-          description: limits the workload is meant to have, whole
+          description: all limits that the workload should have
           allOf:
           - $ref: '#/components/schemas/Limits'
         reason:
@@ -2828,14 +2829,14 @@ components:
           default: ''
           maxLength: 4096
           type: string
-          description: the same in words, with numbers and units; for people
+          description: an explanation for people, with numbers and units
       type: object
       required:
       - in_reply_to
       - verdict
       - sync_state
     ActualReport:
-      description: What an update led to, reported for judgement.
+      description: The result of an update. ResourceManager judges it.
       properties:
         v:
           const: 1
@@ -2851,7 +2852,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -2870,7 +2871,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -2879,9 +2880,9 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: number of the desired state; grows with every one recorded
+          description: number of the desired state; grows with each recorded one
         result:
-          description: how the update went
+          description: the result of the update
           allOf:
           - $ref: '#/components/schemas/UpdateResult'
         actual:
@@ -2896,7 +2897,7 @@ components:
           default: ''
           maxLength: 4096
           type: string
-          description: the same in words, with numbers and units; for people
+          description: an explanation for people, with numbers and units
         boot_id:
           default: 0
           maximum: 9007199254740992
@@ -2910,7 +2911,7 @@ components:
           type: integer
           description: order of the agent's observations within one boot_id
         fence:
-          description: the highest command the agent was sent for this container name
+          description: the newest command that the agent received for this container name
           allOf:
           - $ref: '#/components/schemas/Fence'
         written:
@@ -2925,7 +2926,7 @@ components:
       - generation
       - result
     Amount:
-      description: 'CPU and memory of a node or in use: zero is a value, nothing is absent.'
+      description: An amount of CPU and memory, such as a node's total or a container's use. Both are always present.
       properties:
         cpu:
           default: 0
@@ -2941,8 +2942,8 @@ components:
           type: integer
       type: object
     AppMetrics:
-      description: 'What an application, or an ECU that watches it, measures of itself. A stress metric of Pullpiri is
-        read as it is: its `latency` is ms, its `cpu_loads` become numbers in `values`.'
+      description: The performance of an application, measured by itself or by an ECU that watches it. Pullpiri's stress
+        metric is accepted too. Its `latency` is in ms. Its `cpu_loads` become numbers in `values`.
       properties:
         v:
           const: 1
@@ -2958,7 +2959,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -2966,7 +2967,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -2986,12 +2987,12 @@ components:
         values:
           additionalProperties:
             type: number
-          description: free numbers by name
+          description: any other numbers, by name
           maxProperties: 64
           type: object
       type: object
     Capability:
-      description: Whether a limit can be changed on this node, and why not.
+      description: Whether a limit can be changed on this node, and if not, why.
       properties:
         supported:
           type: boolean
@@ -2999,7 +3000,7 @@ components:
         reason:
           maxLength: 4096
           type: string
-          description: why not
+          description: why it cannot be changed
       required:
       - supported
       type: object
@@ -3031,7 +3032,7 @@ components:
       - STARTUP_BOOST
       type: string
     ComponentStatus:
-      description: 'Birth, readiness and end of a component. `lost` is the will: the broker says it.'
+      description: The state of a component. The broker publishes `lost` as the component's MQTT will.
       properties:
         v:
           const: 1
@@ -3047,7 +3048,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -3055,13 +3056,13 @@ components:
         component:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: what kind of component
+          description: the kind of component
         instance:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: 'which one: the node for agents, else main'
+          description: the node's name for an agent, else main
         state:
-          description: lost is said by the broker when the connection broke
+          description: its state; the broker publishes lost when the connection breaks
           allOf:
           - $ref: '#/components/schemas/ConnectionState'
         boot_id:
@@ -3074,32 +3075,32 @@ components:
           default: ''
           maxLength: 4096
           type: string
-          description: of piriscale
+          description: the version of piriscale
         problem:
           maxLength: 4096
           type: string
-          description: 'what keeps it from its work; absent: nothing'
+          description: 'what prevents it from working; absent: nothing'
         noisy:
           maxLength: 4096
           type: string
-          description: 'topics from which more comes than it can handle, and how much was left out; absent: none'
+          description: 'topics that overload it, and how many messages it dropped; absent: none'
         misread:
           maxLength: 4096
           type: string
-          description: 'metrics and names that come to nothing, with what may be meant; absent: none'
+          description: 'metrics and names that it cannot use, with suggestions; absent: none'
         machine:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: which machine the agent runs on, as words joined by '-'; two machines share none
+          description: id of the agent's machine, in parts joined by '-'; two machines have no part in common
         configuration:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: hash of the rules in its configuration, which all of the control plane share
+          description: hash of the configured rules; the same in the whole control plane
       type: object
       required:
       - state
     ConnectionState:
-      description: State of a component as its retained status topic tells it; `lost` is said by the broker (the will).
+      description: The state of a component. The broker publishes `lost` as the component's MQTT will.
       enum:
       - init
       - ready
@@ -3107,7 +3108,7 @@ components:
       - lost
       type: string
     ContainerMetrics:
-      description: Use of all containers of a node, one batch a period; beside it, of some alone that fall short.
+      description: The use of all containers of a node, once each period. Containers near a limit are also sent in between.
       properties:
         v:
           const: 1
@@ -3123,7 +3124,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -3131,17 +3132,17 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         containers:
           items:
             $ref: '#/components/schemas/ContainerUse'
           type: array
-          description: one entry a container
+          description: one entry for each container
       type: object
       required:
       - containers
     ContainerReport:
-      description: 'One container as its NodeAgent sees it. No `actual`: not known.'
+      description: One container as its NodeAgent sees it. If `actual` is absent, its limits are not known.
       properties:
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
@@ -3169,7 +3170,7 @@ components:
           description: running or paused; not stopped
         restarting:
           type: boolean
-          description: 'running, but just between two runs: it restarts by itself'
+          description: it is between two runs, and restarts by itself
         actual:
           description: 'limits that the kernel enforces; absent: not known'
           allOf:
@@ -3182,67 +3183,67 @@ components:
           allOf:
           - $ref: '#/components/schemas/Amount'
         peak:
-          description: the most it needed within a minute, CPU in 0.1 s; only of containers that may lend
+          description: its peak use in the last minute, CPU per 0.1 s; only for containers that may lend
           allOf:
           - $ref: '#/components/schemas/Amount'
         fence:
-          description: the highest command the agent was sent for this container name
+          description: the newest command that the agent received for this container name
           allOf:
           - $ref: '#/components/schemas/Fence'
         busy:
           default: false
           type: boolean
-          description: a change of it was under way when it was observed
+          description: it was being changed when it was observed
         created_with:
-          description: 'limits of its creation; absent: not known'
+          description: 'its initial limits; absent: not known'
           allOf:
           - $ref: '#/components/schemas/Limits'
         labels:
           additionalProperties:
             type: string
           type: object
-          description: those of Pullpiri
+          description: its Pullpiri labels
         policy:
-          description: 'what its labels say of scaling; absent: nothing'
+          description: 'the scaling settings in its labels; absent: none'
           allOf:
           - $ref: '#/components/schemas/OwnPolicy'
         parents:
           items:
             $ref: '#/components/schemas/Parent'
           type: array
-          description: 'slices and pod that limit it with others, the outermost first; absent: none'
+          description: 'slices and pod whose limits it shares, the outermost first; absent: none'
       required:
       - workload_id
       type: object
     ContainerUse:
-      description: Use and limits of one container, and what it suffered since its last sample.
+      description: The use and limits of one container, and its signs of shortage since the last sample.
       properties:
         cpu_throttled_percent:
           minimum: 0
           type: number
-          description: CPU periods in which it was throttled, % of those with work
+          description: throttled CPU periods, % of the active periods
         cpu_throttled_ms:
           minimum: 0
           type: number
-          description: how long it was throttled, all its CPUs together
+          description: throttled time, summed over its CPUs, ms
         cpu_pressure_percent:
           minimum: 0
           type: number
-          description: time in which some of it waited for CPU, %
+          description: time in which a task waited for CPU, %
         memory_pressure_percent:
           minimum: 0
           type: number
-          description: time in which some of it waited for memory, %
+          description: time in which a task waited for memory, %
         memory_limit_hits:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: times that it came to its memory limit, without page cache to make room
+          description: how often it reached its memory limit with no page cache left to free
         oom_kills:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: processes that were killed for want of memory
+          description: processes that were killed for lack of memory
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -3272,7 +3273,7 @@ components:
       - usage
       type: object
     DeadLetter:
-      description: 'A message nobody could use: where it came, why, and how it begins.'
+      description: 'Reports an unusable message: its topic, the reason, and its first bytes.'
       properties:
         v:
           const: 1
@@ -3288,7 +3289,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -3296,11 +3297,11 @@ components:
         component:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: who could not use it
+          description: the component that could not use it
         topic:
           maxLength: 4096
           type: string
-          description: where the message came
+          description: the topic of the message
         reason:
           description: why; see schemas/reasons.md
           allOf:
@@ -3309,7 +3310,7 @@ components:
           default: ''
           maxLength: 4096
           type: string
-          description: the same in words, with numbers and units; for people
+          description: an explanation for people, with numbers and units
         head:
           default: ''
           description: its first 64 bytes, hex
@@ -3320,13 +3321,13 @@ components:
       - topic
       - reason
     DesiredOperation:
-      description: What ActionController asks of the desired state.
+      description: What ActionController wants done with the desired state.
       enum:
       - RECORD
       - ABANDON
       type: string
     DesiredReply:
-      description: The whole desired state, its generation, and the container and agent it is meant for.
+      description: The whole desired state and its generation. `runtime_id` and `boot_id` name its container and agent.
       properties:
         v:
           const: 1
@@ -3342,7 +3343,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -3360,9 +3361,9 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: number of the desired state; grows with every one recorded
+          description: number of the desired state; grows with each recorded one
         desired:
-          description: limits the workload is meant to have, whole
+          description: all limits that the workload should have
           allOf:
           - $ref: '#/components/schemas/Limits'
         runtime_id:
@@ -3383,7 +3384,7 @@ components:
           default: ''
           maxLength: 4096
           type: string
-          description: the same in words, with numbers and units; for people
+          description: an explanation for people, with numbers and units
         verdict:
           description: ResourceManager's judgement
           allOf:
@@ -3409,7 +3410,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -3428,7 +3429,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -3445,14 +3446,14 @@ components:
             cpuset_cpus: null
             pids_limit: null
             cpu_burst: null
-          description: limits asked for; what is absent stays as it is
+          description: the requested limits; absent limits stay as they are
           allOf:
           - $ref: '#/components/schemas/Limits'
         term:
           maxLength: 256
           minLength: 1
           type: string
-          description: 'of a RECORD that did not wait for its grant: it holds only in this term; absent: it waited'
+          description: set if a RECORD did not wait for its grant; it is valid only in this term
       type: object
       required:
       - id
@@ -3461,7 +3462,7 @@ components:
       - workload_id
       - operation
     EventOutcome:
-      description: What came of a performance event.
+      description: How a performance event ended.
       enum:
       - NOT_REQUIRED
       - COMPLETED
@@ -3470,13 +3471,13 @@ components:
       - INCONSISTENT
       type: string
     Fence:
-      description: The highest command an agent was sent for a container name.
+      description: The newest command that an agent received for a container name. It refuses older ones.
       properties:
         generation:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: number of the desired state; grows with every one recorded
+          description: number of the desired state; grows with each recorded one
         attempt:
           maximum: 9007199254740992
           minimum: 0
@@ -3487,7 +3488,7 @@ components:
       - attempt
       type: object
     Indicator:
-      description: A metric beside the threshold that it is judged by.
+      description: A metric's value and its threshold.
       properties:
         metric:
           maxLength: 128
@@ -3499,14 +3500,14 @@ components:
           description: the median of its window
         threshold:
           type: number
-          description: from where on it counts as degraded
+          description: beyond this value the workload counts as degraded
       required:
       - metric
       - value
       - threshold
       type: object
     LastFailure:
-      description: The last action on a workload that failed.
+      description: The last failed action of a workload.
       properties:
         reason:
           description: why, in one word; see schemas/reasons.md
@@ -3527,8 +3528,8 @@ components:
       type: object
     Limits:
       additionalProperties: false
-      description: Limits of one container. In a target or desired an absent field is not asked for and not compared;
-        in an actual it is unlimited.
+      description: Limits of one container. In `target` and `desired`, an absent limit is not requested. In `actual`,
+        an absent limit is unlimited.
       properties:
         cpu_limit:
           description: CPU limit, millicores (2000 is 2 CPUs)
@@ -3553,7 +3554,7 @@ components:
           maximum: 4194304
           minimum: 1
           type: integer
-          description: processes and threads it may have
+          description: most processes and threads
         cpu_burst:
           maximum: 1099511627776
           minimum: 0
@@ -3566,17 +3567,17 @@ components:
         lender:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: who has less meanwhile
+          description: the workload that gives the room
         borrower:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: who has more meanwhile
+          description: the workload that gets the room
         lent:
-          description: what the lender has less, and the borrower more
+          description: the amount that moved from lender to borrower
           allOf:
           - $ref: '#/components/schemas/Amount'
         had:
-          description: limits of the lender before; it never gets more back
+          description: the lender's limits before the loan; it never gets more back
           allOf:
           - $ref: '#/components/schemas/Amount'
         since:
@@ -3608,7 +3609,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -3616,9 +3617,9 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         total:
-          description: what the node has
+          description: the size of the node
           allOf:
           - $ref: '#/components/schemas/Amount'
         allocated:
@@ -3635,13 +3636,13 @@ components:
           - $ref: '#/components/schemas/Amount'
         unlimited:
           default: []
-          description: containers without a limit, counted by measured use
+          description: containers without a limit; their measured use counts
           items:
             type: string
           type: array
         reservations:
           default: []
-          description: 'what holds room until it has ended: workload and action_id, at most 32'
+          description: workload and action_id of each action that holds room, at most 32
           items:
             type: string
           type: array
@@ -3649,7 +3650,7 @@ components:
           maxLength: 256
           minLength: 1
           type: string
-          description: changes when ResourceManager starts, or fails to write a request down
+          description: changes when ResourceManager starts, or fails to store a request
       type: object
       required:
       - total
@@ -3657,7 +3658,7 @@ components:
       - reserved
       - available
     NodeInfo:
-      description: What a node is and can do.
+      description: The size of a node, its container runtime, and the limits that can be changed there.
       properties:
         v:
           const: 1
@@ -3673,7 +3674,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -3681,7 +3682,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         boot_id:
           maximum: 9007199254740992
           minimum: 0
@@ -3690,15 +3691,15 @@ components:
         machine:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: which machine the agent runs on, as words joined by '-'; two machines share none
+          description: id of the agent's machine, in parts joined by '-'; two machines have no part in common
         total:
-          description: what the node has
+          description: the size of the node
           allOf:
           - $ref: '#/components/schemas/Amount'
         podman_version:
           default: ''
           type: string
-          description: as Podman tells it
+          description: the version that Podman reports
         cgroup_version:
           default: 0
           maximum: 2
@@ -3717,13 +3718,13 @@ components:
           additionalProperties:
             $ref: '#/components/schemas/Capability'
           type: object
-          description: by limit, whether it can be changed there
+          description: for each limit, whether it can be changed on this node
       type: object
       required:
       - boot_id
       - total
     NodeLoans:
-      description: Who lends room to whom on a node; emptied when nobody does.
+      description: The loans on a node. It is deleted when there are none.
       properties:
         v:
           const: 1
@@ -3739,7 +3740,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -3747,7 +3748,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         loans:
           description: the oldest first
           items:
@@ -3758,7 +3759,7 @@ components:
       required:
       - loans
     NodeMetrics:
-      description: Use of one node as a whole.
+      description: The resource use of a whole node.
       properties:
         v:
           const: 1
@@ -3774,7 +3775,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -3782,23 +3783,23 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         cpu_usage:
           description: CPU in use, % of the node
           minimum: 0
           type: number
         cpu_count:
-          description: CPUs of the node
+          description: number of CPUs
           maximum: 9007199254740992
           minimum: 0
           type: integer
         used_memory:
-          description: bytes
+          description: memory in use, bytes
           maximum: 9007199254740992
           minimum: 0
           type: integer
         total_memory:
-          description: bytes
+          description: memory of the node, bytes
           maximum: 9007199254740992
           minimum: 0
           type: integer
@@ -3833,7 +3834,7 @@ components:
       - used_memory
       - total_memory
     NodeSnapshot:
-      description: 'All containers of a node. Truncated: absence of a container proves nothing.'
+      description: All containers of a node. If it is `truncated`, a container that is not listed may still exist.
       properties:
         v:
           const: 1
@@ -3849,7 +3850,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -3857,7 +3858,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         boot_id:
           maximum: 9007199254740992
           minimum: 0
@@ -3866,7 +3867,7 @@ components:
         machine:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: which machine the agent runs on, as words joined by '-'; two machines share none
+          description: id of the agent's machine, in parts joined by '-'; two machines have no part in common
         seq:
           maximum: 9007199254740992
           minimum: 0
@@ -3879,67 +3880,67 @@ components:
         truncated:
           default: false
           type: boolean
-          description: 'not all fitted: the absence of a container proves nothing'
+          description: 'the list is incomplete: a container that is not listed may still exist'
         containers:
           default: []
           items:
             $ref: '#/components/schemas/ContainerReport'
           type: array
-          description: one entry a container
+          description: one entry for each container
       type: object
       required:
       - boot_id
       - seq
       - trigger
     OnShortage:
-      description: What becomes of an action for which there is no room now.
+      description: What happens to an action if there is no room now.
       enum:
       - reject
       - wait
       type: string
     OwnPolicy:
-      description: What a container's labels say of how it is scaled; the configuration goes before it.
+      description: The scaling settings in a container's labels. The configuration overrides them.
       properties:
         enabled:
           type: boolean
-          description: 'false: neither scaled nor corrected'
+          description: 'false: it is neither scaled nor corrected'
         latency_ms:
           minimum: 0
           type: number
-          description: degraded above that
+          description: it is degraded above this latency, ms
         cpu_min:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: least that a policy raises to, millicores
+          description: a policy raises to at least this, millicores
         cpu_max:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: no scaling goes above that, millicores
+          description: the maximum for any scaling, millicores
         memory_min:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: least that a policy raises to, MiB
+          description: a policy raises to at least this, MiB
         memory_max:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: no scaling goes above that, MiB
+          description: the maximum for any scaling, MiB
         factor:
           maximum: 100
           minimum: 1
           type: number
-          description: a limit grows by it
+          description: a limit grows by this
         priority:
           maximum: 100
           minimum: 0
           type: integer
-          description: who waits for room with more goes first
+          description: a higher priority gets room first
         lend:
           type: boolean
-          description: 'true: lends others on its node the room that it does not use'
+          description: 'true: it lends its unused room to others on its node'
         startup_cpu:
           maximum: 9007199254740992
           minimum: 0
@@ -3949,7 +3950,7 @@ components:
           maximum: 86400
           minimum: 0
           type: number
-          description: 'how long it keeps that at most, seconds; absent: 30'
+          description: 'longest time with startup_cpu, seconds; absent: 30'
         unreadable:
           additionalProperties:
             maxLength: 4096
@@ -3958,10 +3959,10 @@ components:
           description: labels that are ignored, and why
       type: object
     Parent:
-      description: A cgroup above containers that has limits, such as their pod's. They have them together.
+      description: A cgroup with limits above containers, such as their pod. Its members share these limits.
       properties:
         id:
-          description: the same for all members; its path
+          description: its path; the same for all members
           maxLength: 256
           type: string
         limits:
@@ -3989,7 +3990,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -4003,11 +4004,11 @@ components:
           maxLength: 256
           minLength: 1
           type: string
-          description: one from the first sign of degradation to recovery
+          description: the same from the first sign of degradation until recovery
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -4018,7 +4019,7 @@ components:
             $ref: '#/components/schemas/Indicator'
           maxItems: 64
           type: array
-          description: the metrics that tell, each beside its threshold
+          description: the relevant metrics, each with its threshold
         usage:
           description: 'what the container uses; absent: not known'
           allOf:
@@ -4028,7 +4029,7 @@ components:
           allOf:
           - $ref: '#/components/schemas/Limits'
         strain:
-          description: 'what it suffered while it was judged; absent: not known'
+          description: 'signs of shortage in the window; absent: not known'
           allOf:
           - $ref: '#/components/schemas/Strain'
         node_cpu_percent:
@@ -4039,7 +4040,7 @@ components:
           const: DEGRADED
           default: DEGRADED
           type: string
-          description: always this word
+          description: always this value
       type: object
       required:
       - event_id
@@ -4047,7 +4048,7 @@ components:
       - node
       - workload_id
     PerfEffect:
-      description: 'Whether a scaling helped: what was degraded, before and after it.'
+      description: Whether a scaling helped. It compares the degraded metric before and after the scaling.
       properties:
         v:
           const: 1
@@ -4063,7 +4064,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -4077,7 +4078,7 @@ components:
           maxLength: 256
           minLength: 1
           type: string
-          description: one from the first sign of degradation to recovery
+          description: the same from the first sign of degradation until recovery
         action_id:
           maxLength: 256
           minLength: 1
@@ -4086,7 +4087,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -4097,19 +4098,19 @@ components:
           type: string
           description: 'its name: latency_ms, throughput, cpu_percent, throttled_percent or memory_percent'
         before:
-          description: median of the window that led to it
+          description: median of the window before the scaling
           type: number
         after:
           description: median of the first full window after it
           type: number
         helped:
-          description: 'better by a tenth at least; of a use that is near its limit: more is used'
+          description: 'it improved by at least 10 %; for a use near its limit: the use rose'
           type: boolean
         message:
           default: ''
           maxLength: 4096
           type: string
-          description: the same in words, with numbers and units; for people
+          description: an explanation for people, with numbers and units
       type: object
       required:
       - event_id
@@ -4122,7 +4123,7 @@ components:
       - after
       - helped
     PerfOutcome:
-      description: 'What came of a performance event: exactly one distinct outcome each.'
+      description: The outcome of a performance event. Each event has exactly one, which may be repeated.
       properties:
         v:
           const: 1
@@ -4138,7 +4139,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -4151,7 +4152,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -4173,7 +4174,7 @@ components:
           default: ''
           maxLength: 4096
           type: string
-          description: the same in words, with numbers and units; for people
+          description: an explanation for people, with numbers and units
       type: object
       required:
       - event_id
@@ -4197,7 +4198,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -4211,11 +4212,11 @@ components:
           maxLength: 256
           minLength: 1
           type: string
-          description: one from the first sign of degradation to recovery
+          description: the same from the first sign of degradation until recovery
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -4226,7 +4227,7 @@ components:
             $ref: '#/components/schemas/Indicator'
           maxItems: 64
           type: array
-          description: the metrics that tell, each beside its threshold
+          description: the relevant metrics, each with its threshold
         usage:
           description: 'what the container uses; absent: not known'
           allOf:
@@ -4236,7 +4237,7 @@ components:
           allOf:
           - $ref: '#/components/schemas/Limits'
         strain:
-          description: 'what it suffered while it was judged; absent: not known'
+          description: 'signs of shortage in the window; absent: not known'
           allOf:
           - $ref: '#/components/schemas/Strain'
         node_cpu_percent:
@@ -4247,17 +4248,17 @@ components:
           const: RECOVERED
           default: RECOVERED
           type: string
-          description: always this word
+          description: always this value
         lasted_ms:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: from the first sign to this recovery
+          description: time from the first sign to this recovery
         relief_ms:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: from the first sign to the first good sample after it
+          description: time from the first sign to the next good sample
       type: object
       required:
       - event_id
@@ -4265,7 +4266,8 @@ components:
       - node
       - workload_id
     PerfState:
-      description: An episode of degradation that lasts, for whoever comes later; emptied when it ends.
+      description: An ongoing episode of degradation, retained for later subscribers. It is deleted when the episode
+        ends.
       properties:
         v:
           const: 1
@@ -4281,7 +4283,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -4289,7 +4291,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -4298,7 +4300,7 @@ components:
           maxLength: 256
           minLength: 1
           type: string
-          description: one from the first sign of degradation to recovery
+          description: the same from the first sign of degradation until recovery
         since:
           description: when the first sign came, UTC epoch ms
           maximum: 9007199254740992
@@ -4310,12 +4312,12 @@ components:
             $ref: '#/components/schemas/Indicator'
           maxItems: 64
           type: array
-          description: the metrics that tell, each beside its threshold
+          description: the relevant metrics, each with its threshold
         message:
           default: ''
           maxLength: 4096
           type: string
-          description: the same in words, with numbers and units; for people
+          description: an explanation for people, with numbers and units
       type: object
       required:
       - episode_id
@@ -4332,7 +4334,7 @@ components:
       - done
       type: string
     Reason:
-      description: Why something was refused, failed or not done. The message beside it carries the numbers.
+      description: Why something was refused, failed or not done. The `message` next to it has the numbers.
       enum:
       - INSUFFICIENT_CPU
       - INSUFFICIENT_MEMORY
@@ -4364,7 +4366,7 @@ components:
       - PAUSED
       type: string
     Reconcile:
-      description: Restore a desired state; repeated until a report of that generation comes.
+      description: Restore a desired state. It is repeated until a report for that generation arrives.
       properties:
         v:
           const: 1
@@ -4380,7 +4382,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -4393,20 +4395,20 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
           description: the container's name; on input also its full id
         desired:
-          description: limits the workload is meant to have, whole
+          description: all limits that the workload should have
           allOf:
           - $ref: '#/components/schemas/Limits'
         generation:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: number of the desired state; grows with every one recorded
+          description: number of the desired state; grows with each recorded one
         attempt:
           maximum: 1000000
           minimum: 1
@@ -4421,7 +4423,7 @@ components:
           type: string
           description: full container id
         cause:
-          description: what made it necessary
+          description: why it is needed
           allOf:
           - $ref: '#/components/schemas/ReconcileCause'
         unlimited:
@@ -4441,7 +4443,7 @@ components:
       - runtime_id
       - cause
     ReconcileCause:
-      description: What made ResourceManager restore a desired state.
+      description: Why ResourceManager restores a desired state.
       enum:
       - UPDATE
       - PERIODIC
@@ -4461,9 +4463,9 @@ components:
       - handler_failed
       type: string
     ResourceState:
-      description: Desired and actual state of one container; unmanaged ones are UNKNOWN with generation 0. A container
-        that is stopped (NOT_RUNNING) or gone (UNKNOWN_WORKLOAD) is UNKNOWN, without `actual`; what is `desired` of it
-        stays, and so does its room, until the message says.
+      description: The desired and actual state of one container. An unmanaged container is UNKNOWN with generation 0.
+        A container that is stopped (NOT_RUNNING) or gone (UNKNOWN_WORKLOAD) is UNKNOWN, and has no `actual`. It keeps
+        its `desired` limits and its room. `message` says for how long.
       properties:
         v:
           const: 1
@@ -4479,7 +4481,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -4487,13 +4489,13 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
           description: the container's name; on input also its full id
         desired:
-          description: limits the workload is meant to have, whole
+          description: all limits that the workload should have
           allOf:
           - $ref: '#/components/schemas/Limits'
         actual:
@@ -4509,7 +4511,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: number of the desired state; grows with every one recorded
+          description: number of the desired state; grows with each recorded one
         reason:
           description: why, in one word; see schemas/reasons.md
           allOf:
@@ -4517,9 +4519,9 @@ components:
         message:
           maxLength: 4096
           type: string
-          description: the same in words, with numbers and units; for people
+          description: an explanation for people, with numbers and units
         last_failure:
-          description: the last action on it that failed
+          description: its last failed action
           allOf:
           - $ref: '#/components/schemas/LastFailure'
         since:
@@ -4535,7 +4537,7 @@ components:
           minimum: 0
           type: integer
         policy:
-          description: 'what its labels say of scaling; absent: nothing'
+          description: 'the scaling settings in its labels; absent: none'
           allOf:
           - $ref: '#/components/schemas/OwnPolicy'
       type: object
@@ -4560,8 +4562,8 @@ components:
           description: full container id
       type: object
     ScalingAction:
-      description: Change the limits of a running container (ResourceScalingAction). Repeated by its sender until the
-        final status of its `action_id` comes.
+      description: Change the limits of a running container (ResourceScalingAction). The sender repeats it until the
+        final status for its `action_id` arrives.
       properties:
         v:
           const: 1
@@ -4577,7 +4579,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -4590,17 +4592,17 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
           description: the container's name; on input also its full id
         current:
-          description: limits the sender saw; informative
+          description: the limits that the sender saw; only for information
           allOf:
           - $ref: '#/components/schemas/Limits'
         target:
-          description: limits asked for; what is absent stays as it is
+          description: the requested limits; absent limits stay as they are
           allOf:
           - $ref: '#/components/schemas/Limits'
         base_generation:
@@ -4625,13 +4627,13 @@ components:
           type: number
         keeps_room:
           default: false
-          description: 'what comes free while it waits is kept for it, for 10 s: somebody makes room for it'
+          description: keep freed room for it for 10 s while it waits; set if room is being made for it
           type: boolean
         priority:
           maximum: 100
           minimum: 0
           type: integer
-          description: 'who waits for room with more goes first; absent: 50'
+          description: 'a higher priority gets room first; absent: 50'
         cause:
           default:
             type: EXTERNAL
@@ -4646,7 +4648,7 @@ components:
       - workload_id
       - target
     ScalingControl:
-      description: Automatic scaling paused or resumed; for one node or workload if named. Actions by hand still run.
+      description: Pause or resume automatic scaling, everywhere or for one node or workload. Manual actions still run.
       properties:
         v:
           const: 1
@@ -4662,14 +4664,14 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
           description: who sent it
         paused:
           type: boolean
-          description: paused, or resumed
+          description: 'true: pause; false: resume'
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -4682,7 +4684,7 @@ components:
       required:
       - paused
     ScalingStatus:
-      description: How far an action is. `outcome` is present in the final status only.
+      description: The progress of an action. Only the final status has an `outcome`.
       properties:
         v:
           const: 1
@@ -4698,7 +4700,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -4711,7 +4713,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -4736,9 +4738,9 @@ components:
           default: ''
           maxLength: 4096
           type: string
-          description: the same in words, with numbers and units; for people
+          description: an explanation for people, with numbers and units
         desired:
-          description: limits the workload is meant to have, whole
+          description: all limits that the workload should have
           allOf:
           - $ref: '#/components/schemas/Limits'
         actual:
@@ -4749,11 +4751,11 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: number of the desired state; grows with every one recorded
+          description: number of the desired state; grows with each recorded one
         dry_run:
           default: false
           type: boolean
-          description: nothing is changed or reserved; only told what would happen
+          description: nothing is changed or reserved; the status says what would happen
         cause:
           default:
             type: EXTERNAL
@@ -4764,7 +4766,7 @@ components:
         asked_by:
           maxLength: 4096
           type: string
-          description: identity that asked, where the broker's rules prove it
+          description: the sender's identity, if the broker verifies it
         timings_ms:
           additionalProperties:
             type: number
@@ -4780,8 +4782,7 @@ components:
       - state
       - phase
     SignedAction:
-      description: A ScalingAction below its sender's own name, where a broker with access rules lets nobody else say
-        one.
+      description: A ScalingAction on a topic with its sender's name. Access rules let only that sender publish there.
       properties:
         v:
           const: 1
@@ -4797,7 +4798,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -4810,17 +4811,17 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
           description: the container's name; on input also its full id
         current:
-          description: limits the sender saw; informative
+          description: the limits that the sender saw; only for information
           allOf:
           - $ref: '#/components/schemas/Limits'
         target:
-          description: limits asked for; what is absent stays as it is
+          description: the requested limits; absent limits stay as they are
           allOf:
           - $ref: '#/components/schemas/Limits'
         base_generation:
@@ -4845,13 +4846,13 @@ components:
           type: number
         keeps_room:
           default: false
-          description: 'what comes free while it waits is kept for it, for 10 s: somebody makes room for it'
+          description: keep freed room for it for 10 s while it waits; set if room is being made for it
           type: boolean
         priority:
           maximum: 100
           minimum: 0
           type: integer
-          description: 'who waits for room with more goes first; absent: 50'
+          description: 'a higher priority gets room first; absent: 50'
         cause:
           default:
             type: EXTERNAL
@@ -4882,7 +4883,7 @@ components:
       - CONTAINER
       type: string
     StatusReply:
-      description: Limits in force, with the stamp of the kernel read.
+      description: The limits in force. `boot_id` and `seq` say when they were read from the kernel.
       properties:
         v:
           const: 1
@@ -4898,7 +4899,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -4911,7 +4912,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         success:
           type: boolean
           description: whether it was done
@@ -4923,7 +4924,7 @@ components:
           default: ''
           maxLength: 4096
           type: string
-          description: the same in words, with numbers and units; for people
+          description: an explanation for people, with numbers and units
         boot_id:
           maximum: 9007199254740992
           minimum: 0
@@ -4932,7 +4933,7 @@ components:
         machine:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: which machine the agent runs on, as words joined by '-'; two machines share none
+          description: id of the agent's machine, in parts joined by '-'; two machines have no part in common
         seq:
           default: 0
           maximum: 9007199254740992
@@ -4944,9 +4945,9 @@ components:
           items:
             $ref: '#/components/schemas/ContainerReport'
           type: array
-          description: one entry a container
+          description: one entry for each container
         status:
-          description: limits in force of the one that was asked for
+          description: the limits in force, if one container was asked for
           allOf:
           - $ref: '#/components/schemas/RuntimeStatus'
       type: object
@@ -4955,7 +4956,7 @@ components:
       - success
       - boot_id
     StatusRequest:
-      description: What is in force (GetResourceStatus), for one container or all.
+      description: Ask for the limits in force (GetResourceStatus), of one container or of all.
       properties:
         v:
           const: 1
@@ -4971,7 +4972,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -4979,7 +4980,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -4988,39 +4989,40 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: the latest boot of the agent that the asker knows of
+          description: the agent's latest boot_id that the sender knows
       type: object
       required:
       - id
     Strain:
-      description: What a container suffers from its limits. What the kernel does not tell is absent, never 0.
+      description: Signs that a container's limits are too low. A value that the kernel does not report is absent, not
+        0.
       properties:
         cpu_throttled_percent:
           minimum: 0
           type: number
-          description: CPU periods in which it was throttled, % of those with work
+          description: throttled CPU periods, % of the active periods
         cpu_throttled_ms:
           minimum: 0
           type: number
-          description: how long it was throttled, all its CPUs together
+          description: throttled time, summed over its CPUs, ms
         cpu_pressure_percent:
           minimum: 0
           type: number
-          description: time in which some of it waited for CPU, %
+          description: time in which a task waited for CPU, %
         memory_pressure_percent:
           minimum: 0
           type: number
-          description: time in which some of it waited for memory, %
+          description: time in which a task waited for memory, %
         memory_limit_hits:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: times that it came to its memory limit, without page cache to make room
+          description: how often it reached its memory limit with no page cache left to free
         oom_kills:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: processes that were killed for want of memory
+          description: processes that were killed for lack of memory
       type: object
     SyncState:
       description: How the desired and the actual limits of a workload relate (ResourceSyncState).
@@ -5041,7 +5043,7 @@ components:
       - FAILED
       type: string
     UpdateReply:
-      description: How an update went, judged by what the kernel enforces (UpdateResourcesResponse).
+      description: The result of an update, judged by what the kernel enforces (UpdateResourcesResponse).
       properties:
         v:
           const: 1
@@ -5057,7 +5059,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -5070,7 +5072,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         action_id:
           type: string
           description: the scaling it belongs to, the same through the whole chain
@@ -5095,7 +5097,7 @@ components:
           default: ''
           maxLength: 4096
           type: string
-          description: the same in words, with numbers and units; for people
+          description: an explanation for people, with numbers and units
         workload_id:
           type: string
           description: the container's name; on input also its full id
@@ -5107,7 +5109,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: number of the desired state; grows with every one recorded
+          description: number of the desired state; grows with each recorded one
         actual:
           description: 'limits that the kernel enforces; absent: not known'
           allOf:
@@ -5124,7 +5126,7 @@ components:
           type: integer
           description: order of the agent's observations within one boot_id
         fence:
-          description: the highest command the agent was sent for this container name
+          description: the newest command that the agent received for this container name
           allOf:
           - $ref: '#/components/schemas/Fence'
         written:
@@ -5135,7 +5137,7 @@ components:
             actual_cpu_limit: null
             actual_memory_limit: null
             update_state: UNKNOWN
-          description: the limits in force, once more in short
+          description: a summary of the limits in force
           allOf:
           - $ref: '#/components/schemas/UpdateStatus'
       type: object
@@ -5145,8 +5147,8 @@ components:
       - workload_id
       - boot_id
     UpdateRequest:
-      description: 'Give a running container these limits (UpdateResourcesRequest): any of them, the others stay. ActionController
-        always names generation, boot_id and runtime_id; without them it is a change by hand.'
+      description: Give a running container these limits (UpdateResourcesRequest). Absent limits stay as they are. ActionController
+        always sets generation, boot_id and runtime_id. A request without them is a manual change.
       properties:
         cpu_limit:
           description: CPU limit, millicores (2000 is 2 CPUs)
@@ -5171,7 +5173,7 @@ components:
           maximum: 4194304
           minimum: 1
           type: integer
-          description: processes and threads it may have
+          description: most processes and threads
         cpu_burst:
           maximum: 1099511627776
           minimum: 0
@@ -5191,7 +5193,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -5199,7 +5201,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -5223,7 +5225,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: number of the desired state; grows with every one recorded
+          description: number of the desired state; grows with each recorded one
         boot_id:
           maximum: 9007199254740992
           minimum: 0
@@ -5238,20 +5240,20 @@ components:
           items:
             type: string
           type: array
-          description: 'limits of CPU or memory that are lifted in the kernel once they are in force; absent: none'
+          description: 'CPU or memory limits to remove in the kernel after they are set; absent: none'
       type: object
       required:
       - id
       - workload_id
     UpdateResult:
-      description: What ActionController reports of an update to ResourceManager.
+      description: The result of an update, as ActionController reports it to ResourceManager.
       enum:
       - SUCCESS
       - PARTIAL
       - FAILED
       type: string
     UpdateState:
-      description: How one update of a container went, as its NodeAgent tells it (ResourceUpdateState).
+      description: The state of one update of a container, as its NodeAgent reports it (ResourceUpdateState).
       enum:
       - UNKNOWN
       - PENDING
@@ -5274,12 +5276,12 @@ components:
           description: 'MiB; absent: unlimited or not known'
         update_state:
           default: UNKNOWN
-          description: how the update went
+          description: the state of the update
           allOf:
           - $ref: '#/components/schemas/UpdateState'
       type: object
     ValidateReply:
-      description: Whether the limits may be given, and why not.
+      description: Whether the limits are allowed, and if not, why.
       properties:
         v:
           const: 1
@@ -5295,7 +5297,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -5307,7 +5309,7 @@ components:
           type: string
         allowed:
           type: boolean
-          description: whether the limits may be given
+          description: whether the limits are allowed
         reason:
           description: why, in one word; see schemas/reasons.md
           allOf:
@@ -5316,10 +5318,10 @@ components:
           default: ''
           maxLength: 4096
           type: string
-          description: the same in words, with numbers and units; for people
+          description: an explanation for people, with numbers and units
         node:
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           description: the container's name
           type: string
@@ -5332,9 +5334,9 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: number of the desired state; grows with every one recorded
+          description: number of the desired state; grows with each recorded one
         verdict:
-          description: how the action ended, if it did
+          description: 'how the action ended; absent: it has not'
           allOf:
           - $ref: '#/components/schemas/Verdict'
       type: object
@@ -5344,7 +5346,7 @@ components:
       - node
       - workload_id
     ValidateRequest:
-      description: May these limits be given (ValidateResourceUpdate)? With `reserve`, a yes is a reservation.
+      description: Ask whether a node has room for these limits (ValidateResourceUpdate). `reserve` also reserves it.
       properties:
         v:
           const: 1
@@ -5360,7 +5362,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -5368,7 +5370,7 @@ components:
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the node, as its agent is called
+          description: the node's name, as configured for its agent
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -5402,10 +5404,10 @@ components:
         reserve:
           default: false
           type: boolean
-          description: a yes reserves the room
+          description: reserve the room if the limits are allowed
         keeps_room:
           default: false
-          description: 'if it lacks room: what comes free is kept for it, 10 s'
+          description: if room is short, keep freed room for it for 10 s
           type: boolean
       type: object
       required:
@@ -5413,7 +5415,7 @@ components:
       - node
       - workload_id
     VehicleMode:
-      description: 'The mode of the vehicle: which policies and thresholds hold. Deleted: none.'
+      description: The vehicle's mode, which selects policies and thresholds. If it is deleted, no mode is set.
       properties:
         v:
           const: 1
@@ -5429,7 +5431,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: when it was sent, UTC epoch ms; informative only; a fraction is rounded
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
         source:
           maxLength: 300
           type: string
@@ -5437,7 +5439,7 @@ components:
         mode:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: as `mode` in the configuration's policies and thresholds
+          description: matches `mode` in the configured policies and thresholds
       type: object
       required:
       - mode

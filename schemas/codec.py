@@ -36,7 +36,7 @@ _SURROGATE_ESCAPE: Final = re.compile(r"\\u[dD][89a-fA-F]")
 
 @dataclass(frozen=True)
 class Frame:
-    """A message as it is carried."""
+    """An encoded message with its topic."""
 
     topic: str
     payload: bytes
@@ -75,7 +75,7 @@ class BadRequest:
 
 @dataclass(frozen=True)
 class Malformed:
-    """A message nobody can use."""
+    """A message that can be neither used nor answered."""
 
     topic: str
     reason: RejectReason
@@ -201,7 +201,7 @@ def _explain(error: ValidationError) -> tuple[str, Reason]:
         where = ".".join(str(part) for part in mistake["loc"]) or "message"
         if mistake["type"] == "extra_forbidden":
             reason = Reason.UNSUPPORTED
-            texts.append(f"{where} is no limit that can be asked for; supported: {', '.join(Limits.model_fields)}")
+            texts.append(f"{where} is not a known limit; supported: {', '.join(Limits.model_fields)}")
         elif mistake["type"] == "missing":
             texts.append(f"{where} is missing")
         else:

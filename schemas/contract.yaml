@@ -1,4 +1,4 @@
-# What people wrote of the contract: its head, the meaning of fields, and an example of each message.
+# The hand-written part of the contract: its head, the meaning of fields, and an example of each message.
 # `piriscale schema` completes it from the code beside it.
 
 asyncapi: 3.0.0
@@ -13,12 +13,12 @@ info:
       answered in JSON.
     - On input only the fields listed as required are needed; those that the topic carries may be left out. On output
       absent values are left out, never null. Unknown fields are ignored, but an unknown *limit* is refused
-      (`UNSUPPORTED`): ignoring it would be a lie.
+      (`UNSUPPORTED`), so that the sender knows that it is not set.
     - At most 131072 bytes; no NaN, no infinities, no binary values.
     - CPU is millicores, memory MiB, both integers. In a target or a desired state an absent limit is not asked for;
       in an actual state it is unlimited.
     - MQTT 3.1.1 is enough: nothing depends on properties of MQTT 5. Metrics may be published with QoS 0 or 1.
-    - A configured `topic_prefix` stands before every address. Under `debug/` every message is repeated as
+    - A configured `topic_prefix` is put before every address. Under `debug/` every message is repeated as
       JSON, for people. An empty payload on a retained topic deletes what is retained.
   license:
     name: Apache-2.0
@@ -43,7 +43,7 @@ info:
   - name: application
     description: an application, or an ECU that watches it
   - name: anyone
-    description: whoever the broker's access rules let in
+    description: any client that the broker's access rules allow
 defaultContentType: application/vnd.msgpack
 servers:
   vehicle:
@@ -51,54 +51,54 @@ servers:
     protocol: mqtt
     description: The broker of the vehicle, as `piriscale up` starts it; yours may be elsewhere.
 parameters:
-  node: {"description": "The node, as its agent is called. Letters, digits, '.', '_' and '-', at most 128.", "examples": ["hpc-1"]}
+  node: {"description": "The node's name, as configured for its agent. Letters, digits, '.', '_' and '-', at most 128.", "examples": ["hpc-1"]}
   workload: {"description": "The container's name, or its full id. Letters, digits, '.', '_' and '-', at most 128.", "examples": ["navigation"]}
-  component: {"description": "What kind of component. Letters, digits, '.', '_' and '-', at most 128.", "examples": ["node_agent"]}
-  instance: {"description": "Which one: the node for agents, else main. Letters, digits, '.', '_' and '-', at most 128.", "examples": ["main"]}
+  component: {"description": "The kind of component. Letters, digits, '.', '_' and '-', at most 128.", "examples": ["node_agent"]}
+  instance: {"description": "The node's name for an agent, else main. Letters, digits, '.', '_' and '-', at most 128.", "examples": ["main"]}
 
-# By field, or by message and field where the same word means another thing. A field in the code may say more itself.
+# By field, or by message and field if the meaning differs there. A description in the code overrides these.
 meanings:
   action_id: the scaling it belongs to, the same through the whole chain
   actual: 'limits that the kernel enforces; absent: not known'
   allocated: what all running containers may use together, and what is promised to actions under way
-  allowed: whether the limits may be given
+  allowed: whether the limits are allowed
   attempt: grows with each retry after a failure; a repeat after silence keeps it
   available: total − allocated − reserved, never below 0
   base_generation: refuse unless this is the present generation
   boot_id: which run of the agent or component; grows with each start
-  borrower: who has more meanwhile
-  busy: a change of it was under way when it was observed
-  capabilities: by limit, whether it can be changed there
+  borrower: the workload that gets the room
+  busy: it was being changed when it was observed
+  capabilities: for each limit, whether it can be changed on this node
   cgroup_version: '1 or 2; 0: not known'
-  containers: one entry a container
-  desired: limits the workload is meant to have, whole
-  dry_run: nothing is changed or reserved; only told what would happen
-  episode_id: one from the first sign of degradation to recovery
+  containers: one entry for each container
+  desired: all limits that the workload should have
+  dry_run: nothing is changed or reserved; the status says what would happen
+  episode_id: the same from the first sign of degradation until recovery
   event_id: the performance event it belongs to
-  fence: the highest command the agent was sent for this container name
-  generation: number of the desired state; grows with every one recorded
+  fence: the newest command that the agent received for this container name
+  generation: number of the desired state; grows with each recorded one
   id: unique id, chosen by the sender
   image_id: full id of its image
-  indicators: the metrics that tell, each beside its threshold
-  labels: those of Pullpiri
-  last_failure: the last action on it that failed
-  lender: who has less meanwhile
+  indicators: the relevant metrics, each with its threshold
+  labels: its Pullpiri labels
+  last_failure: its last failed action
+  lender: the workload that gives the room
   limits: limits in force
-  machine: which machine the agent runs on, as words joined by '-'; two machines share none
-  message: the same in words, with numbers and units; for people
+  machine: id of the agent's machine, in parts joined by '-'; two machines have no part in common
+  message: an explanation for people, with numbers and units
   metric: 'its name: latency_ms, throughput, cpu_percent, throttled_percent or memory_percent'
-  node: the node, as its agent is called
+  node: the node's name, as configured for its agent
   operation: record the target, or abandon the action
   outcome: how it ended
   partial: some of the limits are in force, not all
-  paused: paused, or resumed
+  paused: 'true: pause; false: resume'
   phase: the step it is in
-  podman_version: as Podman tells it
-  policy: 'what its labels say of scaling; absent: nothing'
+  podman_version: the version that Podman reports
+  policy: 'the scaling settings in its labels; absent: none'
   reason: why, in one word; see schemas/reasons.md
-  reserve: a yes reserves the room
+  reserve: reserve the room if the limits are allowed
   reserved: kept for the system
-  result: how the update went
+  result: the result of the update
   rootless: Podman runs without root
   running: running or paused; not stopped
   runtime_id: full container id
@@ -107,31 +107,31 @@ meanings:
   success: whether it was done
   supported: whether it can be changed
   sync_state: how desired and actual relate
-  target: limits asked for; what is absent stays as it is
-  threshold: from where on it counts as degraded
-  topic: where the message came
-  total: what the node has
+  target: the requested limits; absent limits stay as they are
+  threshold: beyond this value the workload counts as degraded
+  topic: the topic of the message
+  total: the size of the node
   trigger: why it was published
-  truncated: 'not all fitted: the absence of a container proves nothing'
-  update_state: how the update went
+  truncated: 'the list is incomplete: a container that is not listed may still exist'
+  update_state: the state of the update
   usage: what it uses
   value: the median of its window
   verdict: ResourceManager's judgement
-  version: of piriscale
+  version: the version of piriscale
   workload_id: the container's name; on input also its full id
   written: 'false: nothing of this generation was or will be written; absent: not known'
-  Capability.reason: why not
+  Capability.reason: why it cannot be changed
   Cause.type: who or what asked for the action
-  ComponentStatus.component: what kind of component
-  ComponentStatus.instance: 'which one: the node for agents, else main'
-  ComponentStatus.state: lost is said by the broker when the connection broke
-  DeadLetter.component: who could not use it
+  ComponentStatus.component: the kind of component
+  ComponentStatus.instance: the node's name for an agent, else main
+  ComponentStatus.state: its state; the broker publishes lost when the connection breaks
+  DeadLetter.component: the component that could not use it
   DeadLetter.reason: why; see schemas/reasons.md
-  VehicleMode.mode: as `mode` in the configuration's policies and thresholds
+  VehicleMode.mode: matches `mode` in the configured policies and thresholds
   ScalingControl.node: 'only on this node; absent: on all'
   ScalingControl.workload: 'only this workload; absent: all'
   StatusRequest.workload_id: 'only this one; absent: all'
-  Reconcile.cause: what made it necessary
+  Reconcile.cause: why it is needed
   ScalingAction.cause: who or what asked for it
   SignedAction.cause: who or what asked for it
   SignedAction.component: 'first part of the sender''s identity: cli, admin, dashboard or policy_manager'
@@ -139,13 +139,13 @@ meanings:
   ScalingStatus.cause: who or what asked for it
   ScalingStatus.outcome: how it ended; in the final status only
   ScalingStatus.state: PENDING, RUNNING, then one final SUCCEEDED or FAILED
-  PerfDegraded.status: always this word
-  PerfRecovered.status: always this word
-  StatusReply.status: limits in force of the one that was asked for
-  UpdateReply.status: the limits in force, once more in short
+  PerfDegraded.status: always this value
+  PerfRecovered.status: always this value
+  StatusReply.status: the limits in force, if one container was asked for
+  UpdateReply.status: a summary of the limits in force
 
-# By topic, from one scaling: `navigation` on `hpc-1` answers in 450 ms instead of 300, gets 2 CPUs instead of 1, and is
-# well again.
+# By topic, from one scaling: `navigation` on `hpc-1` answers in 450 ms instead of 300, gets 2 CPUs instead of 1, and
+# recovers.
 examples:
   metrics/hpc-1/node:
     {v: 1, id: msg-1, ts: 1780000000001, source: node_agent/hpc-1, node: hpc-1, cpu_usage: 37.5, cpu_count: 8, used_memory: 6442450944,

@@ -13,6 +13,7 @@ import yaml
 from pydantic.json_schema import models_json_schema
 
 from schemas.codec import pack
+from schemas.enums import Reason
 from schemas.message import Reply, Request, Wire
 from schemas.topics import FIELD_OF_PLACEHOLDER, TOPICS, Role, Topic, lookup
 
@@ -24,11 +25,11 @@ _PAGE: Final = """\
 
 <!-- Made by `piriscale schema --markdown` from the code beside it; not to be edited by hand. -->
 
-Every message by its topic, with its own fields and an example. How messages are read, and the table of topics, are
-in the [README](README.md); the same for machines is in [asyncapi.yaml](asyncapi.yaml).
+This page lists every message with its topic, its fields and an example. The [README](README.md) explains how
+messages are read, and has the table of topics. [asyncapi.yaml](asyncapi.yaml) has the same for machines.
 
-A field in **bold** is needed on input. What the topic carries may be left out of the body and is not listed. All
-messages have besides:
+A field in **bold** is required on input. Fields that are part of the topic are not listed, and may be left out of
+the body. Every message also has these fields:
 """
 
 
@@ -168,16 +169,24 @@ def as_markdown() -> str:
     for topic in TOPICS:
         lines += _section(topic, parts["messages"][_name(topic)], schemas[_name(topic)])
     shared = {name: schema for name, schema in schemas.items() if name not in parts["messages"]}
-    lines += ["## Shapes that messages share", ""]
+    lines += ["## Parts of messages", ""]
     for name, schema in shared.items():
         if "enum" not in schema:
             lines += [f"### {name}", "", schema.get("description", ""), "", *_fields(schema), ""]
-    lines += ["## Words", "", "Closed vocabularies; any other word is refused.", ""]
+    lines += ["## Enums", "", "Any other value is refused.", ""]
     for name, schema in shared.items():
         if "enum" in schema:
             words = ", ".join(f"`{word}`" for word in schema["enum"])
-            lines += [f"### {name}", "", schema["description"], "", words, ""]
+            table = _reasons() if name == Reason.__name__ else [words]
+            lines += [f"### {name}", "", schema["description"], "", *table, ""]
     return "\n".join(lines)
+
+
+def _reasons() -> Iterator[str]:
+    yield "| reason | means | a failed update is retried |"
+    yield "|---|---|---|"
+    for one in Reason:
+        yield f"| [`{one}`](reasons.md#{one.lower()}) | {one.short} | {'yes' if one.retried else ''} |"
 
 
 def _section(topic: Topic, message: Mapping[str, Any], schema: Mapping[str, Any]) -> Iterator[str]:

@@ -1,45 +1,49 @@
 """The closed vocabularies of the wire. Names and values are part of the contract."""
 
 from enum import StrEnum
-from typing import Self
+from typing import Final, Self
+
+_RETRIED: Final = "retried"
 
 
 class Reason(StrEnum):
-    """Why something was refused, failed or not done. The message beside it carries the numbers."""
+    """Why something was refused, failed or not done. The `message` next to it has the numbers."""
 
     short: str
-    """What it means; what to do is in `reasons.md`."""
+    """What it means. `reasons.md` says what to do."""
+    retried: bool
+    """Whether the cause may pass by itself, so that a failed update is tried again."""
 
-    def __new__(cls, value: str, short: str) -> Self:
-        """Create a member with its short description."""
+    def __new__(cls, value: str, short: str, *flags: str) -> Self:
+        """Create a member from its row."""
         member = str.__new__(cls, value)
-        member._value_, member.short = value, short
+        member._value_, member.short, member.retried = value, short, _RETRIED in flags
         return member
 
     INSUFFICIENT_CPU = "INSUFFICIENT_CPU", "no CPU left on its node"
     INSUFFICIENT_MEMORY = "INSUFFICIENT_MEMORY", "no memory left on its node"
-    INFEASIBLE = "INFEASIBLE", "more than this node or its maximum can ever give"
-    INVALID_TARGET = "INVALID_TARGET", "the limits asked for make no sense"
+    INFEASIBLE = "INFEASIBLE", "more than its node or its maximum allows"
+    INVALID_TARGET = "INVALID_TARGET", "the requested limits are invalid"
     UNSUPPORTED = "UNSUPPORTED", "this limit cannot be changed here while it runs"
-    UNKNOWN_NODE = "UNKNOWN_NODE", "no node of this name"
-    UNKNOWN_WORKLOAD = "UNKNOWN_WORKLOAD", "no container of this name"
-    NOT_RUNNING = "NOT_RUNNING", "it does not run"
-    BELOW_USAGE = "BELOW_USAGE", "it uses more memory than it would be left with"
+    UNKNOWN_NODE = "UNKNOWN_NODE", "no node has this name"
+    UNKNOWN_WORKLOAD = "UNKNOWN_WORKLOAD", "no container has this name"
+    NOT_RUNNING = "NOT_RUNNING", "it is not running"
+    BELOW_USAGE = "BELOW_USAGE", "it uses too much memory for the new limit"
     PARENT_LIMIT = "PARENT_LIMIT", "its pod or slice has a lower limit"
-    RUNTIME_ERROR = "RUNTIME_ERROR", "Podman could not do it"
-    RUNTIME_TIMEOUT = "RUNTIME_TIMEOUT", "Podman did not answer in time"
-    VERIFY_FAILED = "VERIFY_FAILED", "the kernel enforces something else"
-    PARTIAL = "PARTIAL", "only some of its limits were changed"
-    NODE_UNAVAILABLE = "NODE_UNAVAILABLE", "the node's agent cannot be reached"
-    QUERY_FAILED = "QUERY_FAILED", "the node's agent could not read what is in force"
-    STORAGE_ERROR = "STORAGE_ERROR", "a component cannot write to its disk"
-    SUPERSEDED = "SUPERSEDED", "a newer action took its place"
-    EXPIRED = "EXPIRED", "it came too late"
-    OVERLOADED = "OVERLOADED", "another action is under way on it"
+    RUNTIME_ERROR = "RUNTIME_ERROR", "Podman could not do it", _RETRIED
+    RUNTIME_TIMEOUT = "RUNTIME_TIMEOUT", "Podman did not answer in time", _RETRIED
+    VERIFY_FAILED = "VERIFY_FAILED", "the kernel enforces something else", _RETRIED
+    PARTIAL = "PARTIAL", "only some of its limits were changed", _RETRIED
+    NODE_UNAVAILABLE = "NODE_UNAVAILABLE", "the node's agent cannot be reached", _RETRIED
+    QUERY_FAILED = "QUERY_FAILED", "the node's agent could not read the limits", _RETRIED
+    STORAGE_ERROR = "STORAGE_ERROR", "a component cannot write to its disk", _RETRIED
+    SUPERSEDED = "SUPERSEDED", "a newer action replaced it"
+    EXPIRED = "EXPIRED", "it came too late", _RETRIED
+    OVERLOADED = "OVERLOADED", "another action is in progress", _RETRIED
     COOLDOWN = "COOLDOWN", "it was scaled a moment ago"
     AT_MAXIMUM = "AT_MAXIMUM", "at its maximum"
     NO_BOTTLENECK = "NO_BOTTLENECK", "neither CPU nor memory is short"
-    NO_EFFECT = "NO_EFFECT", "more did not help before"
+    NO_EFFECT = "NO_EFFECT", "earlier scalings did not help"
     UNLIMITED = "UNLIMITED", "it has no limit to raise"
     NO_DATA = "NO_DATA", "its use or limits are not known"
     CONTESTED = "CONTESTED", "somebody else keeps changing this limit"
@@ -58,7 +62,7 @@ class SyncState(StrEnum):
 
 
 class UpdateState(StrEnum):
-    """How one update of a container went, as its NodeAgent tells it (ResourceUpdateState)."""
+    """The state of one update of a container, as its NodeAgent reports it (ResourceUpdateState)."""
 
     UNKNOWN = "UNKNOWN"
     PENDING = "PENDING"
@@ -98,7 +102,7 @@ class ActionOutcome(StrEnum):
 
 
 class EventOutcome(StrEnum):
-    """What came of a performance event."""
+    """How a performance event ended."""
 
     NOT_REQUIRED = "NOT_REQUIRED"
     COMPLETED = "COMPLETED"
@@ -108,7 +112,7 @@ class EventOutcome(StrEnum):
 
 
 class PerfStatus(StrEnum):
-    """What a performance event says of a workload."""
+    """The state of a workload in a performance event."""
 
     DEGRADED = "DEGRADED"
     RECOVERED = "RECOVERED"
@@ -129,7 +133,7 @@ class CauseType(StrEnum):
 
 
 class ReconcileCause(StrEnum):
-    """What made ResourceManager restore a desired state."""
+    """Why ResourceManager restores a desired state."""
 
     UPDATE = "UPDATE"
     PERIODIC = "PERIODIC"
@@ -149,14 +153,14 @@ class SnapshotTrigger(StrEnum):
 
 
 class DesiredOperation(StrEnum):
-    """What ActionController asks of the desired state."""
+    """What ActionController wants done with the desired state."""
 
     RECORD = "RECORD"
     ABANDON = "ABANDON"
 
 
 class UpdateResult(StrEnum):
-    """What ActionController reports of an update to ResourceManager."""
+    """The result of an update, as ActionController reports it to ResourceManager."""
 
     SUCCESS = "SUCCESS"
     PARTIAL = "PARTIAL"
@@ -172,14 +176,14 @@ class Verdict(StrEnum):
 
 
 class OnShortage(StrEnum):
-    """What becomes of an action for which there is no room now."""
+    """What happens to an action if there is no room now."""
 
     REJECT = "reject"
     WAIT = "wait"
 
 
 class ConnectionState(StrEnum):
-    """State of a component as its retained status topic tells it; `lost` is said by the broker (the will)."""
+    """The state of a component. The broker publishes `lost` as the component's MQTT will."""
 
     INIT = "init"
     READY = "ready"

@@ -2,32 +2,30 @@
 
 from typing import Annotated
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Field
 
-from schemas.message import Count, Text
+from schemas.message import Count, Frozen, Text
 
 
-class OwnPolicy(BaseModel):
-    """What a container's labels say of how it is scaled; the configuration goes before it."""
+class OwnPolicy(Frozen):
+    """The scaling settings in a container's labels. The configuration overrides them."""
 
-    model_config = ConfigDict(frozen=True)
-
-    enabled: bool | None = Field(None, description="false: neither scaled nor corrected")
+    enabled: bool | None = Field(None, description="false: it is neither scaled nor corrected")
     latency_ms: Annotated[float, Field(ge=0, allow_inf_nan=False)] | None = Field(
-        None, description="degraded above that"
+        None, description="it is degraded above this latency, ms"
     )
-    cpu_min: Count | None = Field(None, description="least that a policy raises to, millicores")
-    cpu_max: Count | None = Field(None, description="no scaling goes above that, millicores")
-    memory_min: Count | None = Field(None, description="least that a policy raises to, MiB")
-    memory_max: Count | None = Field(None, description="no scaling goes above that, MiB")
-    factor: Annotated[float, Field(ge=1, le=100)] | None = Field(None, description="a limit grows by it")
+    cpu_min: Count | None = Field(None, description="a policy raises to at least this, millicores")
+    cpu_max: Count | None = Field(None, description="the maximum for any scaling, millicores")
+    memory_min: Count | None = Field(None, description="a policy raises to at least this, MiB")
+    memory_max: Count | None = Field(None, description="the maximum for any scaling, MiB")
+    factor: Annotated[float, Field(ge=1, le=100)] | None = Field(None, description="a limit grows by this")
     priority: Annotated[int, Field(ge=0, le=100)] | None = Field(
-        None, description="who waits for room with more goes first"
+        None, description="a higher priority gets room first"
     )
-    lend: bool | None = Field(None, description="true: lends others on its node the room that it does not use")
+    lend: bool | None = Field(None, description="true: it lends its unused room to others on its node")
     startup_cpu: Count | None = Field(None, description="CPU limit while it starts, millicores")
     startup_s: Annotated[float, Field(ge=0, le=86_400)] | None = Field(
-        None, description="how long it keeps that at most, seconds; absent: 30"
+        None, description="longest time with startup_cpu, seconds; absent: 30"
     )
     unreadable: dict[str, Text] | None = Field(None, description="labels that are ignored, and why")
 

@@ -9,11 +9,11 @@ from functools import lru_cache
 from types import MappingProxyType
 from typing import Annotated, Any, Final, Self
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, field_validator
+from pydantic import BeforeValidator, ConfigDict, Field, field_validator
 
 from schemas.enums import Reason
 from schemas.kinds import Gauge, Kind, Setting
-from schemas.message import LARGEST_INTEGER
+from schemas.message import LARGEST_INTEGER, Frozen
 from schemas.units import (
     BYTES_PER_MIB,
     LARGEST_QUANTITY,
@@ -64,10 +64,10 @@ def parse_cpuset(text: str) -> frozenset[int]:
     for part in text.split(","):
         ends = part.strip().split("-")
         if len(ends) > 2 or not all(end.isascii() and end.isdigit() for end in ends):
-            raise ValueError(f"{text!r} is no CPU list; write 0-2,4")
+            raise ValueError(f"{text!r} is not a CPU list; write 0-2,4")
         low, high = int(ends[0]), int(ends[-1])
         if low > high or high > 8191:
-            raise ValueError(f"{text!r} is no CPU list; ranges rise and CPU numbers are at most 8191")
+            raise ValueError(f"{text!r} is not a CPU list; ranges rise and CPU numbers are at most 8191")
         numbers.update(range(low, high + 1))
     return frozenset(numbers)
 
@@ -89,10 +89,8 @@ def ranges(numbers: frozenset[int]) -> str:
     return ",".join(f"{first}" if first == last else f"{first}-{last}" for first, last in runs)
 
 
-class Amount(BaseModel):
-    """CPU and memory of a node or in use: zero is a value, nothing is absent."""
-
-    model_config = ConfigDict(frozen=True)
+class Amount(Frozen):
+    """An amount of CPU and memory, such as a node's total or a container's use. Both are always present."""
 
     cpu: int = Field(0, ge=0, le=LARGEST_INTEGER, description="millicores")
     memory: int = Field(0, ge=0, le=LARGEST_INTEGER, description="MiB")
@@ -195,13 +193,13 @@ CPU_BURST: Final = Kind(
 )
 
 
-class Limits(BaseModel):
+class Limits(Frozen):
     """Limits of one container.
 
-    In a target or desired an absent field is not asked for and not compared; in an actual it is unlimited.
+    In `target` and `desired`, an absent limit is not requested. In `actual`, an absent limit is unlimited.
     """
 
-    model_config = ConfigDict(frozen=True, extra="forbid")
+    model_config = ConfigDict(extra="forbid")
 
     cpu_limit: Annotated[Millicores | None, CPU] = Field(
         None, description="CPU limit, millicores (2000 is 2 CPUs)"
@@ -210,7 +208,7 @@ class Limits(BaseModel):
     cpu_shares: Annotated[Shares | None, CPU_SHARES] = Field(None, description="relative CPU weight, 2 to 262144")
     cpuset_cpus: Annotated[CpuList | None, CPUSET] = Field(None, description='CPUs it may run on, such as "0-2,4"')
 
-    pids_limit: Annotated[Processes | None, PIDS] = Field(None, description="processes and threads it may have")
+    pids_limit: Annotated[Processes | None, PIDS] = Field(None, description="most processes and threads")
     cpu_burst: Annotated[Microseconds | None, CPU_BURST] = Field(
         None, description="CPU time that it may save up for later periods, microseconds; 0: none"
     )
@@ -223,7 +221,7 @@ class Limits(BaseModel):
         return value
 
     def __str__(self) -> str:
-        """With names and units: "cpu_limit 500m, memory_limit 64Mi"."""
+        """The limits with names and units: "cpu_limit 500m, memory_limit 64Mi"."""
         present = ((name, kind, getattr(self, name)) for name, kind in KINDS.items())
         return (
             ", ".join(f"{name} {kind.show(value)}" for name, kind, value in present if value is not None)

@@ -34,32 +34,38 @@ def is_name(text: str) -> bool:
 
 
 class Wire(StrEnum):
-    """How a message is written."""
+    """The encoding of a message."""
 
     MSGPACK = "msgpack"
     JSON = "json"
 
 
-class Message(BaseModel):
+class Frozen(BaseModel):
+    """A message, or a part of one. It cannot be changed."""
+
+    model_config = ConfigDict(frozen=True)
+
+
+class Message(Frozen):
     """One message on the bus.
 
-    `id`, `ts` and `source` are stamped by the sender's shell where the logic left them out. `ts` is
-    informative: order and freshness never depend on another machine's clock.
+    The sender's shell fills in `id`, `ts` and `source` if the component left them out. `ts` is
+    only for information: order and freshness never depend on another machine's clock.
     """
 
-    model_config = ConfigDict(frozen=True, extra="ignore")
+    model_config = ConfigDict(extra="ignore")
 
     identity: ClassVar[tuple[str, ...]] = ()
-    """Fields that suffice to answer a message whose other values are bad; none: it has no answer."""
+    """The fields needed to answer a message whose other values are invalid; empty: it is never answered."""
 
     v: Literal[1] = Field(1, description="version of the message format")
     id: Annotated[str, Field(max_length=ID_LENGTH_MAX)] = Field("", description="unique id, chosen by the sender")
     ts: Annotated[Count, BeforeValidator(_whole)] | None = Field(
-        None, description="when it was sent, UTC epoch ms; informative only; a fraction is rounded"
+        None, description="when it was sent, UTC epoch ms; only for information; a fraction is rounded"
     )
     source: Annotated[str, Field(max_length=300)] | None = Field(None, description="who sent it")
     wire: Wire | None = Field(
-        None, exclude=True, description="how it came; JSON is answered in JSON, all else as configured; never sent"
+        None, exclude=True, description="the encoding in which it arrived; JSON is answered in JSON; never sent"
     )
 
 
@@ -70,6 +76,6 @@ class Request(Message):
 
 
 class Reply(Message):
-    """The answer to a request; given again whenever the request comes again."""
+    """The answer to a request. A repeated request gets the same answer again."""
 
     in_reply_to: Id = Field(description="id of the request")

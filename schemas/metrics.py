@@ -1,11 +1,11 @@
-"""What is measured: nodes, containers and applications."""
+"""The metrics of nodes, containers and applications."""
 
 from typing import Annotated, Any, Final, Self
 
-from pydantic import BaseModel, ConfigDict, Field, ModelWrapValidatorHandler, model_validator
+from pydantic import Field, ModelWrapValidatorHandler, model_validator
 
 from schemas.limits import Amount, Limits, RepeatedLimits
-from schemas.message import Count, Message, Name
+from schemas.message import Count, Frozen, Message, Name
 
 VALUES_MAX: Final = 64
 MEASURES: Final = ("latency_ms", "throughput", "fps", "values")
@@ -17,40 +17,36 @@ Measure = Annotated[float, Field(allow_inf_nan=False, ge=0)]
 
 
 class NodeMetrics(Message):
-    """Use of one node as a whole."""
+    """The resource use of a whole node."""
 
     node: Name
     cpu_usage: Measure = Field(description="CPU in use, % of the node")
-    cpu_count: Count = Field(description="CPUs of the node")
-    used_memory: Count = Field(description="bytes")
-    total_memory: Count = Field(description="bytes")
+    cpu_count: Count = Field(description="number of CPUs")
+    used_memory: Count = Field(description="memory in use, bytes")
+    total_memory: Count = Field(description="memory of the node, bytes")
     rx_bytes: Count = Field(0, description="received since boot, bytes")
     tx_bytes: Count = Field(0, description="sent since boot, bytes")
     read_bytes: Count = Field(0, description="read from disks since boot, bytes")
     write_bytes: Count = Field(0, description="written to disks since boot, bytes")
 
 
-class Strain(BaseModel):
-    """What a container suffers from its limits. What the kernel does not tell is absent, never 0."""
-
-    model_config = ConfigDict(frozen=True)
+class Strain(Frozen):
+    """Signs that a container's limits are too low. A value that the kernel does not report is absent, not 0."""
 
     cpu_throttled_percent: Measure | None = Field(
-        None, description="CPU periods in which it was throttled, % of those with work"
+        None, description="throttled CPU periods, % of the active periods"
     )
-    cpu_throttled_ms: Measure | None = Field(None, description="how long it was throttled, all its CPUs together")
-    cpu_pressure_percent: Measure | None = Field(None, description="time in which some of it waited for CPU, %")
-    memory_pressure_percent: Measure | None = Field(
-        None, description="time in which some of it waited for memory, %"
-    )
+    cpu_throttled_ms: Measure | None = Field(None, description="throttled time, summed over its CPUs, ms")
+    cpu_pressure_percent: Measure | None = Field(None, description="time in which a task waited for CPU, %")
+    memory_pressure_percent: Measure | None = Field(None, description="time in which a task waited for memory, %")
     memory_limit_hits: Count | None = Field(
-        None, description="times that it came to its memory limit, without page cache to make room"
+        None, description="how often it reached its memory limit with no page cache left to free"
     )
-    oom_kills: Count | None = Field(None, description="processes that were killed for want of memory")
+    oom_kills: Count | None = Field(None, description="processes that were killed for lack of memory")
 
 
 class ContainerUse(Strain):
-    """Use and limits of one container, and what it suffered since its last sample."""
+    """The use and limits of one container, and its signs of shortage since the last sample."""
 
     workload_id: Name
     runtime_id: str = Field("", max_length=256, description="full container id")
@@ -59,16 +55,16 @@ class ContainerUse(Strain):
 
 
 class ContainerMetrics(Message):
-    """Use of all containers of a node, one batch a period; beside it, of some alone that fall short."""
+    """The use of all containers of a node, once each period. Containers near a limit are also sent in between."""
 
     node: Name
     containers: tuple[ContainerUse, ...]
 
 
 class AppMetrics(Message):
-    """What an application, or an ECU that watches it, measures of itself.
+    """The performance of an application, measured by itself or by an ECU that watches it.
 
-    A stress metric of Pullpiri is read as it is: its `latency` is ms, its `cpu_loads` become numbers in `values`.
+    Pullpiri's stress metric is accepted too. Its `latency` is in ms. Its `cpu_loads` become numbers in `values`.
     """
 
     node: Name
@@ -77,7 +73,7 @@ class AppMetrics(Message):
     throughput: Measure | None = Field(None, description="work done, per second")
     fps: Measure | None = Field(None, description="frames per second")
     values: dict[str, Annotated[float, Field(allow_inf_nan=False)]] = Field(
-        default_factory=dict, max_length=VALUES_MAX, description="free numbers by name"
+        default_factory=dict, max_length=VALUES_MAX, description="any other numbers, by name"
     )
     _unread: tuple[str, ...] = ()
 

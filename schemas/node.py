@@ -2,12 +2,12 @@
 
 from typing import Annotated, ClassVar, Final
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import ConfigDict, Field
 
 from schemas.enums import Reason, SnapshotTrigger, UpdateState
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits, MiB, RepeatedLimits
-from schemas.message import Count, Id, Message, Name, Reply, Request, Text
+from schemas.message import Count, Frozen, Id, Message, Name, Reply, Request, Text
 from schemas.resources import Attempt, Fence
 
 MODEL_LABEL: Final = "io.pullpiri.annotations.model"
@@ -15,12 +15,12 @@ MODEL_LABEL: Final = "io.pullpiri.annotations.model"
 
 
 class UpdateRequest(Request, Limits):
-    """Give a running container these limits (UpdateResourcesRequest): any of them, the others stay.
+    """Give a running container these limits (UpdateResourcesRequest). Absent limits stay as they are.
 
-    ActionController always names generation, boot_id and runtime_id; without them it is a change by hand.
+    ActionController always sets generation, boot_id and runtime_id. A request without them is a manual change.
     """
 
-    model_config = ConfigDict(frozen=True, extra="ignore")
+    model_config = ConfigDict(extra="ignore")
     identity: ClassVar[tuple[str, ...]] = ("id", "node", "workload_id")
 
     node: Name
@@ -35,7 +35,7 @@ class UpdateRequest(Request, Limits):
     )
     unlimited: tuple[str, ...] | None = Field(
         None,
-        description="limits of CPU or memory that are lifted in the kernel once they are in force; absent: none",
+        description="CPU or memory limits to remove in the kernel after they are set; absent: none",
     )
 
     @property
@@ -44,10 +44,8 @@ class UpdateRequest(Request, Limits):
         return Limits(**{name: getattr(self, name) for name in Limits.model_fields})
 
 
-class UpdateStatus(BaseModel):
+class UpdateStatus(Frozen):
     """Limits in force after an update (ResourceStatus)."""
-
-    model_config = ConfigDict(frozen=True)
 
     actual_cpu_limit: Count | None = Field(None, description="millicores; absent: unlimited or not known")
     actual_memory_limit: Count | None = Field(None, description="MiB; absent: unlimited or not known")
@@ -55,7 +53,7 @@ class UpdateStatus(BaseModel):
 
 
 class UpdateReply(Reply):
-    """How an update went, judged by what the kernel enforces (UpdateResourcesResponse)."""
+    """The result of an update, judged by what the kernel enforces (UpdateResourcesResponse)."""
 
     node: Name
     action_id: str | None = None
@@ -76,57 +74,51 @@ class UpdateReply(Reply):
 
 
 class StatusRequest(Request):
-    """What is in force (GetResourceStatus), for one container or all."""
+    """Ask for the limits in force (GetResourceStatus), of one container or of all."""
 
     identity: ClassVar[tuple[str, ...]] = ("id", "node")
 
     node: Name
     workload_id: Name | None = None
-    boot_id: Count | None = Field(None, description="the latest boot of the agent that the asker knows of")
+    boot_id: Count | None = Field(None, description="the agent's latest boot_id that the sender knows")
 
 
-class RuntimeStatus(BaseModel):
+class RuntimeStatus(Frozen):
     """Limits in force (ResourceRuntimeStatus)."""
-
-    model_config = ConfigDict(frozen=True)
 
     cpu_limit: Count | None = Field(None, description="millicores; absent: unlimited")
     memory_limit: MiB | None = Field(None, description="MiB; absent: unlimited")
     runtime_id: str = ""
 
 
-class Parent(BaseModel):
-    """A cgroup above containers that has limits, such as their pod's. They have them together."""
+class Parent(Frozen):
+    """A cgroup with limits above containers, such as their pod. Its members share these limits."""
 
-    model_config = ConfigDict(frozen=True)
-
-    id: str = Field(max_length=256, description="the same for all members; its path")
+    id: str = Field(max_length=256, description="its path; the same for all members")
     limits: Limits
 
 
-class ContainerReport(BaseModel):
-    """One container as its NodeAgent sees it. No `actual`: not known."""
-
-    model_config = ConfigDict(frozen=True)
+class ContainerReport(Frozen):
+    """One container as its NodeAgent sees it. If `actual` is absent, its limits are not known."""
 
     workload_id: Name
     runtime_id: str = Field("", max_length=256)
     image_id: str = Field("", max_length=256)
     started_at: Count = Field(0, description="UTC epoch ms; 0: never started")
     running: bool = True
-    restarting: bool | None = Field(None, description="running, but just between two runs: it restarts by itself")
+    restarting: bool | None = Field(None, description="it is between two runs, and restarts by itself")
     actual: RepeatedLimits | None = None
     usage: Amount = Amount()
     peak: Amount | None = Field(
-        None, description="the most it needed within a minute, CPU in 0.1 s; only of containers that may lend"
+        None, description="its peak use in the last minute, CPU per 0.1 s; only for containers that may lend"
     )
     fence: Fence | None = None
     busy: bool = False
-    created_with: RepeatedLimits | None = Field(None, description="limits of its creation; absent: not known")
+    created_with: RepeatedLimits | None = Field(None, description="its initial limits; absent: not known")
     labels: dict[str, str] | None = None
     policy: OwnPolicy | None = None
     parents: tuple[Parent, ...] | None = Field(
-        None, description="slices and pod that limit it with others, the outermost first; absent: none"
+        None, description="slices and pod whose limits it shares, the outermost first; absent: none"
     )
 
     @property
@@ -136,7 +128,7 @@ class ContainerReport(BaseModel):
 
 
 class StatusReply(Reply):
-    """Limits in force, with the stamp of the kernel read."""
+    """The limits in force. `boot_id` and `seq` say when they were read from the kernel."""
 
     node: Name
     success: bool
@@ -150,7 +142,7 @@ class StatusReply(Reply):
 
 
 class NodeSnapshot(Message):
-    """All containers of a node. Truncated: absence of a container proves nothing."""
+    """All containers of a node. If it is `truncated`, a container that is not listed may still exist."""
 
     node: Name
     boot_id: Count
@@ -161,17 +153,15 @@ class NodeSnapshot(Message):
     containers: tuple[ContainerReport, ...] = ()
 
 
-class Capability(BaseModel):
-    """Whether a limit can be changed on this node, and why not."""
-
-    model_config = ConfigDict(frozen=True)
+class Capability(Frozen):
+    """Whether a limit can be changed on this node, and if not, why."""
 
     supported: bool
     reason: Text | None = None
 
 
 class NodeInfo(Message):
-    """What a node is and can do."""
+    """The size of a node, its container runtime, and the limits that can be changed there."""
 
     node: Name
     boot_id: Count

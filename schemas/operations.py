@@ -10,25 +10,25 @@ from schemas.message import Count, Message, Name, Text
 
 
 class ComponentStatus(Message):
-    """Birth, readiness and end of a component. `lost` is the will: the broker says it."""
+    """The state of a component. The broker publishes `lost` as the component's MQTT will."""
 
     component: Name
     instance: Name
     state: ConnectionState
     boot_id: Count = 0
     version: Text = ""
-    problem: Text | None = Field(None, description="what keeps it from its work; absent: nothing")
+    problem: Text | None = Field(None, description="what prevents it from working; absent: nothing")
     noisy: Text | None = Field(
         None,
-        description="topics from which more comes than it can handle, and how much was left out; absent: none",
+        description="topics that overload it, and how many messages it dropped; absent: none",
     )
     misread: Text | None = Field(
         None,
-        description="metrics and names that come to nothing, with what may be meant; absent: none",
+        description="metrics and names that it cannot use, with suggestions; absent: none",
     )
     machine: Name | None = None
     configuration: Name | None = Field(
-        None, description="hash of the rules in its configuration, which all of the control plane share"
+        None, description="hash of the configured rules; the same in the whole control plane"
     )
 
 
@@ -44,7 +44,7 @@ class RejectReason(StrEnum):
 
 
 class DeadLetter(Message):
-    """A message nobody could use: where it came, why, and how it begins."""
+    """Reports an unusable message: its topic, the reason, and its first bytes."""
 
     component: Name
     topic: Text

@@ -2,21 +2,19 @@
 
 from typing import Annotated, ClassVar, Final, Literal
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Field
 
 from schemas.enums import EventOutcome, PerfStatus, Reason
 from schemas.limits import Amount, Limits
-from schemas.message import Count, Id, Message, Name, Text
+from schemas.message import Count, Frozen, Id, Message, Name, Text
 from schemas.metrics import Measure, Strain
 
 LOWER_IS_WORSE: Final = frozenset({"throughput"})
 """For all other metrics, higher is worse."""
 
 
-class Indicator(BaseModel):
-    """A metric beside the threshold that it is judged by."""
-
-    model_config = ConfigDict(frozen=True)
+class Indicator(Frozen):
+    """A metric's value and its threshold."""
 
     metric: Annotated[str, Field(min_length=1, max_length=128)]
     value: Annotated[float, Field(allow_inf_nan=False)]
@@ -29,7 +27,7 @@ class Indicator(BaseModel):
 
 
 class PerfEvent(Message):
-    """Fields of both performance events; repeated until its outcome comes."""
+    """The fields of both performance events. An event is repeated until its outcome arrives."""
 
     identity: ClassVar[tuple[str, ...]] = ("event_id", "node", "workload_id")
 
@@ -40,7 +38,7 @@ class PerfEvent(Message):
     indicators: Annotated[tuple[Indicator, ...], Field(max_length=64)] = ()
     usage: Amount | None = Field(None, description="what the container uses; absent: not known")
     limits: Limits | None = Field(None, description="limits in force as last sampled; absent: not known")
-    strain: Strain | None = Field(None, description="what it suffered while it was judged; absent: not known")
+    strain: Strain | None = Field(None, description="signs of shortage in the window; absent: not known")
     node_cpu_percent: Measure | None = Field(None, description="CPU in use on its node, %; absent: not known")
 
 
@@ -54,12 +52,12 @@ class PerfRecovered(PerfEvent):
     """A degraded workload performs well again."""
 
     status: Literal[PerfStatus.RECOVERED] = PerfStatus.RECOVERED
-    lasted_ms: Count | None = Field(None, description="from the first sign to this recovery")
-    relief_ms: Count | None = Field(None, description="from the first sign to the first good sample after it")
+    lasted_ms: Count | None = Field(None, description="time from the first sign to this recovery")
+    relief_ms: Count | None = Field(None, description="time from the first sign to the next good sample")
 
 
 class PerfState(Message):
-    """An episode of degradation that lasts, for whoever comes later; emptied when it ends."""
+    """An ongoing episode of degradation, retained for later subscribers. It is deleted when the episode ends."""
 
     node: Name
     workload_id: Name
@@ -84,7 +82,7 @@ class PerfState(Message):
 
 
 class PerfEffect(Message):
-    """Whether a scaling helped: what was degraded, before and after it."""
+    """Whether a scaling helped. It compares the degraded metric before and after the scaling."""
 
     event_id: Id
     episode_id: Id
@@ -92,14 +90,14 @@ class PerfEffect(Message):
     node: Name
     workload_id: Name
     metric: Annotated[str, Field(min_length=1, max_length=128)]
-    before: Annotated[float, Field(allow_inf_nan=False, description="median of the window that led to it")]
+    before: Annotated[float, Field(allow_inf_nan=False, description="median of the window before the scaling")]
     after: Annotated[float, Field(allow_inf_nan=False, description="median of the first full window after it")]
-    helped: bool = Field(description="better by a tenth at least; of a use that is near its limit: more is used")
+    helped: bool = Field(description="it improved by at least 10 %; for a use near its limit: the use rose")
     message: Text = ""
 
 
 class PerfOutcome(Message):
-    """What came of a performance event: exactly one distinct outcome each."""
+    """The outcome of a performance event. Each event has exactly one, which may be repeated."""
 
     event_id: Id
     node: Name

@@ -2,12 +2,12 @@
 
 from typing import Annotated, ClassVar, Final
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Field
 
 from schemas.enums import DesiredOperation, Reason, ReconcileCause, SyncState, UpdateResult, Verdict
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits, MiB, Millicores
-from schemas.message import LARGEST_INTEGER, Count, Id, Message, Name, Reply, Request, Text
+from schemas.message import LARGEST_INTEGER, Count, Frozen, Id, Message, Name, Reply, Request, Text
 
 ATTEMPT_MAX: Final = 1_000_000
 CREDIBLE_MAX: Final = LARGEST_INTEGER // 4
@@ -23,10 +23,8 @@ def credible(number: int, now_ms: int) -> bool:
     return number <= CREDIBLE_MAX + now_ms
 
 
-class Fence(BaseModel):
-    """The highest command an agent was sent for a container name."""
-
-    model_config = ConfigDict(frozen=True)
+class Fence(Frozen):
+    """The newest command that an agent received for a container name. It refuses older ones."""
 
     generation: Count
     attempt: Count
@@ -38,7 +36,7 @@ class Fence(BaseModel):
 
 
 class ValidateRequest(Request):
-    """May these limits be given (ValidateResourceUpdate)? With `reserve`, a yes is a reservation."""
+    """Ask whether a node has room for these limits (ValidateResourceUpdate). `reserve` also reserves it."""
 
     identity: ClassVar[tuple[str, ...]] = ("id", "node", "workload_id")
 
@@ -50,7 +48,7 @@ class ValidateRequest(Request):
     requested_memory: MiB | None = Field(None, description="absolute memory limit, MiB")
     base_generation: Count | None = None
     reserve: bool = False
-    keeps_room: bool = Field(False, description="if it lacks room: what comes free is kept for it, 10 s")
+    keeps_room: bool = Field(False, description="if room is short, keep freed room for it for 10 s")
 
     @property
     def wanted(self) -> Limits:
@@ -59,7 +57,7 @@ class ValidateRequest(Request):
 
 
 class ValidateReply(Reply):
-    """Whether the limits may be given, and why not."""
+    """Whether the limits are allowed, and if not, why."""
 
     allowed: bool
     reason: Reason | None = None
@@ -68,7 +66,7 @@ class ValidateReply(Reply):
     workload_id: str = Field(description="the container's name")
     available: Amount | None = None
     generation: Count = 0
-    verdict: Verdict | None = Field(None, description="how the action ended, if it did")
+    verdict: Verdict | None = Field(None, description="how the action ended; absent: it has not")
 
 
 class DesiredRequest(Request):
@@ -84,12 +82,12 @@ class DesiredRequest(Request):
     target: Limits = Limits()
     term: Id | None = Field(
         None,
-        description="of a RECORD that did not wait for its grant: it holds only in this term; absent: it waited",
+        description="set if a RECORD did not wait for its grant; it is valid only in this term",
     )
 
 
 class DesiredReply(Reply):
-    """The whole desired state, its generation, and the container and agent it is meant for."""
+    """The whole desired state and its generation. `runtime_id` and `boot_id` name its container and agent."""
 
     success: bool
     generation: Count = 0
@@ -102,7 +100,7 @@ class DesiredReply(Reply):
 
 
 class ActualReport(Request):
-    """What an update led to, reported for judgement."""
+    """The result of an update. ResourceManager judges it."""
 
     identity: ClassVar[tuple[str, ...]] = ("id", "node", "workload_id")
 
@@ -122,7 +120,7 @@ class ActualReport(Request):
 
 
 class ActualReply(Reply):
-    """The judgement of a report."""
+    """ResourceManager's verdict on the result of an update."""
 
     verdict: Verdict
     sync_state: SyncState
@@ -133,7 +131,7 @@ class ActualReply(Reply):
 
 
 class Reconcile(Message):
-    """Restore a desired state; repeated until a report of that generation comes."""
+    """Restore a desired state. It is repeated until a report for that generation arrives."""
 
     action_id: Id
     node: Name
@@ -149,10 +147,8 @@ class Reconcile(Message):
     )
 
 
-class LastFailure(BaseModel):
-    """The last action on a workload that failed."""
-
-    model_config = ConfigDict(frozen=True)
+class LastFailure(Frozen):
+    """The last failed action of a workload."""
 
     reason: Reason
     action_id: str
@@ -160,10 +156,10 @@ class LastFailure(BaseModel):
 
 
 class ResourceState(Message):
-    """Desired and actual state of one container; unmanaged ones are UNKNOWN with generation 0.
+    """The desired and actual state of one container. An unmanaged container is UNKNOWN with generation 0.
 
-    A container that is stopped (NOT_RUNNING) or gone (UNKNOWN_WORKLOAD) is UNKNOWN, without `actual`; what is
-    `desired` of it stays, and so does its room, until the message says.
+    A container that is stopped (NOT_RUNNING) or gone (UNKNOWN_WORKLOAD) is UNKNOWN, and has no `actual`.
+    It keeps its `desired` limits and its room. `message` says for how long.
     """
 
     node: Name
@@ -188,10 +184,8 @@ class NodeCapacity(Message):
     allocated: Amount
     reserved: Amount
     available: Amount
-    unlimited: tuple[str, ...] = Field((), description="containers without a limit, counted by measured use")
+    unlimited: tuple[str, ...] = Field((), description="containers without a limit; their measured use counts")
     reservations: tuple[str, ...] = Field(
-        (), description="what holds room until it has ended: workload and action_id, at most 32"
+        (), description="workload and action_id of each action that holds room, at most 32"
     )
-    term: Id | None = Field(
-        None, description="changes when ResourceManager starts, or fails to write a request down"
-    )
+    term: Id | None = Field(None, description="changes when ResourceManager starts, or fails to store a request")

@@ -3,11 +3,11 @@
 import json
 from typing import Annotated, ClassVar, Final
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Field
 
 from schemas.enums import ActionOutcome, CauseType, OnShortage, Phase, Reason, TaskState
 from schemas.limits import Amount, Limits
-from schemas.message import Count, Id, Message, Name, Text, is_name
+from schemas.message import Count, Frozen, Id, Message, Name, Text, is_name
 
 PRIORITY_DEFAULT: Final = 50
 PRIORITY_MAX: Final = 100
@@ -21,10 +21,8 @@ LOANS_MAX: Final = 256
 """The maximum number of loans on one node at a time."""
 
 
-class Cause(BaseModel):
+class Cause(Frozen):
     """Who or what asked for an action."""
-
-    model_config = ConfigDict(frozen=True)
 
     type: CauseType = CauseType.EXTERNAL
     event_id: Id | None = None
@@ -33,7 +31,7 @@ class Cause(BaseModel):
 class ScalingAction(Message):
     """Change the limits of a running container (ResourceScalingAction).
 
-    Repeated by its sender until the final status of its `action_id` comes.
+    The sender repeats it until the final status for its `action_id` arrives.
     """
 
     identity: ClassVar[tuple[str, ...]] = ("action_id",)
@@ -41,7 +39,7 @@ class ScalingAction(Message):
     action_id: Id
     node: Name
     workload_id: Name
-    current: Limits | None = Field(None, description="limits the sender saw; informative")
+    current: Limits | None = Field(None, description="the limits that the sender saw; only for information")
     target: Limits
     base_generation: Count | None = Field(None, description="refuse unless this is the present generation")
     dry_run: bool = Field(False, description="only say what would happen")
@@ -50,10 +48,10 @@ class ScalingAction(Message):
         60.0, description="longest wait for room with on_shortage=wait, seconds"
     )
     keeps_room: bool = Field(
-        False, description="what comes free while it waits is kept for it, for 10 s: somebody makes room for it"
+        False, description="keep freed room for it for 10 s while it waits; set if room is being made for it"
     )
     priority: Annotated[int, Field(ge=0, le=100)] | None = Field(
-        None, description="who waits for room with more goes first; absent: 50"
+        None, description="a higher priority gets room first; absent: 50"
     )
     cause: Cause = Cause()
 
@@ -69,7 +67,7 @@ class ScalingAction(Message):
 
 
 class SignedAction(ScalingAction):
-    """A ScalingAction below its sender's own name, where a broker with access rules lets nobody else say one."""
+    """A ScalingAction on a topic with its sender's name. Access rules let only that sender publish there."""
 
     component: Name
     instance: Name
@@ -113,7 +111,7 @@ def signed(action: ScalingAction, identity: str) -> ScalingAction:
 
 
 class ScalingStatus(Message):
-    """How far an action is. `outcome` is present in the final status only."""
+    """The progress of an action. Only the final status has an `outcome`."""
 
     action_id: Id
     node: Name
@@ -128,7 +126,7 @@ class ScalingStatus(Message):
     generation: Count | None = None
     dry_run: bool = False
     cause: Cause = Cause()
-    asked_by: Text | None = Field(None, description="identity that asked, where the broker's rules prove it")
+    asked_by: Text | None = Field(None, description="the sender's identity, if the broker verifies it")
     timings_ms: dict[Phase, float] = Field(default_factory=dict, description="time spent in each phase, ms")
 
     @property
@@ -137,33 +135,31 @@ class ScalingStatus(Message):
         return self.outcome is not None
 
 
-class Loan(BaseModel):
+class Loan(Frozen):
     """Room that one workload lends to another, until it needs it again."""
-
-    model_config = ConfigDict(frozen=True)
 
     lender: Name
     borrower: Name
-    lent: Amount = Field(description="what the lender has less, and the borrower more")
-    had: Amount = Field(description="limits of the lender before; it never gets more back")
+    lent: Amount = Field(description="the amount that moved from lender to borrower")
+    had: Amount = Field(description="the lender's limits before the loan; it never gets more back")
     since: Count = Field(description="UTC epoch ms")
 
 
 class NodeLoans(Message):
-    """Who lends room to whom on a node; emptied when nobody does."""
+    """The loans on a node. It is deleted when there are none."""
 
     node: Name
     loans: Annotated[tuple[Loan, ...], Field(max_length=LOANS_MAX, description="the oldest first")]
 
 
 class VehicleMode(Message):
-    """The mode of the vehicle: which policies and thresholds hold. Deleted: none."""
+    """The vehicle's mode, which selects policies and thresholds. If it is deleted, no mode is set."""
 
     mode: Name
 
 
 class ScalingControl(Message):
-    """Automatic scaling paused or resumed; for one node or workload if named. Actions by hand still run."""
+    """Pause or resume automatic scaling, everywhere or for one node or workload. Manual actions still run."""
 
     paused: bool
     node: Name | None = None

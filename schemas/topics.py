@@ -60,7 +60,7 @@ class Topic:
     qos: Literal[0, 1] = 1
     retained: bool = False
     deleters: AbstractSet[Role] = frozenset()
-    """Who may delete what is retained, without being a writer: people who release a workload or forget a node."""
+    """Roles that may delete a retained message without being writers, to release a workload or forget a node."""
 
     @cached_property
     def fields(self) -> tuple[str, ...]:
@@ -77,7 +77,7 @@ class Topic:
             elif is_name(values[field]):
                 levels.append(values[field])
             else:
-                raise ValueError(f"{field} {values[field]!r} cannot stand in the topic {self.template}")
+                raise ValueError(f"{field} {values[field]!r} is not allowed in the topic {self.template}")
         return "/".join(levels)
 
     def filter(self, **values: str) -> str:

@@ -1,4 +1,4 @@
-"""CPU in millicores, memory in MiB: reading what people write, and writing it for people."""
+"""Parses and formats quantities. CPU is in millicores, memory in MiB."""
 
 import re
 from typing import Any, Final
@@ -35,7 +35,7 @@ def parse_cpu(text: str) -> int:
     """
     match = _CPU.fullmatch(text.strip())
     if match is None:
-        raise ValueError(f"{text!r} is no CPU quantity; write CPUs (2, 0.5) or millicores (500m)")
+        raise ValueError(f"{text!r} is not a CPU quantity; write CPUs (2, 0.5) or millicores (500m)")
     scale = 1 if match["unit"] else MILLICORES_PER_CPU
     millicores = float(match["number"]) * scale
     if abs(millicores - round(millicores)) > 1e-6:
@@ -50,7 +50,7 @@ def parse_memory(text: str) -> int:
     """
     match = _MEMORY.fullmatch(text.strip())
     if match is None:
-        raise ValueError(f"{text!r} is no memory quantity; write 512Mi, 2Gi, 500M or bytes")
+        raise ValueError(f"{text!r} is not a memory quantity; write 512Mi, 2Gi, 500M or bytes")
     mib = int(float(match["number"]) * _BYTES_PER_UNIT[match["unit"]]) // BYTES_PER_MIB
     if mib < 1:
         raise ValueError(f"{text!r} is less than 1 MiB; write 512Mi, 2Gi, 500M or bytes")
@@ -80,7 +80,7 @@ def read_memory(written: Any) -> int:
 def parse_number(text: str) -> int:
     """A whole number. Raises ValueError."""
     if re.fullmatch(r"\s*[0-9]{1,18}\s*", text) is None:
-        raise ValueError(f"{text!r} is no whole number")
+        raise ValueError(f"{text!r} is not a whole number")
     return int(text)
 
 

@@ -194,7 +194,7 @@ def test_every_key_can_be_set_and_arrives(tmp_path: Path) -> None:
         ("[[policy]]\nfactor = 1", "policy.0.factor = 1: Input should be greater than 1"),
         (
             "[[policy]]\nmax = {cpu = 'two'}",
-            "policy.0.max.cpu = 'two': 'two' is no CPU quantity; write CPUs (2, 0.5)",
+            "policy.0.max.cpu = 'two': 'two' is not a CPU quantity; write CPUs (2, 0.5)",
         ),
         (
             "[[policy]]\nmax = {cpu = 4}",
@@ -208,8 +208,8 @@ def test_every_key_can_be_set_and_arrives(tmp_path: Path) -> None:
         ("[[policy]]\ncooldown_s = -1", "policy.0.cooldown_s = -1"),
         ("[resource_manager]\ndrift = 'ignore'", "'enforce', 'report' or 'adopt'"),
         ("[resource_manager]\nreserved = {cpu = '200%'}", "write 0% to 100%, or a quantity"),
-        ("[resource_manager]\nreserved = {cpu = '%'}", "'%' is no share; write 0% to 100%, or a quantity"),
-        ("[resource_manager]\nreserved = {memory = 'much'}", "'much' is no memory quantity"),
+        ("[resource_manager]\nreserved = {cpu = '%'}", "'%' is not a share; write 0% to 100%, or a quantity"),
+        ("[resource_manager]\nreserved = {memory = 'much'}", "'much' is not a memory quantity"),
         ("[action_controller]\nretries = -1", "action_controller.retries = -1"),
         ("[metrics]\nport = 65536", "metrics.port = 65536"),
         ("[metrics]\nhost = ''", "metrics.host = '': String should have at least 1 character"),

@@ -32,7 +32,7 @@ def action_of(written: Mapping[str, Any], action_id: str, cause: CauseType) -> S
     """
     asked = {key: value for key, value in written.items() if value is not None and str(value).strip()}
     if unknown := asked.keys() - _FIELDS.keys() - _LIMITS.keys():
-        raise ValueError(f"nothing is called {', '.join(sorted(unknown))}")
+        raise ValueError(f"unknown key: {', '.join(sorted(unknown))}")
     texts = {name: str(asked[key]).strip() for key, (name, _) in _LIMITS.items() if key in asked}
     if not texts:
         raise ValueError(f"say what to change: {', '.join(_LIMITS)}")

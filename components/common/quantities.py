@@ -69,5 +69,5 @@ def _share(text: str, total: int, parse: Callable[[str], int], least: int) -> in
         return 0 if text.strip() == "0" else parse(text)
     percent = float(text[:-1]) if re.fullmatch(r"[0-9]{1,3}(\.[0-9]+)?%", text) else -1.0
     if not 0 <= percent <= 100:
-        raise ValueError(f"{text!r} is no share; write 0% to 100%, or a quantity")
+        raise ValueError(f"{text!r} is not a share; write 0% to 100%, or a quantity")
     return max(least, int(total * percent / 100))

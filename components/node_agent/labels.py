@@ -52,7 +52,7 @@ def _switch(text: str) -> bool:
 
 def _priority(text: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= 3 and int(text) <= 100):
-        raise ValueError(f"{text!r} is no whole number from 0 to 100")
+        raise ValueError(f"{text!r} is not a whole number from 0 to 100")
     return int(text)
 
 
@@ -62,7 +62,7 @@ def _number(text: str, above: float, most: float) -> float:
     except ValueError:
         number = math.nan
     if not above < number <= most:
-        raise ValueError(f"{text!r} is no number above {above:g} and at most {most:g}")
+        raise ValueError(f"{text!r} is not a number above {above:g} and at most {most:g}")
     return number
 
 

@@ -29,7 +29,7 @@ def workload_name(name: str, container_id: str) -> str:
 
 
 class ContainerState(StrEnum):
-    """What a container does, as far as limits care."""
+    """The states of a container that matter for its limits."""
 
     RUNNING = "running"
     PAUSED = "paused"
@@ -56,10 +56,10 @@ class Container:
     restarts: bool = False
     """Its restart policy may start it again when this run ends."""
     infra: bool = False
-    """Holds the namespaces of a pod, and runs nothing of the user's."""
+    """Whether it only holds the namespaces of a pod."""
     pod: str = ""
     created_with: Limits | None = None
-    """Limits of its creation, or what was stored since by an update; None: not asked for yet."""
+    """Its initial limits, or those that an update has stored since; None: not inspected yet."""
     labels: Mapping[str, str] = field(default_factory=lambda: _NOTHING)
 
     @property
@@ -80,7 +80,7 @@ class Counters:
     cpu_periods: int | None = None
     """CPU periods with work."""
     cpu_throttled: int | None = None
-    """Those of them in which the limit was used up."""
+    """CPU periods in which the limit was used up."""
     cpu_throttled_us: int | None = None
     cpu_pressure_us: int | None = None
     """Time in which some of the container's tasks waited for CPU, microseconds."""
@@ -98,7 +98,7 @@ class Glance(NamedTuple):
     """The earliest signs that a container is short of CPU or memory; 0: not known."""
 
     throttled: int = 0
-    """How often its CPU limit held it up."""
+    """How often it was throttled."""
     cpu_time_us: int = 0
     """CPU time since it started, microseconds."""
     memory_bytes: int = 0
@@ -120,7 +120,7 @@ class Enforced:
     cpu_time_us: int = 0
     """CPU time since the container started, microseconds."""
     unchangeable: Mapping[str, str] = field(default_factory=lambda: _NOTHING)
-    """Limits that cannot be changed for this container, and why, with the remedy."""
+    """Limits that cannot be changed for this container, each with the cause and the remedy."""
     peak_bytes: int = 0
     """The recent peak of `memory_bytes`, as far as is known; 0: not known."""
     counters: Counters = NOT_COUNTED
@@ -157,7 +157,7 @@ class RuntimeInfo:
     rootless: bool = False
     simulated: bool = False
     unsupported: Mapping[str, str] = field(default_factory=lambda: _NOTHING)
-    """Limits that can be changed on no container here, and why, with the remedy."""
+    """Limits that cannot be changed on this node, each with the cause and the remedy."""
 
 
 @dataclass(frozen=True)
@@ -165,7 +165,7 @@ class ContainersChanged:
     """Containers started, stopped, were re-created or removed."""
 
     limits_only: bool = False
-    """Only limits were changed, by whomever."""
+    """Only limits were changed, by us or by others."""
 
 
 @dataclass(frozen=True)
@@ -202,7 +202,7 @@ class NotRunningError(ContainerRuntimeError):
 
 
 class RuntimeUnavailableError(ContainerRuntimeError):
-    """The runtime could not be reached; nothing was asked of it."""
+    """The runtime could not be reached, so nothing was sent to it."""
 
 
 class RuntimeRefusedError(ContainerRuntimeError):
@@ -216,7 +216,7 @@ class RuntimeTimeoutError(ContainerRuntimeError):
 
 
 class QueryFailedError(ContainerRuntimeError):
-    """What is in force could not be read."""
+    """The limits in force could not be read."""
 
     reason = Reason.QUERY_FAILED
 
@@ -234,7 +234,7 @@ class ContainerRuntime(Protocol):
     """
 
     def info(self) -> RuntimeInfo:
-        """What it is and can do. May be slow. Raises ContainerRuntimeError."""
+        """The runtime's version and capabilities. May be slow. Raises ContainerRuntimeError."""
 
     def host(self) -> Host:
         """The machine as the kernel shows it. Cheap. Raises QueryFailedError."""
@@ -263,14 +263,14 @@ class ContainerRuntime(Protocol):
         return Glance()
 
     def oom_deaths(self) -> Mapping[str, int]:
-        """How often containers, by full id, were ended by an OOM kill since this was asked last.
+        """How often an OOM kill ended each container since the last call, by full id.
 
         A container's counters vanish with it, so these kills cannot be read from its cgroup.
         """
         return {}
 
     def hindrance(self, container: Container, changes: Limits) -> str | None:
-        """What inside the container forbids these limits, and what to do; None: nothing, as far as is known."""
+        """Describes what inside the container forbids these limits, and the remedy; None: nothing known."""
         return None
 
     def update(self, container: Container, changes: Limits) -> None:
@@ -284,7 +284,7 @@ class ContainerRuntime(Protocol):
         """Remove a container's limit of CPU or memory, where possible. Never raises."""
 
     def await_start(self, container: Container, within_s: float) -> Container:
-        """A restarting container as soon as it can be given limits, if possible before its program begins.
+        """Wait until a restarting container can be given limits, if possible before its program begins.
 
         Its state stays RESTARTING: nobody knows yet whether it will live. Raises NotRunningError when it did not
         start in time or is stopped for good, or another ContainerRuntimeError.
@@ -296,11 +296,12 @@ class ContainerRuntime(Protocol):
         return True
 
     def has_ended(self, container_id: str) -> bool:
-        """Whether no update of this origin that lost its caller before now can change the container any more.
+        """Whether all updates of this origin that have lost their caller have ended for this container.
 
-        False: one may, or that cannot be known. Takes some milliseconds. Never raises ContainerRuntimeError.
+        False: one may still take effect, or that is unknown.
+        Takes some milliseconds. Never raises ContainerRuntimeError.
         """
         return False
 
     def close(self) -> None:
-        """End what runs, and close connections."""
+        """Stop its threads, and close its connections."""

@@ -1,7 +1,7 @@
 """The state that an agent keeps across restarts, and the id that distinguishes its machine from others.
 
-It keeps its last boot_id, and which containers it was writing to. Such an intent needs to outlive the agent, not
-the machine: with the machine, its containers go too. It is synced all the same, into a file made beforehand, since
+It keeps its last boot_id, and an intent for each container that it is writing to. An intent must outlive only the
+agent, since the containers end with the machine. It is synced anyway. The file is created in advance, because
 creating a synced file costs eight times as much as filling one.
 """
 
@@ -103,7 +103,7 @@ class FileStore:
             raise StoreError(f"{self._directory}/intents: {error}; free space, or make it writable") from error
 
     def end(self, container_id: str) -> None:
-        """Empty the slot. Not synced: an intent too many only makes the next agent wait."""
+        """Empty the slot. Not synced: a stale intent only makes the next agent wait."""
         with self._lock:
             slot = self._slots.pop(container_id, None)
             if slot is None:
@@ -119,7 +119,7 @@ class FileStore:
             return {container_id: slot.origin for container_id, slot in self._slots.items()}
 
     def next_boot(self, epoch_s: int) -> int:
-        """Read, add, replace the file, sync. A file that cannot be used is logged; then the clock alone counts."""
+        """Choose and store the id of this boot. If the file is unusable, that is logged and the clock decides."""
         path = self._directory / "boot"
         try:
             last = int(path.read_text(encoding="ascii")) if path.exists() else 0
@@ -131,7 +131,7 @@ class FileStore:
         return boot
 
     def outlive(self, boot: int) -> bool:
-        """Let the next boot be above this one: replace the file, sync. False when that failed, which is logged."""
+        """Store a boot id, so that the next one is larger. Logs a failure, and returns False then."""
         path = self._directory / "boot"
         try:
             fresh = path.with_suffix(".new")

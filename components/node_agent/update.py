@@ -1,7 +1,7 @@
 """One update of one container: check it, write, read back from the kernel, judge.
 
-Blocking; run outside the component. Touches nothing but the runtime, the intent store, the stamps and the clock it
-is given, so that a simulation can run it in lockstep.
+It blocks, so it runs outside the component. It uses only the runtime, the intent store, the stamps and the clock
+that it is given. So a simulation can run it step by step.
 """
 
 from collections.abc import Callable
@@ -34,7 +34,7 @@ class UpdateOrder:
     """Exact name or full id."""
     target: Limits
     deadline: float
-    """Never begin to write after this, by the clock's seconds."""
+    """No write begins after this time, in seconds of the clock."""
     runtime_id: str | None = None
     """The full id of the intended container; None: whichever container has the name."""
     lifted: frozenset[str] = frozenset()
@@ -59,7 +59,7 @@ class Updated:
     wrote: bool = False
     """Whether the runtime was called."""
     broken: bool = False
-    """Whether a call may still be at work in the runtime: the container stays busy."""
+    """Whether a call may still take effect in the runtime: the container stays busy."""
 
     def but(self, reason: Reason, message: str) -> "Updated":
         """A copy with the reason for the failure."""
@@ -90,7 +90,7 @@ class UpdateProcedure:
         """The ids of containers whose last call broke: the kernel may have limits that the runtime never got."""
 
     def run(self, order: UpdateOrder) -> Updated:
-        """Check, write, read back, compare. Never raises for what a runtime can do."""
+        """Check, write, read back, compare. Errors of the runtime become part of the result."""
         if self._clock() > order.deadline:
             return _too_late(order, Updated())
         try:
@@ -233,7 +233,7 @@ def steps(changes: Limits, present: Limits) -> list[Limits]:
 def judge(
     target: Limits, changes: Limits, error: ContainerRuntimeError | None, done: Updated, actual: Limits
 ) -> Updated:
-    """The verdict on an update that asked for `target`, of which `changes` were not in force before.
+    """The verdict on an update. `changes` is the part of `target` that was not in force before.
 
     What the kernel enforces afterwards decides, whatever the runtime said.
     """
@@ -270,7 +270,7 @@ def _too_late(order: UpdateOrder, seen: Updated) -> Updated:
 
 
 def refuse_container(container: Container, runtime_id: str | None) -> Refusal | None:
-    """Whether this container can be written to at all, and is the one that was meant."""
+    """Refuse a container that cannot be changed, or that is not the intended one."""
     if runtime_id is not None and runtime_id != container.id:
         text = f"{container.name} was re-created: meant {runtime_id[:12]}, present {container.id[:12]}"
         return Refusal(Reason.UNKNOWN_WORKLOAD, text)
@@ -289,7 +289,7 @@ def refuse_container(container: Container, runtime_id: str | None) -> Refusal | 
 def refuse_target(
     target: Limits, changes: Limits, present: Enforced, host: Host, margin_mib: int
 ) -> Refusal | None:
-    """Whether a target can come into force. `changes` is the part of it that is not in force yet."""
+    """Refuse a target that cannot come into force. `changes` is the part of it that is not in force yet."""
     for limit, why in present.unchangeable.items():
         if limit in changes.asked:
             return Refusal(Reason.UNSUPPORTED, f"{limit} cannot be changed: {why}")
@@ -302,7 +302,7 @@ def refuse_target(
 
 
 def _refuse_for_others(name: str, wanted: Any, present: Enforced, host: Host) -> Refusal | None:
-    """Whether the machine, or the container's pod or slice, has less."""
+    """Refuse more than the machine has, or than the container's pod or slice allows."""
     kind, whole, allowed = KINDS[name], getattr(host.limits, name), getattr(present.parents, name)
     text = f"{name} {kind.show(wanted)} is more than the"
     if whole is not None and kind.exceeds(wanted, whole):

@@ -25,21 +25,6 @@ from schemas.enums import Reason, SyncState, UpdateResult, Verdict
 from schemas.limits import Limits, difference, mismatches
 from schemas.resources import ActualReply, ActualReport, credible
 
-RETRYABLE: Final = frozenset(
-    {
-        Reason.RUNTIME_ERROR,
-        Reason.RUNTIME_TIMEOUT,
-        Reason.VERIFY_FAILED,
-        Reason.PARTIAL,
-        Reason.NODE_UNAVAILABLE,
-        Reason.QUERY_FAILED,
-        Reason.STORAGE_ERROR,
-        Reason.OVERLOADED,
-        Reason.EXPIRED,
-    }
-)
-"""Failures that may pass by themselves. Retrys are not among them: the same question gets the same answer."""
-
 LOST_AFTER_S: Final = 5.0
 """An attempt that is this late is sent again: ActionController lost it while it waited to retry."""
 
@@ -109,7 +94,7 @@ def _judge_action(turn: Turn, report: ActualReport, row: ActionRow) -> Ended | R
     one_boot = report.boot_id == row.boot_id == turn.node(row.node).boot_id
     row = replace(row, untouched=row.untouched and one_boot and report.written is False)
     remain = row.failures < turn.settings.action_controller.retries
-    if failure.reason in RETRYABLE and remain and record.running and record.runtime_id == row.runtime_id:
+    if failure.reason.retried and remain and record.running and record.runtime_id == row.runtime_id:
         again = replace(row, failures=row.failures + 1, failed_attempt=report.attempt)
         turn.ledger.keep_row(again.answered(failure))
         turn.lease(row.action_id)
@@ -161,7 +146,7 @@ def _judge_reconcile(
     if report.attempt < under_way.attempt:
         return failure
     remain = under_way.failures < turn.settings.action_controller.retries
-    ends_it = failure.reason is Reason.EXPIRED or failure.reason not in RETRYABLE
+    ends_it = failure.reason is Reason.EXPIRED or not failure.reason.retried
     if remain and not ends_it and record.runtime_id == under_way.runtime_id:
         again = replace(under_way, failures=under_way.failures + 1, attempt=report.attempt + 1)
         settings = turn.settings.action_controller

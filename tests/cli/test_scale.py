@@ -118,9 +118,9 @@ def test_a_workload_nobody_knows_is_rejected(system: Configuration) -> None:
     ("arguments", "says"),
     [
         ((), "say what to change"),
-        (("--cpu", "two"), "'two' is no CPU quantity"),
+        (("--cpu", "two"), "'two' is not a CPU quantity"),
         (("--cpu", "0"), "cpu: write 2, 0.5 or 500m, not 0"),
-        (("--memory", "1Zi"), "'1Zi' is no memory quantity"),
+        (("--memory", "1Zi"), "'1Zi' is not a memory quantity"),
         (("--cpuset", "2-1"), "cpuset: write numbers of CPUs, such as 0-2,4, not '2-1'"),
         (("--cpu-shares", "1"), "cpu-shares: write 2 to 262144, not 1"),
         (("--cpu", "1", "--wait", "soon"), "--wait 'soon'"),

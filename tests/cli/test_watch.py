@@ -71,7 +71,7 @@ def test_one_workload_is_opened_scaled_and_paused_by_keys(system: Configuration)
         pane.wait("Limits of sim-2 on hpc-1")
         pane.type("[/nonsense]")
         pane.press("Enter")
-        pane.wait("is no CPU quantity")
+        pane.wait("is not a CPU quantity")
         pane.press("C-u")
         pane.wait("CPU limit:")  # the field is empty; in Textual, letters can overtake a key that is bound
         pane.type("610m")

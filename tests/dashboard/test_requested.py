@@ -65,5 +65,5 @@ def test_switched_off_the_form_still_asks_but_never_scales() -> None:
 def test_a_form_that_means_nothing_is_told_what_to_write() -> None:
     answer, said = Desk().submit(cpu="fast")
     assert isinstance(answer, QueryError) and answer.status == 422
-    assert "'fast' is no CPU quantity" in str(answer)
+    assert "'fast' is not a CPU quantity" in str(answer)
     assert said == []

@@ -76,7 +76,7 @@ def test_a_refusal_says_why_in_words_and_numbers(stage: Stage, page: Page) -> No
     final = stage.client.final(stage.client.scale(NODE, "sim-2", target={"cpu_limit": 400_000}))
 
     refusal = page.locator("#refusal-list > li", has_text="sim-2").first
-    expect(refusal).to_contain_text("INFEASIBLE more than this node or its maximum can ever give")
+    expect(refusal).to_contain_text("INFEASIBLE more than its node or its maximum allows")
     assert "total 16000m" in final["message"]
     expect(refusal).to_contain_text("total 16 ")
 
@@ -118,7 +118,7 @@ def test_what_cannot_be_meant_is_told_at_the_form(stage: Stage, seen: Watched) -
     seen.page.locator("#form-cpu").fill("plenty")
     seen.page.get_by_role("button", name="Scale now").click()
 
-    expect(seen.page.locator("#form-result")).to_contain_text("'plenty' is no CPU quantity")
+    expect(seen.page.locator("#form-result")).to_contain_text("'plenty' is not a CPU quantity")
     assert stage.client.heard("scaling/action", mark) == []
     seen.forgive(422)
 

@@ -127,7 +127,7 @@ def test_a_page_of_strangers_scales_nothing(site: Site) -> None:
         (b"{", 400, "no JSON"),
         (b"\xff\xfe", 400, "no JSON"),
         (b"[" * 8000, 400, "no JSON"),
-        ({**FORM, "cpu": "fast"}, 422, "no CPU quantity"),
+        ({**FORM, "cpu": "fast"}, 422, "not a CPU quantity"),
         ({**FORM, "cpu": ""}, 422, "say what to change"),
         ({**FORM, "node": "a/b"}, 422, "node"),
         ([], 422, "form"),

@@ -67,6 +67,7 @@ class Place:
         return self.runtime.has_ended(self.box.id)
 
     def wait_for_end(self) -> None:
+        """A single answer may be a cautious no: any process that is just in `exec` may be an OCI runtime."""
         wait_for(lambda: self.ended, "the call has ended")
 
 
@@ -86,14 +87,14 @@ class TestStages:
     """Wherever the call is when its caller goes, it is seen there, and its end is seen."""
 
     def test_without_any_call_nothing_is_at_work(self, place: Place) -> None:
-        assert place.ended
+        place.wait_for_end()
 
     def test_callers_that_live_do_not_count(self, place: Place) -> None:
         """Such as the agent's own stream of events, and connections that it keeps."""
         runtime = PodmanRuntime(place.podman.url, 10.0)
         runtime.watch(lambda _notice: None)
         runtime.containers(fresh=True)
-        assert place.ended
+        place.wait_for_end()
         runtime.close()
 
     def test_a_connection_that_the_service_has_not_accepted(self, place: Place) -> None:
@@ -113,7 +114,7 @@ class TestStages:
         body = b'{"cpu": {"quota": 62000, "period": 100000}}'
         path = f"/v4.0.0/libpod/containers/{place.box.id}/update".encode()
         caller.sendall(b"POST %s HTTP/1.1\r\nHost: d\r\nContent-Length: %d\r\n\r\n%s" % (path, len(body), body))
-        assert place.ended, "its caller lives"
+        place.wait_for_end()  # its caller lives
         caller.close()
         assert not place.ended
         place.thaw()
@@ -138,7 +139,7 @@ class TestStages:
         caller.close()
         place.revive()
         assert not place.ended
-        assert place.runtime.has_ended(other.id), "that is another container's"
+        wait_for(lambda: place.runtime.has_ended(other.id), "another container is free")
         place.oci.release()
         place.wait_for_end()
         assert place.quota == 64_000
@@ -148,7 +149,7 @@ class TestStages:
         place.freeze()
         place.ask(65_000).close()
         place.revive()
-        assert place.ended
+        place.wait_for_end()
         time.sleep(LATE_S)
         assert place.quota == before
 

@@ -293,10 +293,10 @@ def test_a_picture_that_is_not_whole_says_so(monkeypatch: pytest.MonkeyPatch) ->
 
 def test_a_label_that_cannot_be_read_is_named_with_the_reason() -> None:
     told = state(SyncState.SYNCHRONIZED).model_copy(
-        update={"policy": OwnPolicy(unreadable={"piriscale.cpu-max": "'lots' is no CPU quantity"})}
+        update={"policy": OwnPolicy(unreadable={"piriscale.cpu-max": "'lots' is not a CPU quantity"})}
     )
     texts = [need.text for need in attention(seen(told))]
-    assert "the label piriscale.cpu-max of cam on hpc-1 is ignored: 'lots' is no CPU quantity" in texts
+    assert "the label piriscale.cpu-max of cam on hpc-1 is ignored: 'lots' is not a CPU quantity" in texts
 
 
 def test_a_sender_whose_metrics_measure_nothing_is_named() -> None:

@@ -67,12 +67,12 @@ def test_memory_has_suffixes_or_is_bytes(file: Path, written: str, mib: int) -> 
 @pytest.mark.parametrize(
     ("limits", "told"),
     [
-        ("{cpu: fast}", "spec.containers[0].resources.limits.cpu: 'fast' is no CPU quantity"),
+        ("{cpu: fast}", "spec.containers[0].resources.limits.cpu: 'fast' is not a CPU quantity"),
         ("{cpu: 0.0001}", "limits.cpu: '0.0001' is finer than a millicore"),
         ("{cpu: 5m}", "limits.cpu: this is 5m, at least 10m are needed"),
-        ("{cpu: -1}", "limits.cpu: '-1' is no CPU quantity"),
+        ("{cpu: -1}", "limits.cpu: '-1' is not a CPU quantity"),
         ("{cpu: [1]}", "limits.cpu: a text or number is needed"),
-        ("{memory: 12Gb}", "limits.memory: '12Gb' is no memory quantity; write 512Mi, 2Gi, 500M or bytes"),
+        ("{memory: 12Gb}", "limits.memory: '12Gb' is not a memory quantity; write 512Mi, 2Gi, 500M or bytes"),
         ("{memory: 64}", "limits.memory: '64' is less than 1 MiB"),
         ("many", "resources.limits: a map is needed"),
         ('{cpu: "1", cpu: "2"}', "limits.cpu: stands here for the second time"),

@@ -92,7 +92,9 @@ def test_policy_manager_and_resource_manager_refuse_to_start_with_a_wrong_model(
     for component in ("policy_manager", "resource_manager"):
         result = CliRunner().invoke(app, ["run", component, "-c", str(configuration)])
         assert result.exit_code == 1
-        assert "radio.yaml:10: spec.containers[0].resources.limits.cpu: 'fast' is no CPU quantity" in result.stderr
+        assert (
+            "radio.yaml:10: spec.containers[0].resources.limits.cpu: 'fast' is not a CPU quantity" in result.stderr
+        )
 
 
 def test_an_agent_needs_no_models(folder: Path) -> None:

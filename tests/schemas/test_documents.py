@@ -42,6 +42,11 @@ def test_an_entry_says_what_the_reason_means_and_what_to_do(reason: Reason) -> N
     assert all(len(text) > 15 or text == "the same." for _, text in parts)
 
 
+def test_the_page_says_of_the_same_reasons_as_the_enum_that_they_are_retried() -> None:
+    retried = [name for name, text in sections(page("reasons.md")).items() if "retried." in text.lower()]
+    assert retried == [reason for reason in Reason if reason.retried]
+
+
 def test_every_kind_of_dead_letter_is_explained() -> None:
     rows = re.findall(r"^\| `(\w+)` \| .{10,} \| .{10,} \|$", page("reasons.md"), flags=re.MULTILINE)
     assert rows == list(RejectReason)

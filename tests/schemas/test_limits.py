@@ -57,7 +57,7 @@ def test_a_cpu_list_is_read(text: str, cpus: set[int]) -> None:
 
 @pytest.mark.parametrize("text", ["", ",", "0-", "-1", "a", "2-1", "0,,1", "8192", "0-99999999", "٣", "0x1"])
 def test_what_is_no_cpu_list_is_refused(text: str) -> None:
-    with pytest.raises(ValueError, match="no CPU list"):
+    with pytest.raises(ValueError, match="not a CPU list"):
         parse_cpuset(text)
 
 

@@ -206,7 +206,7 @@ def test_a_filter_covers_all_nodes_or_one() -> None:
 
 @pytest.mark.parametrize("node", ["", "a/b", "a b", "+", "#", "n" * 129, "ü", "a\n"])
 def test_a_name_that_is_no_topic_level_cannot_be_published(node: str) -> None:
-    with pytest.raises(ValueError, match="cannot stand in the topic"):
+    with pytest.raises(ValueError, match="is not allowed in the topic"):
         topic_of(NodeMetrics).address({"node": node})
 
 

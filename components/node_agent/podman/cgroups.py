@@ -1,6 +1,6 @@
 """Where a container's limits lie in the kernel: cgroup v1, v2, and hybrids of both.
 
-Found through /proc, since what Podman calls the cgroup path is trimmed to systemd's scope, and empty when stopped.
+The paths come from /proc. Podman's own cgroup path ends at systemd's scope, and is empty for a stopped container.
 """
 
 import os
@@ -14,7 +14,7 @@ from components.node_agent.runtime import Container, NotRunningError, QueryFaile
 CRUN_SUBGROUP: Final = "container"
 """crun, with systemd, puts a container's limits into a cgroup of this name below the scope."""
 _FLAGS, _STARTTIME = 6, 19
-"""Places of fields 9 and 22 of /proc/PID/stat, after the name: that can hold spaces and brackets."""
+"""Indexes of fields 9 and 22 of /proc/PID/stat, counted after the name, which can hold spaces and brackets."""
 _PF_EXITING: Final = 0x4
 
 PLACEMENTS_MAX: Final = 20_000
@@ -28,7 +28,7 @@ class Levels:
     own: tuple[str, ...]
     """Made for this container alone; empty when it has none (`--cgroups=disabled`)."""
     above: tuple[str, ...]
-    """Its pod's, its slices', up to the root."""
+    """Those of its pod and its slices, up to the root."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +60,7 @@ class _Found:
 
 
 def read_text(path: str) -> str:
-    """A small file of the kernel, in one read. Names in it are any bytes, and may be cut within a letter."""
+    """A small file of the kernel, in one read. It may hold names that are not valid UTF-8."""
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         return os.read(descriptor, 65_536).decode(errors="replace")
@@ -207,7 +207,7 @@ def _levels(container_id: str, mount: _Mount, path: str) -> Levels:
     top = next((depth for depth, name in enumerate(names) if container_id in name), None)
     if top is None:
         return Levels((), tuple(reversed(directories)))
-    # What lies deeper is the workload's own affair, such as systemd's init.scope inside the container.
+    # Deeper cgroups belong to the workload itself, such as systemd's init.scope inside the container.
     crun = names[top].endswith(".scope") and names[top + 1 : top + 2] == [CRUN_SUBGROUP]
     leaf = top + 1 if crun else top
     return Levels(tuple(reversed(directories[top + 1 : leaf + 2])), tuple(reversed(directories[: top + 1])))

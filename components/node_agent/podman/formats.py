@@ -1,4 +1,4 @@
-"""How cgroup v1 and v2 write down limits and use.
+"""The file formats of cgroup v1 and v2, for limits and use.
 
 Memory is in bytes, time in microseconds. None: unlimited, or not reported. Files that cannot be read raise
 OSError or ValueError.
@@ -26,7 +26,7 @@ WEIGHT_MAX: Final = 10_000
 REMEMBERED_MAX: Final = 10_000
 
 _FIRST_LOGARITHMIC: Final = {"crun": (1, 23), "runc": (1, 3, 2)}
-"""Two formulas make a weight of cgroup v2 from CPU shares: older runtimes use a linear one."""
+"""The first versions that convert CPU shares to a weight logarithmically. Older ones do it linearly."""
 
 
 class V1:
@@ -104,7 +104,7 @@ class V2:
         self.weights = weights
 
     def quota(self, directory: str) -> tuple[int | None, int]:
-        """As in `V1`, like all that follows."""
+        """CFS quota and period."""
         text = _text(f"{directory}/cpu.max")
         if text is None:
             return None, DEFAULT_PERIOD_US
@@ -120,7 +120,7 @@ class V2:
         return number(f"{directory}/memory.max")
 
     def memory_and_swap(self, directory: str) -> tuple[int | None, bool]:
-        """The kernel has a limit of swap alone."""
+        """Limit of memory and swap together. The kernel's file has only the swap."""
         swap = number(file := f"{directory}/memory.swap.max")
         return (None if swap is None else swap + (self.memory(directory) or 0)), _text(file) is not None
 
@@ -138,7 +138,7 @@ class V2:
         return _fields(_text(f"{directory}/cpu.stat") or "").get("usage_usec", 0)
 
     def counters(self, cpu: Sequence[str], memory: str) -> Counters:
-        """With pressure, if the kernel has PSI."""
+        """The counters of v1, and pressure if the kernel has PSI."""
         stat = throttling(cpu)
         events = _fields(_text(f"{memory}/memory.events") or "")
         return Counters(
@@ -156,7 +156,7 @@ class V2:
         return _text(f"{directory}/cpuset.cpus.effective")
 
     def shares(self, directory: str) -> int | None:
-        """The kernel has a weight."""
+        """CPU shares, computed from the kernel's weight."""
         weight = number(f"{directory}/cpu.weight")
         return None if weight is None else self.weights.shares(directory, weight)
 

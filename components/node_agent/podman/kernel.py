@@ -45,7 +45,7 @@ NO_CGROUP: Final = (
 )
 
 Written = dict[str, str]
-"""What files held before they were written to, in the order of writing."""
+"""The old contents of files, in the order in which the files were written."""
 
 
 def no_file(kind: CgroupKind) -> str:
@@ -105,7 +105,7 @@ class Kernel:
     # Reading a container.
 
     def read(self, container: Container) -> Enforced:
-        """What binds the container now: the minimum from its own cgroup up to the root."""
+        """The limits in force now: the minimum from its own cgroup up to the root."""
         placement = self.cgroups.of(container)
         try:
             seen = self._read(container, placement)
@@ -159,7 +159,7 @@ class Kernel:
             return Glance()
 
     def own_values(self, container: Container) -> OwnValues:
-        """What the OCI runtime wrote for the container."""
+        """The values that the OCI runtime wrote for the container."""
         levels, form = self.cgroups.of(container).levels, self._form
         if not levels["cpu"].own or not levels["memory"].own:
             raise QueryFailedError(NO_CGROUP)
@@ -174,10 +174,10 @@ class Kernel:
             raise _named(container, error) from error
 
     def hindrance(self, container: Container, changes: Limits) -> str | None:
-        """The cgroup inside the container that forbids `changes`, and what to do; None: none, as far as is known.
+        """Describes the cgroup inside the container that forbids `changes`, and the remedy; None: none known.
 
         Under cgroup v1 no cgroup may have less than one below it. Under v2 it may. The OCI runtime would only say
-        "invalid argument", and that into the log of Podman's service.
+        "invalid argument", in the log of Podman's service.
         """
         with suppress(NotRunningError, QueryFailedError, OSError, ValueError):
             placement = self.cgroups.of(container)
@@ -188,7 +188,7 @@ class Kernel:
     # Writing.
 
     def write_directly(self, container: Container, changes: Limits) -> None:
-        """Write what Podman cannot. Raises RuntimeRefusedError, too."""
+        """Write the limits that Podman's API lacks. Raises RuntimeRefusedError, too."""
         placement = self.cgroups.of(container)
         for name, value in changes.asked.items():
             kind = CGROUP_KINDS[name]
@@ -237,7 +237,7 @@ class Kernel:
             return {}
 
     def lift(self, container: Container, names: frozenset[str]) -> None:
-        """Let the container's own cgroups have no limit of CPU or memory, as far as the kernel lets us."""
+        """Remove limits of CPU or memory from the container's own cgroups. Errors are ignored."""
         with suppress(NotRunningError, QueryFailedError):
             placement = self.cgroups.of(container)
             files = [file for name in names for file in CGROUP_KINDS[name].own(placement).values()]
@@ -245,7 +245,7 @@ class Kernel:
 
 
 def put_back(before: Written) -> None:
-    """Undo what was written, the last first, as far as the kernel lets us."""
+    """Undo writes in reverse order. Errors are ignored."""
     for file, value in reversed(before.items()):
         with suppress(OSError):
             Path(file).write_text(value, encoding="ascii")

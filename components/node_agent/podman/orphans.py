@@ -40,7 +40,7 @@ _ANSWER_BYTES: Final = 1 << 20
 
 
 class Orphans:
-    """Tells whether orphans of a service are left. Stateless but for the address; thread-safe."""
+    """Finds out whether a service has orphans. Thread-safe."""
 
     def __init__(self, url: str) -> None:
         parts = urlsplit(url)
@@ -52,10 +52,10 @@ class Orphans:
                 self.origin = f"{self._path} net:{Path('/proc/self/ns/net').stat().st_ino}"
 
     def ended(self, container_id: str) -> bool:
-        """Whether no orphan can change this container any more; False: one may, or that cannot be known.
+        """Whether all orphans of this container have ended. False: one may be left, or that is unknown.
 
-        Holds for calls that lost their caller before this was asked, and only if /proc shows the processes of the
-        service, which the caller has to know.
+        It covers the calls that lost their caller before now. The caller must make sure that /proc shows the
+        processes of the service.
         """
         if not self._path:
             return False
