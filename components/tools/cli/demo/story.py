@@ -175,10 +175,10 @@ class Story:
         self._answers.append((began_ms, first))
         while not self._heard(PerfDegraded) and time.monotonic() < give_up:
             self._ask()
-        before = self._side(began_ms)
+        before = self._side(first.limits, began_ms)
         while not self._steady and time.monotonic() < give_up:
             self._ask()
-        after = self._side(now_ms() - STEADY_MS)
+        after = self._side(self._answers[-1][1].limits, now_ms() - STEADY_MS)
         done = next((one for one in self._heard(ScalingStatus) if one.outcome is ActionOutcome.COMPLETED), None)
         events = (one for one in self._heard(PerfDegraded) if done and one.event_id == done.cause.event_id)
         return {
@@ -238,14 +238,14 @@ class Story:
         agreed = self._state.sync_state is SyncState.SYNCHRONIZED and self._state.since < since_ms
         return agreed and len(recent) >= 5 and median(recent) < THRESHOLD_MS
 
-    def _side(self, since_ms: int) -> dict[str, float | None]:
+    def _side(self, limits: Limits, since_ms: int) -> dict[str, float | None]:
         """One side of the comparison: from that moment until now."""
         last = self._answers[-1][1]
         first = next((answer for at_ms, answer in self._answers if at_ms >= since_ms), last)
         throttled = (last.throttled - first.throttled) / (last.periods - first.periods or 1)
         return {
-            "cpu_limit": first.limits.cpu_limit,
-            "memory_limit": first.limits.memory_limit,
+            "cpu_limit": limits.cpu_limit,
+            "memory_limit": limits.memory_limit,
             "latency_ms_p50": round(median(self.latencies(since_ms) or [0.0]), 1),
             "throttled_percent": round(100 * throttled, 1),
         }
