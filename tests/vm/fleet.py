@@ -21,6 +21,13 @@ SETUP_TIMEOUT_S: Final = 300.0
 CHECKOUT: Final = "/opt/checkout"
 BYTECODE: Final = "/opt/bytecode"
 """Beside the checkout, which is read-only: compiling at each start would take half a minute."""
+PYTHON: Final = (
+    "env",
+    f"--chdir={CHECKOUT}",
+    f"PYTHONPATH={CHECKOUT}/packages",
+    f"PYTHONPYCACHEPREFIX={BYTECODE}",
+    "python3",
+)
 IMAGE: Final = "localhost/busybox:latest"
 IMPORT_IMAGE: Final = f"""
 set -e
@@ -112,13 +119,6 @@ def do(machine: Machine, job: Job, ready: set[Column]) -> Any:
     if job.column not in ready:
         set_up(machine, job.column)
         ready.add(job.column)
-    python = [
-        "env",
-        f"--chdir={CHECKOUT}",
-        f"PYTHONPATH={CHECKOUT}/packages",
-        f"PYTHONPYCACHEPREFIX={BYTECODE}",
-        "python3",
-    ]
-    command = [*python, "-m", f"tests.vm.guest.{job.program}", job.column.url, IMAGE, *job.arguments]
+    command = [*PYTHON, "-m", f"tests.vm.guest.{job.program}", job.column.url, IMAGE, *job.arguments]
     out = machine.check(*command, user=job.column.user, timeout_s=JOB_TIMEOUT_S)
     return json.loads(out.splitlines()[-1])

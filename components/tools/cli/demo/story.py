@@ -157,8 +157,9 @@ class Story:
         self._screen, self._application, self._session = screen, application, session
         self._began_ms = now_ms()
         self._messages: list[Decoded] = []
+        self._events: set[str] = set()
         self._shown: set[tuple[str, str, str]] = set()
-        """The steps since the last `perf/degraded`, so that a repeated message is printed once."""
+        """The steps since the last new `perf/degraded`, so that a repeated message is printed once."""
         self._answers: list[tuple[int, Answer]] = []
         """When each answer came, and what it said."""
 
@@ -218,7 +219,8 @@ class Story:
     def _listen(self, seconds: float) -> None:
         for heard in self._session.until(time.monotonic() + seconds):
             self._messages.append(message := heard.decoded)
-            if isinstance(message, PerfDegraded):
+            if isinstance(message, PerfDegraded) and message.event_id not in self._events:
+                self._events.add(message.event_id)
                 self._shown.clear()
             if isinstance(message, ChainMessage) and self._heard(PerfDegraded):
                 self._show(step_of(message), _at_ms(message))
