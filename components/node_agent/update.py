@@ -60,6 +60,8 @@ class Updated:
     """Whether the runtime was called."""
     broken: bool = False
     """Whether a call may still take effect in the runtime: the container stays busy."""
+    restarted: bool = False
+    """Whether the container restarted by itself during the write. `container` is then its new run."""
 
     def but(self, reason: Reason, message: str) -> "Updated":
         """A copy with the reason for the failure."""
@@ -124,7 +126,7 @@ class UpdateProcedure:
                 return result.but(error.reason, _unknown(str(error), None))
             # Podman may not know yet that the container ended.
             dead = result.reason is Reason.NOT_RUNNING and (ran.restarting or ran.restarts)
-            ended = dead or now.restarting or now.pid != ran.pid
+            ended = dead or result.restarted or now.restarting or now.pid != ran.pid
             if not ended or refuse_container(now, order.runtime_id) is not None:
                 return result
             if self._clock() > order.deadline:
@@ -211,7 +213,8 @@ class UpdateProcedure:
             refusal = refuse_container(now, container.id)
             if refusal is not None:
                 return done.but(refusal.reason, _unknown(refusal.message, failure))
-            seq, done = self._stamp(), replace(done, container=now)
+            restarted = now.restarts and now.pid != container.pid
+            seq, done = self._stamp(), replace(done, container=now, restarted=restarted)
             actual = self._runtime.read(now).limits
         return judge(order.target, changes, failure, replace(done, seq=seq), actual)
 

@@ -11,7 +11,7 @@ import pytest
 
 from components.node_agent.podman.catalog import from_inspect
 from components.node_agent.podman.cgroups import Levels
-from components.node_agent.runtime import Container, Enforced, NotRunningError
+from components.node_agent.runtime import Container, Enforced, NotRunningError, RuntimeRefusedError
 from schemas.enums import Reason
 from schemas.limits import Limits
 from schemas.node import ContainerReport
@@ -148,6 +148,28 @@ class TestSimulated:
         reply = crashing.update(crashing.command(5, memory_limit=256))
         assert (reply.success, deaths) == (True, []), reply.message
         assert crashing.limits().memory_limit == 256
+
+    def test_one_that_has_started_again_before_it_is_read_back_is_updated_again(self, crashing: Driver) -> None:
+        """The refusal was about the run that died, not about the present one."""
+        world, deaths = crashing.runtime, [1, 2]
+        world.restart("app")
+        resolve, read, update = world.resolve, world.read, world.update
+
+        def read_living(container: Container) -> Enforced:
+            if container.pid != 10 - len(deaths):
+                raise NotRunningError("it has just ended")
+            return read(container)
+
+        def dies(container: Container, changes: Limits) -> None:
+            if deaths:
+                deaths.pop()
+                raise RuntimeRefusedError("container not running")
+            update(container, changes)
+
+        world.resolve = lambda workload: replace(resolve(workload), pid=10 - len(deaths), restarts=True)  # type: ignore[method-assign]
+        world.read, world.update = read_living, dies  # type: ignore[method-assign]
+        reply = crashing.update(crashing.command(5, memory_limit=256))
+        assert (reply.success, deaths) == (True, []), reply.message
 
 
 class TestEnding:
