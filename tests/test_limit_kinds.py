@@ -100,7 +100,7 @@ def step(number: int, what: str) -> Iterator[None]:
 
 
 def test_these_tests_have_a_value_of_each_kind() -> None:
-    with step(1, "a value in SOME_VALUE, for the other tests here"):
+    with step(3, "a value in SOME_VALUE, for the other tests here"):
         assert set(SOME_VALUE) == KINDS
 
 
@@ -137,7 +137,7 @@ def test_podman_is_told_or_the_agent_writes_it_itself(tmp_path: Path, kind: str,
     body = resources_for(some(kind), OWN)
     reader.write_directly(CONTAINER, some(kind))
     written = mismatches(some(kind), reader.read(CONTAINER).limits) == []
-    with step(2, "`tell`, or `write` where Podman's API does not know it"):
+    with step(2, "`oci`, or `write` where Podman's API does not know it"):
         assert (body != {}) is not written
         assert full_set(body, UNLIMITED, {}) == body
 

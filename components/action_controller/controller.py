@@ -15,7 +15,7 @@ from components.action_controller.refusals import OPEN_MAX, REFUSED_MAX, give_ba
 from components.action_controller.task import Key, Task, task_of_reconcile, task_resumed
 from components.action_controller.workflow import Step, Workflow
 from components.common.component import Instant, Output
-from components.common.durable import PROBE_S, Durable
+from components.common.durable import Durable
 from components.common.settings import ActionControllerSettings
 from components.common.storage import StorageError
 from schemas.codec import BadRequest, Cleared
@@ -27,6 +27,8 @@ from schemas.scaling import OURS, ScalingAction, ScalingStatus, SignedAction, pr
 from schemas.topics import Role
 
 SUPERSEDED: Final = "a newer action for this workload took its place"
+STORE_AGAIN_S: Final = 1.0
+"""How often a final status that could not be stored is tried."""
 SAID_AFTER_S: Final = 5.0
 """A final status counts as published after so long on one connection."""
 _Reply = TypeVar("_Reply", bound=Reply)
@@ -156,8 +158,8 @@ class ActionController(Durable):
 
     def _bad_request(self, bad: BadRequest, now: Instant) -> list[Output]:
         action_id = bad.identity.get("action_id", "")
-        foretold = self._names_proved and action_id.startswith(OURS)
-        if foretold or action_id in self._tasks or not issubclass(bad.request, ScalingAction):
+        has_reserved_id = self._names_proved and action_id.startswith(OURS)
+        if has_reserved_id or action_id in self._tasks or not issubclass(bad.request, ScalingAction):
             return []
         known = self._refused.get(action_id) or self._journal.final_of(action_id)
         return [known.model_copy(update={"wire": bad.wire}) if known else self._note_refusal(unreadable(bad))]
@@ -312,7 +314,7 @@ class ActionController(Durable):
         try:
             self._journal.end(task.action, final, task.accepted.epoch_ms, now.epoch_ms)
         except StorageError:
-            task.ending, task.due = final, now.monotonic + PROBE_S
+            task.ending, task.due = final, now.monotonic + STORE_AGAIN_S
             return []
         self._exposition.ended(final)
         self._said[task.id] = now.monotonic

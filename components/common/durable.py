@@ -14,8 +14,11 @@ from components.common.component import Component, Instant, Output
 from components.common.repeater import Repeater
 from components.common.storage import Database, StorageError
 
-PROBE_S: Final = 1.0
-"""How often a database that could not be written is tried."""
+PROBE_S: Final = 2.0
+"""A database is probed when no access has failed for this long.
+
+The components try their waiting writes more often. A small probe could succeed where those still fail.
+"""
 FIRST_PRUNE_S: Final = 60.0
 """The first pruning waits this long after the first connection. By then the retained states have arrived."""
 
@@ -33,6 +36,7 @@ class Durable(Component):
         self.requests = Repeater()
         self._prune_at = math.inf
         self._probe_at = -math.inf
+        self._failures = 0
 
     @property
     def problem(self) -> str | None:
@@ -54,9 +58,14 @@ class Durable(Component):
             if now.monotonic >= self._prune_at:
                 self._prune_at = now.monotonic + self.prune_s
                 out += self.prune(now)
-            if self.problem is not None and now.monotonic >= self._probe_at:
-                self._probe_at = now.monotonic + PROBE_S
+            if (
+                self.problem is not None
+                and self._failures == self.database.failures
+                and now.monotonic >= self._probe_at
+            ):
                 self.database.probe()
+        if self._failures != self.database.failures:
+            self._failures, self._probe_at = self.database.failures, now.monotonic + PROBE_S
         return out
 
     def due(self, now: Instant) -> Iterable[Output]:

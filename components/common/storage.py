@@ -50,6 +50,7 @@ class Database:
         self.set_aside: Path | None = None
         self.problem: str | None = None
         """Why the last access failed; None: something was written since."""
+        self.failures = 0
         self._broken = ""
         self._files = contextlib.ExitStack()
         weakref.finalize(self, self._files.close)
@@ -147,6 +148,7 @@ class Database:
 
     def _failed(self, problem: str) -> StorageError:
         self.problem = problem
+        self.failures += 1
         return StorageError(problem)
 
     def sync(self) -> None:

@@ -106,11 +106,11 @@ class UpdateProcedure:
             text = f"{container.name} is being written to under another name; try again"
             return Updated(container=container).but(Reason.OVERLOADED, text)
         try:
-            return self._until_it_lives(order, container)
+            return self._update_across_restarts(order, container)
         finally:
             del self._writing[container.id]
 
-    def _until_it_lives(self, order: UpdateOrder, container: Container) -> Updated:
+    def _update_across_restarts(self, order: UpdateOrder, container: Container) -> Updated:
         """Update the container. If it restarts by itself, try again at each start until it survives."""
         wrote = False
         while True:
@@ -236,7 +236,7 @@ def steps(changes: Limits, present: Limits) -> list[Limits]:
 def judge(
     target: Limits, changes: Limits, error: ContainerRuntimeError | None, done: Updated, actual: Limits
 ) -> Updated:
-    """The verdict on an update. `changes` is the part of `target` that was not in force before.
+    """The result of an update. `changes` is the part of `target` that was not in force before.
 
     What the kernel enforces afterwards decides, whatever the runtime said.
     """

@@ -20,7 +20,7 @@ from components.resource_manager.records import (
     replace,
     verdict_of,
 )
-from components.resource_manager.room import allocated, judge, share
+from components.resource_manager.room import allocated, share, why_refused
 from components.resource_manager.turn import Turn
 from schemas.enums import Reason
 from schemas.limits import SHORTAGES, Amount, Limits, amount_of
@@ -34,7 +34,7 @@ HOLDERS_NAMED: Final = 4
 
 
 def validate(turn: Turn, request: ValidateRequest) -> None:
-    """Answer whether limits may be given, and reserve them if asked to."""
+    """Answer `resources/validate`: whether limits may be given. Reserve room for them if asked to."""
     if _is_coming(turn, request.node):
         return
     found = find(turn, request.node, request.workload_id)
@@ -189,7 +189,7 @@ def why_no_room(turn: Turn, record: WorkloadRecord, wanted: Limits) -> Refusal |
     kept, room = _kept_for_others(turn, record), turn.room(node)
     taken = turn.room(node, {record.name: share(counted, rows)}).allocated + kept
     room = room.model_copy(update={"allocated": room.allocated + kept})
-    return judge(room, turn.allocated(record), allocated(counted, rows), taken, maximum, wanted)
+    return why_refused(room, turn.allocated(record), allocated(counted, rows), taken, maximum, wanted)
 
 
 def _keep_room(

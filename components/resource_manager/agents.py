@@ -223,7 +223,6 @@ def forget_node(turn: Turn, name: str, why: str) -> None:
         container_gone(turn, record, why)
         turn.forget(record.key)
         turn.clear(record.key)
-    for about in (turn.ledger.nodes, turn.live.agents, turn.live.capacities):
-        about.pop(name, None)
-    turn.live.requests.answered((Question.ALL, name))
+    turn.ledger.nodes.pop(name, None)
+    turn.live.forget_node(name)
     turn.out.append(Cleared(NodeCapacity, {"node": name}))

@@ -9,7 +9,7 @@ from typing import Final
 from components.common.component import Refusal
 from components.common.repeater import FIRST_REPEAT_S, request_id
 from components.resource_manager.ending import confirm
-from components.resource_manager.live import Contest
+from components.resource_manager.live import ADOPTED, Contest
 from components.resource_manager.records import (
     ATTEMPT_CREDIBLE_MAX,
     NO_START,
@@ -25,8 +25,6 @@ from schemas.limits import Limits, difference
 from schemas.message import Message
 from schemas.resources import Reconcile
 
-ADOPTED: Final = "ADOPTED"
-"""A drift label besides the reconcile causes: somebody else's change was adopted."""
 BACKOFF_LONGEST_S: Final = 300.0
 STEP_AGAIN_S: Final = 1.0
 """The first retry delay for a reconcile that ended because the situation had changed. It doubles each time."""

@@ -30,7 +30,7 @@ LOST_AFTER_S: Final = 5.0
 
 
 def judge(turn: Turn, report: ActualReport) -> None:
-    """Answer a report with the verdict: SYNCHRONIZED, RETRY or FAILED."""
+    """Answer `resources/actual` with the verdict: SYNCHRONIZED, RETRY or FAILED."""
     record = turn.ledger.workloads.get((report.node, report.workload_id))
     if record is not None:
         record = _observe(turn, record, report)
@@ -90,7 +90,7 @@ def _judge_action(turn: Turn, report: ActualReport, row: ActionRow) -> Ended | R
     if failure is None:
         confirm(turn, record, (report.boot_id, report.seq))
         return SYNCHRONIZED
-    # Commands went to no other boot, which might have carried out what this one refused.
+    # If the agent restarted, its earlier process may have written what this one refused.
     one_boot = report.boot_id == row.boot_id == turn.node(row.node).boot_id
     row = replace(row, untouched=row.untouched and one_boot and report.written is False)
     remain = row.failures < turn.settings.action_controller.retries

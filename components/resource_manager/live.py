@@ -3,6 +3,7 @@
 import math
 from dataclasses import dataclass, field
 from enum import StrEnum
+from typing import Final
 
 from components.common.metrics import counter
 from components.common.presence import away
@@ -13,10 +14,15 @@ from components.resource_manager.records import (
     Key,
     Stamp,
 )
+from schemas.enums import ReconcileCause
 from schemas.limits import Amount, Limits
 from schemas.message import Reply
 from schemas.operations import ComponentStatus
 from schemas.resources import NodeCapacity, ResourceState
+
+ADOPTED: Final = "ADOPTED"
+"""A drift label besides the reconcile causes: somebody else's change was adopted."""
+DRIFT_CAUSES: Final = (*ReconcileCause, ADOPTED)
 
 
 class Question(StrEnum):
@@ -166,3 +172,12 @@ class Live:
         self.reconciles = counter("piriscale_reconcile_attempts", "Reconciles that ended, by verdict", "result")
         text = "Retained states that somebody else wrote, said again from the ledger"
         self.overwrites = counter("piriscale_states_overwritten", text, "node")
+
+    def forget_node(self, node: str) -> None:
+        """Forget a node, and end its series."""
+        self.agents.pop(node, None)
+        self.capacities.pop(node, None)
+        self.requests.answered((Question.ALL, node))
+        for counted, labels in ((self.overwrites, [node]), *((self.drifts, [node, one]) for one in DRIFT_CAUSES)):
+            counted.labels(*labels)  # only a series that exists can be removed
+            counted.remove(*labels)

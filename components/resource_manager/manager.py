@@ -25,11 +25,11 @@ from components.resource_manager import (
     retained,
 )
 from components.resource_manager.ledger import Ledger, tables_of
-from components.resource_manager.live import Live
+from components.resource_manager.live import DRIFT_CAUSES, Live
 from components.resource_manager.records import replace
 from components.resource_manager.turn import Turn
 from schemas.codec import BadRequest, Cleared
-from schemas.enums import DesiredOperation, Reason, ReconcileCause, SyncState, Verdict
+from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
 from schemas.limits import KINDS, Limits
 from schemas.message import Wire
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply
@@ -246,10 +246,8 @@ def _families(ledger: Ledger, live: Live) -> Iterator[Metric]:
         (((node,), int(node not in live.agents or live.agents[node].reachable)) for node in nodes),
     )
     yield from from_zero(live.reconciles, zip(Verdict))
-    drifts = from_zero(live.drifts, product(nodes, (*ReconcileCause, drift.ADOPTED)))
-    for family in (*drifts, *from_zero(live.overwrites, zip(nodes))):
-        family.samples = [sample for sample in family.samples if sample.labels["node"] in nodes]
-        yield family
+    yield from from_zero(live.drifts, product(nodes, DRIFT_CAUSES))
+    yield from from_zero(live.overwrites, zip(nodes))
     yield gauges(
         "piriscale_reservations",
         "Actions that hold room: open, or ended without it being known what is in force",

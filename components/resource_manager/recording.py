@@ -23,7 +23,7 @@ from schemas.limits import KINDS, ROOMS, Amount, Limits
 from schemas.resources import DesiredReply, DesiredRequest
 
 _OVER: Final = Refusal(Reason.EXPIRED, "the reservation has ended; validate again")
-_NOT_AHEAD: Final = Refusal(Reason.EXPIRED, "this RECORD did not wait for a grant, and does not hold")
+_EARLY_RECORD_REFUSED: Final = Refusal(Reason.EXPIRED, "this RECORD did not wait for a grant, and does not hold")
 """A RECORD sent ahead is valid only with a reservation, in the same term, and under the container's own name.
 
 One from another term may be a late copy for an action that already ended with STORAGE_ERROR. With an alias,
@@ -32,7 +32,7 @@ ActionController must first check whether another action on that container comes
 
 
 def record_or_abandon(turn: Turn, request: DesiredRequest) -> None:
-    """Record a granted target as desired, or abandon the action."""
+    """Answer `resources/desired`: record a granted target as desired, or abandon the action."""
     abandons = request.operation is DesiredOperation.ABANDON
     result = _abandon(turn, request) if abandons else _record(turn, request)
     row = turn.ledger.row(request.action_id)
@@ -63,13 +63,13 @@ def _record(turn: Turn, request: DesiredRequest) -> Result:
     if row is not None and row.ended is not None:
         return row.ended
     if row is None or row.stage is Stage.CLOSED:
-        return _NOT_AHEAD if request.term else _OVER
+        return _EARLY_RECORD_REFUSED if request.term else _OVER
     if row.stage is Stage.RECORDED:
         if request.attempt > row.attempt:
             turn.ledger.keep_row(replace(row, attempt=request.attempt))
         return Granted()
     if request.term is not None and (request.term != str(turn.live.term) or request.workload_id != row.workload):
-        return _NOT_AHEAD
+        return _EARLY_RECORD_REFUSED
     lease = turn.live.leases.get(row.action_id)
     if lease is not None and lease.until <= turn.now.monotonic:
         return close(turn, row, _OVER)  # do not wait for housekeeping

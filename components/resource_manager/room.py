@@ -97,10 +97,10 @@ def _amount(numbers: Numbers) -> Amount:
     return amount_of(dict(zip(ROOMS, numbers, strict=True)))
 
 
-def judge(
+def why_refused(
     room: NodeCapacity, before: Amount, after: Amount, taken: Amount, maximum: Limits, wanted: Limits
 ) -> Refusal | None:
-    """Whether a workload's allocation may go from `before` to `after` on a node; None: granted, whole.
+    """Why a workload's allocation may not go from `before` to `after`; None: it is granted in full.
 
     `taken` is the node's allocation after the change: a member of a pod or slice may grow within its limit.
 

@@ -153,7 +153,7 @@ class Turn:
         self.out.append(message)
 
     def publish(self, record: WorkloadRecord) -> WorkloadRecord:
-        """Publish a workload's state now, with a new revision."""
+        """Publish a workload's `resources/state` now, with a new revision."""
         published = replace(record, revision=record.revision + 1)
         self.ledger.keep(published)
         self._published[record.key] = published

@@ -115,6 +115,16 @@ def test_a_full_disk_is_reported_for_as_long_as_it_is_full(desk: Desk) -> None:
     assert desk.manager.problem is None
 
 
+def test_a_disk_with_room_for_a_probe_but_not_for_what_waits_is_still_reported(desk: Desk) -> None:
+    with full_disk(desk.path):
+        for number in range(400):
+            assert refused(desk, degraded(f"e-{number}"))
+    with full_disk(desk.path, free=32_768):
+        for _ in range(40):
+            desk.wait(0.25, step_s=0.25)
+            assert desk.manager.problem is not None
+
+
 def test_an_event_decided_before_the_journal_broke_keeps_its_outcome(desk: Desk) -> None:
     before = desk.outcome(recovered("e-1"))
     action = desk.action(degraded("e-2"))

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from components.common.component import Refusal
 from components.resource_manager.ledger import Ledger
 from components.resource_manager.records import ActionRow, Stage, WorkloadRecord
-from components.resource_manager.room import Share, allocated, judge, share, together
+from components.resource_manager.room import Share, allocated, share, together, why_refused
 from schemas.enums import Reason
 from schemas.limits import Amount, Limits
 from schemas.resources import NodeCapacity
@@ -29,7 +29,7 @@ def judged(room: NodeCapacity, before: Amount, after: Amount, maximum: Limits, w
         cpu=room.allocated.cpu - before.cpu + after.cpu,
         memory=room.allocated.memory - before.memory + after.memory,
     )
-    return judge(room, before, after, taken, maximum, wanted)
+    return why_refused(room, before, after, taken, maximum, wanted)
 
 
 def amount(cpu: int = 0, memory: int = 0) -> Amount:
