@@ -2911,7 +2911,7 @@ components:
           type: integer
           description: order of the agent's observations within one boot_id
         fence:
-          description: the newest command that the agent received for this container name
+          description: the highest generation and attempt that the agent received for this container name
           allOf:
           - $ref: '#/components/schemas/Fence'
         written:
@@ -3187,7 +3187,7 @@ components:
           allOf:
           - $ref: '#/components/schemas/Amount'
         fence:
-          description: the newest command that the agent received for this container name
+          description: the highest generation and attempt that the agent received for this container name
           allOf:
           - $ref: '#/components/schemas/Fence'
         busy:
@@ -3471,7 +3471,7 @@ components:
       - INCONSISTENT
       type: string
     Fence:
-      description: The newest command that an agent received for a container name. It refuses older ones.
+      description: The highest generation and attempt that an agent received for a container name. It refuses lower ones.
       properties:
         generation:
           maximum: 9007199254740992
@@ -5126,7 +5126,7 @@ components:
           type: integer
           description: order of the agent's observations within one boot_id
         fence:
-          description: the newest command that the agent received for this container name
+          description: the highest generation and attempt that the agent received for this container name
           allOf:
           - $ref: '#/components/schemas/Fence'
         written:

@@ -75,7 +75,7 @@ meanings:
   dry_run: nothing is changed or reserved; the status says what would happen
   episode_id: the same from the first sign of degradation until recovery
   event_id: the performance event it belongs to
-  fence: the newest command that the agent received for this container name
+  fence: the highest generation and attempt that the agent received for this container name
   generation: number of the desired state; grows with each recorded one
   id: unique id, chosen by the sender
   image_id: full id of its image

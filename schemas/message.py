@@ -76,6 +76,6 @@ class Request(Message):
 
 
 class Reply(Message):
-    """The answer to a request. A repeated request gets the same answer again."""
+    """The answer to a request. A repeated request is answered again."""
 
     in_reply_to: Id = Field(description="id of the request")

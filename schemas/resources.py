@@ -24,7 +24,7 @@ def credible(number: int, now_ms: int) -> bool:
 
 
 class Fence(Frozen):
-    """The newest command that an agent received for a container name. It refuses older ones."""
+    """The highest generation and attempt that an agent received for a container name. It refuses lower ones."""
 
     generation: Count
     attempt: Count

@@ -4,9 +4,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from components.node_agent.podman.formats import Weights, linear_weight, logarithmic_weight
-from components.node_agent.podman.kinds import OwnValues
+from components.node_agent.podman.kinds import CGROUP_KINDS, OwnValues
 from components.node_agent.podman.rest import before, full_set, resources_for
-from components.node_agent.runtime import Host
+from components.node_agent.runtime import Enforced, Host
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, Amount, Limits, mismatches
 
 MIB = 1024 * 1024
@@ -31,6 +31,13 @@ def test_swap_is_left_out_where_the_kernel_does_not_account_for_it() -> None:
 
 def test_unlimited_swap_stays_unlimited() -> None:
     assert resources_for(Limits(memory_limit=256), UNLIMITED) == {"memory": {"limit": 256 * MIB, "swap": -1}}
+
+
+def test_a_burst_in_force_blocks_no_other_change_though_the_pod_has_less_cpu() -> None:
+    present = Enforced(Limits(cpu_limit=500, cpu_burst=40_000), parents=Limits(cpu_limit=500), period_us=50_000)
+    refuse = CGROUP_KINDS["cpu_burst"].refuse
+    assert refuse(Limits(memory_limit=128, cpu_burst=40_000), present, 0) is None
+    assert refuse(Limits(cpu_limit=400, cpu_burst=40_000), present, 0) is not None
 
 
 def test_what_is_not_asked_for_is_not_said() -> None:

@@ -198,7 +198,8 @@ def _cpus_inside(form: Format, directory: str, wanted: str) -> str | None:
 def _above_quota(target: Limits, present: Enforced, _margin_mib: int) -> Refusal | None:
     """A burst above the quota is capped. Other components can predict the result only for the usual period."""
     cpu_limit, period = target.cpu_limit or present.limits.cpu_limit, present.period_us
-    if cpu_limit is None or period == DEFAULT_PERIOD_US:
+    in_force = (cpu_limit, target.cpu_burst) == (present.limits.cpu_limit, present.limits.cpu_burst)
+    if cpu_limit is None or period == DEFAULT_PERIOD_US or in_force:
         return None
     quota = _quota_us(cpu_limit, period)
     if not CPU_BURST.exceeds(target.cpu_burst, quota):
