@@ -36,8 +36,10 @@ def test_a_pod_counts_as_its_limit_and_a_member_may_grow_within_it(
         member = pod.member(cpus=0.12, memory_mib=32)
         pod.limit(member, cpu_millicores=400, memory_mib=128)
         until(bench, before + 400)
+        # The pod's infra container alone also counts 400m.
+        bench.client.state(NODE, member.name, lambda b: b["actual"]["cpu_limit"] == 120)
         grown = bench.client.final(bench.client.scale(NODE, member.name, target={"cpu_limit": 300}))
-        assert grown["outcome"] == "COMPLETED"
+        assert grown["outcome"] == "COMPLETED", (grown["reason"], grown["message"])
         assert member.quota_and_period == (30_000, 100_000)
         until(bench, before + 400)
         since = bench.client.mark()
@@ -81,7 +83,7 @@ def test_pods_in_a_slice_count_together_as_the_slice(bench: Bench, slice_name: s
     for one in boxes[::2]:
         one.write_cpu(30_000, above=1)
     grown = bench.client.final(bench.client.scale(NODE, boxes[0].name, target={"cpu_limit": 300}))
-    assert grown["outcome"] == "COMPLETED"
+    assert grown["outcome"] == "COMPLETED", (grown["reason"], grown["message"])
     until(bench, before + 400)
     boxes[0].write_cpu(-1, above=2)
     until(bench, before + 600)
