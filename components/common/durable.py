@@ -2,7 +2,7 @@
 
 - A change is on disk before it is published. The shell syncs `database` before it sends anything.
 - A request is published again until it is answered, and at once on each new connection.
-- A full disk stops nothing for good. `problem` reports it until a write succeeds.
+- A full disk does not end the component. `problem` reports it until a write succeeds.
 """
 
 import math
