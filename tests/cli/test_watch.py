@@ -182,7 +182,8 @@ def test_a_window_that_changes_its_size_is_filled_anew(system: Configuration, wi
 
 def test_a_picture_between_a_new_width_and_its_event_has_the_new_columns(system: Configuration) -> None:
     async def widen(app: WatchApp) -> list[int]:
-        async with app.run_test(size=(80, 24)):
+        async with app.run_test(size=(80, 24)) as pilot:
+            await pilot.pause()  # until the screen has its widgets
             screen, counts = app.screen, []
             assert isinstance(screen, Fleet)
             for size in (Size(80, 24), Size(132, 40)):
