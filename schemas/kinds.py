@@ -6,6 +6,9 @@ from typing import Any, NamedTuple
 
 from schemas.enums import Reason
 
+Value = int | str
+"""The value of a limit: a number, or a list of CPUs."""
+
 
 class Gauge(NamedTuple):
     """`piriscale_desired_{name}` and `piriscale_actual_{name}` of Prometheus."""
@@ -35,7 +38,7 @@ class Kind:
     title: str
     write: str
     """A hint that tells people how to write a value."""
-    parse: Callable[[str], Any]
+    parse: Callable[[str], Value]
     """Reads a value as people write it. Raises ValueError."""
     show: Callable[[Any], str] = str
     """Formats a value exactly, with its unit."""
@@ -46,13 +49,13 @@ class Kind:
     noun: str
     phrase: str = "{}"
     """The words around the plain value, such as "{} CPU"."""
-    none: Callable[[Any], Any]
+    none: Callable[[Any], Value]
     """The value that stands for "no limit", given the node's total. Runtimes cannot set "no limit" reliably."""
     measure: Callable[[Any], Any] = lambda value: value
     """Converts a value to the form in which it is compared."""
     rounding: Callable[[int], int] = lambda _: 0
     """How much the value in force may differ from a requested value because of rounding."""
-    within: Callable[[Any, Any, Any], Any] | None = None
+    within: Callable[[Any, Any, Any], Value] | None = None
     """Caps a value by the other limits, as the kernel does. Its arguments: the value, desired, actual."""
     falls_freely: bool = True
     """Whether it can be lowered at any time. False: lowering it can kill processes, so it may be refused."""
@@ -62,11 +65,11 @@ class Kind:
     """The reason for a refusal when the node has no room; None: it takes no room."""
     gauge: Gauge | None = None
 
-    def room(self, amount: Any) -> int:
+    def room(self, amount: object) -> int:
         """The part of an `Amount` that belongs to this kind, or 0 if it has none."""
         return int(getattr(amount, self.part)) if self.part else 0
 
-    def words(self, value: Any) -> str:
+    def words(self, value: Value | None) -> str:
         """Format a value for people, such as "0.5 CPU". A value of None means no limit."""
         return f"unlimited {self.noun}" if value is None else self.phrase.format(self.plain(value))
 
@@ -74,12 +77,12 @@ class Kind:
         """A part of a whole, for people: "0.91 of 2", "0.3 of 2 GiB"."""
         return f"{self.in_unit_of(part, whole) if self.in_unit_of else self.plain(part)} of {self.plain(whole)}"
 
-    def same(self, wanted: Any, present: Any) -> bool:
+    def same(self, wanted: Value, present: Value) -> bool:
         """Whether a limit in force is the one that was asked for."""
-        if isinstance(wanted, int):
-            return bool(abs(wanted - present) <= self.rounding(wanted))
+        if isinstance(wanted, int) and isinstance(present, int):
+            return abs(wanted - present) <= self.rounding(wanted)
         return bool(self.measure(wanted) == self.measure(present))
 
-    def exceeds(self, wanted: Any, most: Any) -> bool:
+    def exceeds(self, wanted: Value, most: Value) -> bool:
         """Whether a limit allows what `most` does not."""
         return not self.same(wanted, most) and not self.measure(wanted) <= self.measure(most)

@@ -9,10 +9,10 @@ from functools import lru_cache
 from types import MappingProxyType
 from typing import Annotated, Any, Final, Self
 
-from pydantic import BeforeValidator, ConfigDict, Field, field_validator
+from pydantic import AfterValidator, BeforeValidator, ConfigDict, Field
 
 from schemas.enums import Reason
-from schemas.kinds import Gauge, Kind, Setting
+from schemas.kinds import Gauge, Kind, Setting, Value
 from schemas.message import LARGEST_INTEGER, Frozen
 from schemas.units import (
     BYTES_PER_MIB,
@@ -54,7 +54,6 @@ MiB = Annotated[int, Field(strict=True, gt=0, le=LARGEST_QUANTITY, description="
 Shares = Annotated[int, Field(strict=True, ge=CPU_SHARES_MIN, le=CPU_SHARES_MAX)]
 Processes = Annotated[int, Field(strict=True, ge=1, le=PIDS_MAX)]
 Microseconds = Annotated[int, Field(strict=True, ge=0, le=LARGEST_QUANTITY)]
-CpuList = Annotated[str, Field(strict=True, max_length=1024)]
 
 
 @lru_cache(CPU_LISTS_REMEMBERED)
@@ -76,6 +75,14 @@ def parse_cpuset(text: str) -> frozenset[int]:
 def format_cpuset(text: str) -> str:
     """Shorten a CPU list: "0,1,2,4" becomes "0-2,4"."""
     return ranges(parse_cpuset(text))
+
+
+def _valid_cpuset(text: str) -> str:
+    parse_cpuset(text)
+    return text
+
+
+CpuList = Annotated[str, Field(strict=True, max_length=1024), AfterValidator(_valid_cpuset)]
 
 
 def ranges(numbers: frozenset[int]) -> str:
@@ -213,42 +220,42 @@ class Limits(Frozen):
         None, description="CPU time that it may save up for later periods, microseconds; 0: none"
     )
 
-    @field_validator("cpuset_cpus")
-    @classmethod
-    def _is_cpu_list(cls, value: str | None) -> str | None:
-        if value is not None:
-            parse_cpuset(value)
-        return value
-
     def __str__(self) -> str:
         """The limits with names and units: "cpu_limit 500m, memory_limit 64Mi"."""
-        present = ((name, kind, getattr(self, name)) for name, kind in KINDS.items())
-        return (
-            ", ".join(f"{name} {kind.show(value)}" for name, kind, value in present if value is not None)
-            or "no limits"
-        )
+        present = (f"{name} {KINDS[name].show(value)}" for name, value in self.by_name.items())
+        return ", ".join(present) or "no limits"
 
     @property
     def empty(self) -> bool:
-        """Whether nothing is asked for."""
-        return not self.asked
+        """Whether no limit is present."""
+        return not self.by_name
 
     @property
-    def asked(self) -> dict[str, Any]:
+    def by_name(self) -> dict[str, Value]:
         """The present fields by name."""
         return {name: value for name, value in vars(self).items() if value is not None}
 
+    @property
+    def numbers(self) -> dict[str, int]:
+        """The present fields that are numbers, by name."""
+        return {name: value for name, value in vars(self).items() if isinstance(value, int)}
+
+    def number(self, name: str) -> int | None:
+        """The value of a limit that is a number; None: it is absent."""
+        value: int | None = getattr(self, name)
+        return value
+
     def merged(self, newer: Self) -> Self:
         """These limits with every present field of `newer` in place of ours."""
-        return self.model_copy(update=newer.asked)
+        return self.model_copy(update=newer.by_name)
 
     def only(self, names: Collection[str]) -> Self:
         """These limits reduced to the named fields."""
-        return type(self)(**{name: value for name, value in self.asked.items() if name in names})
+        return type(self)(**{name: value for name, value in self.by_name.items() if name in names})
 
     def unlike(self, present: Self) -> Self:
         """The limits that differ from `present`."""
-        return self.only({name for name, value in self.asked.items() if value != getattr(present, name)})
+        return self.only({name for name, value in self.by_name.items() if value != getattr(present, name)})
 
     def at_least(self, least: Self) -> Self:
         """These limits, raised to at least `least`. A field that is absent on either side is unchanged."""
@@ -259,20 +266,20 @@ class Limits(Frozen):
         return self._bounded(most, min)
 
     def _bounded(self, bound: Self, choose: Callable[[Any, Any], Any]) -> Self:
-        bounds = bound.asked
+        bounds = bound.by_name
         return self.model_copy(
-            update={name: choose(value, bounds.get(name, value)) for name, value in self.asked.items()}
+            update={name: choose(value, bounds.get(name, value)) for name, value in self.by_name.items()}
         )
 
 
 _limits: Final = lru_cache(LIMITS_REMEMBERED, typed=True)(Limits)
 
 
-def _known(told: Any) -> Any:
+def _known(data: Any) -> Any:
     try:
-        return _limits(**told) if type(told) is dict else told
+        return _limits(**data) if type(data) is dict else data
     except (TypeError, ValueError):  # validation will say what is wrong
-        return told
+        return data
 
 
 RepeatedLimits = Annotated[Limits, BeforeValidator(_known)]
@@ -307,10 +314,10 @@ def amount_of(taken: Mapping[str, int]) -> Amount:
 
 def mismatches(desired: Limits, actual: Limits) -> list[str]:
     """The names of the limits in `desired` that `actual` does not match, allowing for the kernel's rounding."""
-    return [name for name, wanted in desired.asked.items() if not _holds(name, wanted, desired, actual)]
+    return [name for name, wanted in desired.by_name.items() if not _holds(name, wanted, desired, actual)]
 
 
-def _holds(name: str, wanted: Any, desired: Limits, actual: Limits) -> bool:
+def _holds(name: str, wanted: Value, desired: Limits, actual: Limits) -> bool:
     kind, present = KINDS[name], getattr(actual, name)
     if present is None or kind.same(wanted, present):
         return present is not None

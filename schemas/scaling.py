@@ -58,7 +58,7 @@ class ScalingAction(Message):
     @property
     def replaced(self) -> Limits:
         """The previous values of the limits that this action changes, as its sender saw them."""
-        return (self.current or Limits()).only(self.target.asked)
+        return (self.current or Limits()).only(self.target.by_name)
 
     @property
     def asked_by(self) -> str | None:

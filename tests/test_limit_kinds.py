@@ -157,7 +157,7 @@ def test_a_real_container_gets_it_and_nothing_else(box: MakeBox, update: Updater
     had = update.runtime.read(update.runtime.resolve(container.name)).limits
     result = update(container, **{kind: told.value})
     assert result.success and result.actual, result.message
-    assert set(result.actual.unlike(had).asked) == {kind}
+    assert set(result.actual.unlike(had).by_name) == {kind}
     directory = container.directory(CGROUP_KINDS[kind].controller)
     file, text = told.v2 if (directory / "cgroup.controllers").exists() else told.v1[1:]
     assert (directory / file).read_text().strip() == text or file == "cpu.weight"  # runtimes differ in its formula

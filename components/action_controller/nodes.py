@@ -33,10 +33,10 @@ class Node:
         """Whether a grant is likely. It is a guess that saves time: ResourceManager decides."""
         if action.workload_id not in self.aliases.known.values():
             return False
-        has, wants = action.current.asked if action.current else {}, action.target.asked
+        has, wants = action.current.numbers if action.current else {}, action.target.numbers
         return all(wants.get(name, 0) - has.get(name, 0) <= free for name, free in rooms(self.available).items())
 
     def refusal(self, action: ScalingAction) -> str:
         """Why an action cannot be carried out here; empty: no reason is known."""
-        refused = (name for name in action.target.asked if name in self.unsupported)
+        refused = (name for name in action.target.by_name if name in self.unsupported)
         return "; ".join(f"{name} on {action.node}: {self.unsupported[name]}" for name in refused)

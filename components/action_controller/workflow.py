@@ -189,7 +189,7 @@ class Workflow:
             boot_id=task.boot_id,
             deadline_ms=self._settings.deadline_ms,
             unlimited=task.reconcile.unlimited if task.reconcile else None,
-            **desired.asked,
+            **desired.by_name,
         )
         said = self._ask(task, Phase.UPDATING, request, now)
         task.due = now.monotonic + self._settings.deadline_ms / 1000 + ANSWER_GRACE_S

@@ -197,7 +197,7 @@ class Sampler:
 
 def hurts(use: ContainerUse) -> bool:
     """Whether a sample shows that a limit may be too low."""
-    limits = use.limits.asked
+    limits = use.limits.numbers
     return bool(
         any(kind.room(use.usage) >= NEAR * limits[name] for name, kind in ROOMS.items() if name in limits)
         or (use.cpu_throttled_percent or 0) >= SIGN_PERCENT

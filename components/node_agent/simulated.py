@@ -144,7 +144,7 @@ class SimulatedRuntime(ContainerRuntime):
     def lift(self, container: Container, names: frozenset[str]) -> None:
         """Take limits away."""
         if one := self._members.get(container.id):
-            one.limits = one.limits.only(one.limits.asked.keys() - names)
+            one.limits = one.limits.only(one.limits.by_name.keys() - names)
 
     def _counted(self, container: Container) -> Simulated:
         """Add the CPU time used since it was last counted: a millicore is 1 ms of CPU time a second."""

@@ -162,7 +162,7 @@ class Questions:
             )
         if request.workload_id is not None and reports:
             (report,) = reports
-            limits = report.actual.only(ROOMS).asked if report.actual else {}
+            limits = report.actual.only(ROOMS).by_name if report.actual else {}
             status = RuntimeStatus(**limits, runtime_id=report.runtime_id)
             if report.actual is None:
                 text = f"{report.workload_id} does not run, so no limits are in force"

@@ -224,12 +224,12 @@ def steps(changes: Limits, present: Limits) -> list[Limits]:
 
     One of the two has the limits whose fall may be refused. The other has all the rest.
     """
-    rooms, had = changes.only(ROOMS).asked, present.asked
+    rooms, had = changes.only(ROOMS).numbers, present.numbers
     rising = {name for name, wanted in rooms.items() if name in had and wanted > had[name]}
     if not rising or rising == rooms.keys():
         return [changes]
-    risky = {name for name in changes.asked if not KINDS[name].falls_freely}
-    calls = [changes.only(risky), changes.only(changes.asked.keys() - risky)]
+    risky = {name for name in changes.by_name if not KINDS[name].falls_freely}
+    calls = [changes.only(risky), changes.only(changes.by_name.keys() - risky)]
     return calls[::-1] if rising & risky else calls
 
 
@@ -244,11 +244,11 @@ def judge(
     wrong = mismatches(target, actual)
     if not wrong:
         name = "" if done.container is None else done.container.name
-        text = f"{name} has {actual.only(target.asked)}"
+        text = f"{name} has {actual.only(target.by_name)}"
         return replace(done, success=True, message=text if error is None else f"{text}, although: {error}")
     told = difference(target, actual, wrong)
     cause = "" if error is None else f". {error}"
-    if not set(changes.asked) <= set(wrong):
+    if not set(changes.by_name) <= set(wrong):
         return replace(done, partial=True).but(Reason.PARTIAL, f"only a part took: {told}{cause}")
     if error is not None:
         return done.but(error.reason, f"{told}{cause}")
@@ -258,8 +258,8 @@ def judge(
 
 def _in_force(target: Limits, present: Limits) -> str:
     """Describe the limits in force for a target that needs no change, and the requested values if they differ."""
-    held = present.only(set(target.asked))
-    near = target.only({name for name, wanted in target.asked.items() if getattr(held, name) != wanted})
+    held = present.only(set(target.by_name))
+    near = target.only({name for name, wanted in target.by_name.items() if getattr(held, name) != wanted})
     return str(held) if near.empty else f"{held}, which counts as the {near} asked for"
 
 
@@ -294,10 +294,10 @@ def refuse_target(
 ) -> Refusal | None:
     """Refuse a target that cannot come into force. `changes` is the part of it that is not in force yet."""
     for limit, why in present.unchangeable.items():
-        if limit in changes.asked:
+        if limit in changes.by_name:
             return Refusal(Reason.UNSUPPORTED, f"{limit} cannot be changed: {why}")
-    for name, wanted in target.asked.items():
-        if name in changes.asked or KINDS[name].within:  # a limit that others cap may change with them
+    for name, wanted in target.by_name.items():
+        if name in changes.by_name or KINDS[name].within:  # a limit that others cap may change with them
             refuse = CGROUP_KINDS[name].refuse
             if refusal := _refuse_for_others(name, wanted, present, host) or refuse(target, present, margin_mib):
                 return refusal

@@ -187,8 +187,8 @@ def _with_signs(use: _Use, signs: Sequence[_Sign]) -> _Use:
 def raised_to(field: str, limit: int, policy: PolicySettings) -> int:
     """The limit times the factor, within minimum and maximum."""
     wanted = math.ceil(limit * policy.factor - _ROUNDING)
-    most = {**policy.max.asked, "cpu_shares": policy.max_shares}.get(field, LARGEST_QUANTITY)
-    return int(min(max(wanted, policy.min.asked.get(field, 1)), most))
+    most = {**policy.max.by_name, "cpu_shares": policy.max_shares}.get(field, LARGEST_QUANTITY)
+    return int(min(max(wanted, policy.min.by_name.get(field, 1)), most))
 
 
 def _list(uses: list[_Use]) -> str:

@@ -53,7 +53,7 @@ class Step:
     def __str__(self) -> str:
         changes = ", ".join(
             f"{KINDS[name].part or name} {KINDS[name].show(then)} → {KINDS[name].show(now)}"
-            for name, now in self.target.asked.items()
+            for name, now in self.target.by_name.items()
             if name in _USE_OF and (then := getattr(self.came_from, name)) is not None
         )
         return f"{self.metric} {self.before:g} before, {self.after:g} after {changes}"
@@ -75,7 +75,7 @@ class Step:
         uses_more = any(
             getattr(used, resource) >= (1 + BETTER) * max(getattr(self.used, resource), 1)
             for name, resource in _USE_OF.items()
-            if name in self.target.asked
+            if name in self.target.by_name
         )
         verdict = Verdict.DID_NOT
         if better >= BETTER or (uses_more and self.metric in _OF_USE):

@@ -35,7 +35,7 @@ class Override:
 
     def intact(self, present: Limits) -> Limits:
         """The part of `before` whose limits still have the given value. The others were scaled since."""
-        given = self.given.asked
+        given = self.given.by_name
         return self.before.only({name for name, value in given.items() if value == getattr(present, name)})
 
 
@@ -153,7 +153,7 @@ class History:
                 return ended.after_step_back(action, now)
             return ended if in_force else self  # nothing was lowered, so no cooldown delays a raise
         if outcome in IN_FORCE and action.current is not None:
-            names = set(ROOMS) | ({"cpu_shares"} & action.target.asked.keys())
+            names = set(ROOMS) | ({"cpu_shares"} & action.target.by_name.keys())
             own = self._unboosted(action.current).merged(self.mode.before)
             return replace(ended, baseline=own.only(names).merged(self.baseline or Limits()))
         return ended
@@ -171,7 +171,7 @@ class History:
         The last step back can no longer be undone. A limit that is back at its earlier value is forgotten.
         """
         before = self._unboosted(action.replaced).merged(self.mode.before).unlike(action.target)
-        lasts = self.temporary is not None and self.temporary.before.only(action.target.asked).empty
+        lasts = self.temporary is not None and self.temporary.before.only(action.target.by_name).empty
         return replace(
             self.with_mode(before, self.mode.given.merged(action.target)),
             temporary=self.temporary if lasts else None,
@@ -180,7 +180,7 @@ class History:
 
     def _unboosted(self, limits: Limits) -> Limits:
         """These limits as they would be without a boost."""
-        return limits.merged(self.temporary.before.only(limits.asked)) if self.temporary else limits
+        return limits.merged(self.temporary.before.only(limits.by_name)) if self.temporary else limits
 
     def in_mode(self, current: Limits, policy: PolicySettings) -> Limits:
         """The limits that the vehicle's mode calls for. Without a mode: those from before the first one.
@@ -226,7 +226,7 @@ class History:
 
 def _shows(sampled: Limits, target: Limits) -> bool:
     """Whether a sample has these limits, within the kernel's rounding."""
-    return all(KINDS[name].same(value, getattr(sampled, name) or value) for name, value in target.asked.items())
+    return all(KINDS[name].same(value, getattr(sampled, name) or value) for name, value in target.by_name.items())
 
 
 def within(limits: Limits, baseline: Limits) -> bool:

@@ -91,7 +91,7 @@ def owed(present: Limits, loans: Iterable[Loan], most: Limits) -> Limits:
 
 def given_back(loans: tuple[Loan, ...], lender: str, before: Limits, after: Limits) -> tuple[Loan, ...]:
     """The loans left after a lender's limits went from `before` to `after`. The latest loan is settled first."""
-    changed = after.only(ROOMS).asked
+    changed = after.only(ROOMS).numbers
     amount = amount_of({name: abs(value - (getattr(before, name) or 0)) for name, value in changed.items()})
     left = []
     for one in reversed(loans):

@@ -124,7 +124,7 @@ class Scalings:
             return action.target
         policy, before = self._state.policy(key_of(action)), action.current or Limits()
         return Limits(
-            **{name: raised_to(name, getattr(before, name) or 0, policy) for name in action.target.asked}
+            **{name: raised_to(name, getattr(before, name) or 0, policy) for name in action.target.by_name}
         )
 
     def _others_action(self, status: ScalingStatus, now: Instant) -> list[Output]:

@@ -33,10 +33,10 @@ def part_of(action: ScalingAction, status: ScalingStatus, capacity: NodeCapacity
     """A replacement action that requests only the available room; None: not worth it, or the room is unknown."""
     if not _lacked(action, status) or capacity is None or action.current is None:
         return None
-    free, before = rooms(capacity.available), action.current.asked
+    free, before = rooms(capacity.available), action.current.numbers
     wanted = {
         name: min(value, before[name] + free.get(name, value))  # weight takes no room
-        for name, value in action.target.asked.items()
+        for name, value in action.target.numbers.items()
         if name in before
     }
     return _following(action, "part", wanted)
@@ -44,7 +44,7 @@ def part_of(action: ScalingAction, status: ScalingStatus, capacity: NodeCapacity
 
 def as_far_as_free(target: Limits, current: Limits, capacity: NodeCapacity | None) -> Limits:
     """The target, with each raise cut to the room that is free. It stays whole if that room is not worth it."""
-    free, before = rooms(capacity.available) if capacity else {}, current.asked
+    free, before = rooms(capacity.available) if capacity else {}, current.numbers
     reach = {name: before[name] + more for name, more in free.items() if name in before}
     return target.at_most(
         Limits(**{name: most for name, most in reach.items() if most >= before[name] * WORTHWHILE})
@@ -57,7 +57,7 @@ def lent_for(action: ScalingAction, still: Amount) -> ScalingAction | None:
     None: that would not be worth it.
     """
     lacks = rooms(still)
-    wanted = {name: value - lacks.get(name, 0) for name, value in action.target.asked.items()}
+    wanted = {name: value - lacks.get(name, 0) for name, value in action.target.numbers.items()}
     return _following(action, "lent", wanted, **MAKES_ROOM)
 
 
@@ -70,7 +70,7 @@ def rest_of(
     if capacity is None or action.cause.type is not CauseType.PERF or is_rest(action) or not short:
         return None
     most = rooms(capacity.total.less(capacity.reserved))
-    possible = {name: min(value, most.get(name, value)) for name, value in wanted.asked.items()}
+    possible = {name: min(value, most.get(name, value)) for name, value in wanted.numbers.items()}
     waiting: dict[str, Any] = {"on_shortage": OnShortage.WAIT, "wait_s": WAIT_S}
     if partly:
         got = (action.current or Limits()).merged(action.target)
@@ -81,7 +81,7 @@ def rest_of(
 def how_much(action: ScalingAction, wanted: Limits, why: str) -> str:
     """A text that compares a replacement action's target with the limits first wanted."""
     amounts = []
-    for name, value in wanted.asked.items():
+    for name, value in wanted.numbers.items():
         given = KINDS[name].show(getattr(action.target, name)) if getattr(action.target, name) else "none"
         amounts.append(f"{KINDS[name].part or name} {given} of {KINDS[name].show(value)}")
     whose = "with room that others lend" if action.keeps_room else "what there is"

@@ -103,9 +103,9 @@ def _new(record: WorkloadRecord) -> Limits:
     """The limits to check against the maximum too: those that were taken over and exceed the limits in force."""
     if record.confirmed_generation:
         return Limits()
-    present = record.in_force.asked
+    present = record.in_force.numbers
     rooms = record.wished.only(ROOMS)
-    return rooms.only({name for name, value in rooms.asked.items() if value > present.get(name, 0)})
+    return rooms.only({name for name, value in rooms.numbers.items() if value > present.get(name, 0)})
 
 
 def judge_withheld(turn: Turn) -> None:

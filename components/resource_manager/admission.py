@@ -179,7 +179,7 @@ def why_no_room(turn: Turn, record: WorkloadRecord, wanted: Limits) -> Refusal |
     node = turn.node(record.node)
     if node.total is None:
         return Refusal(Reason.UNKNOWN_NODE, f"the size of {record.node} is not known")
-    for name in wanted.asked:
+    for name in wanted.by_name:
         if name in node.unsupported:
             return Refusal(Reason.UNSUPPORTED, f"{name} on {record.node}: {node.unsupported[name]}")
     counted = replace(record, withheld=False, desired=record.wished.merged(wanted))
@@ -204,7 +204,7 @@ def _keep_room(
         return
     same = before is not None and before.action_id == request.action_id
     until = before.until if before and same else turn.now.monotonic + ROOM_KEPT_S
-    asked = amount_of(wanted.asked)
+    asked = amount_of(wanted.numbers)
     turn.live.kept[record.key] = Kept(request.action_id or "", asked.less(turn.allocated(record)), until)
 
 

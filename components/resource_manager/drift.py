@@ -97,7 +97,7 @@ def _news_heals(record: WorkloadRecord) -> bool:
 def _drifted(turn: Turn, record: WorkloadRecord, wrong: list[str], cause: ReconcileCause) -> WorkloadRecord:
     text = difference(record.wished, record.in_force, wrong)
     same_start = record.confirmed_start == record.start
-    changed = set(wrong) & set(record.in_force.asked) if turn.rules.drift == "adopt" and same_start else set()
+    changed = set(wrong) & set(record.in_force.by_name) if turn.rules.drift == "adopt" and same_start else set()
     if changed:
         record = _adopt(turn, record, record.in_force.only(changed))
         if changed == set(wrong):
@@ -123,7 +123,7 @@ def _adopt(turn: Turn, record: WorkloadRecord, present: Limits) -> WorkloadRecor
         record,
         desired=record.wished.merged(present),
         generation=turn.ledger.next_generation(record),
-        unlimited=record.unlimited - set(present.asked),
+        unlimited=record.unlimited - set(present.by_name),
         attempt=0,
     )
     return turn.keep(adopted, SyncEvent.RECORDED)
@@ -217,7 +217,7 @@ def _contest(turn: Turn, record: WorkloadRecord, wrong: list[str], cause: Reconc
         by_event = cause is ReconcileCause.CONTAINER_START
         known = "told by an event of Podman" if by_event else "found in the cgroup only"
         contest = replace(contest or Contest(record.start), seen=Limits(), changed_at=now, known=known)
-    seen = record.in_force.only(set(record.wished.asked))
+    seen = record.in_force.only(set(record.wished.by_name))
     if seen != contest.seen:
         contest = replace(contest, seen=seen, changed_at=contest.changed_at if contest.seen == Limits() else now)
     elif now >= contest.changed_at + QUIET_S:
@@ -232,7 +232,7 @@ def _leave_to_other(turn: Turn, record: WorkloadRecord, wrong: list[str], contes
     record = turn.keep(record, SyncEvent.REAPPEARED if _news_heals(record) else SyncEvent.DRIFTED)
     if record.sync_state is not SyncState.DRIFT_DETECTED:
         return record
-    text = difference(record.wished, record.in_force, wrong or sorted(record.wished.asked))
+    text = difference(record.wished, record.in_force, wrong or sorted(record.wished.by_name))
     message = (
         f"{text}; somebody else changed it again after it was corrected ({contest.known}). "
         f"It is left to the other until that has been quiet for {QUIET_S / 60:g} minutes. Make one of the two the "

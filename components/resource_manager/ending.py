@@ -82,7 +82,7 @@ def roll_back(turn: Turn, record: WorkloadRecord, row: ActionRow, reason: Reason
         record,
         desired=record.wished.merged(row.rollback),
         generation=generation,
-        unlimited=(record.unlimited - set(row.rollback.asked)) | row.rollback_unlimited,
+        unlimited=(record.unlimited - set(row.rollback.by_name)) | row.rollback_unlimited,
         restoring=record.restoring | row.added | row.restoring,
         attempt=0,
         last_failure=LastFailure(reason=reason, action_id=row.action_id, ts=turn.now.epoch_ms),
@@ -92,11 +92,11 @@ def roll_back(turn: Turn, record: WorkloadRecord, row: ActionRow, reason: Reason
 
 def let_go(turn: Turn, record: WorkloadRecord, names: frozenset[str]) -> WorkloadRecord:
     """Remove the named limits from the desired state. If none remain, the workload is no longer managed."""
-    desired = record.wished.only(set(record.wished.asked) - names)
+    desired = record.wished.only(set(record.wished.by_name) - names)
     record = replace(record, restoring=record.restoring - names)
     if desired.empty:
         return turn.keep(replace(record, desired=None, synchronized=None), SyncEvent.RELEASED)
-    synchronized = record.synchronized and record.synchronized.only(set(desired.asked))
+    synchronized = record.synchronized and record.synchronized.only(set(desired.by_name))
     return turn.keep(replace(record, desired=desired, synchronized=synchronized))
 
 

@@ -97,7 +97,7 @@ def _why_not_recorded(
         # Recording would count the withheld limits again. They were not reserved, and others took their room.
         return Refusal(Reason.EXPIRED, late.message)
     for name, why in turn.node(row.node).unsupported.items():
-        if name in request.target.asked:
+        if name in request.target.by_name:
             return failed(Reason.UNSUPPORTED, f"{name} on {row.node}: {why}")
     return None
 
@@ -106,7 +106,7 @@ def _record_granted(turn: Turn, request: DesiredRequest, row: ActionRow, record:
     rollback, unlimited = rollback_of(turn, record, request.target)
     generation = turn.ledger.next_generation(record)
     turn.live.contests.pop(record.key, None)
-    names = frozenset(request.target.asked)
+    names = frozenset(request.target.by_name)
     desired = replace(
         record,
         desired=record.wished.merged(request.target),
@@ -126,7 +126,7 @@ def _record_granted(turn: Turn, request: DesiredRequest, row: ActionRow, record:
         generation=generation,
         rollback=rollback,
         rollback_unlimited=unlimited,
-        added=names - set(record.wished.asked),
+        added=names - set(record.wished.by_name),
         restoring=names & record.restoring,
         settled=not record.managed or record.confirmed_generation == record.generation,
         boot_id=turn.node(row.node).boot_id,
@@ -145,12 +145,12 @@ def rollback_of(turn: Turn, record: WorkloadRecord, target: Limits) -> tuple[Lim
     total = turn.node(record.node).total or Amount()
     held = any(row.stage is Stage.HELD for row in turn.ledger.active_rows(record.key))
     before = record.desired if held else record.synchronized
-    settled = {} if record.withheld or before is None else before.asked
-    present, wished = record.in_force.asked, record.wished.asked
+    settled = {} if record.withheld or before is None else before.by_name
+    present, wished = record.in_force.by_name, record.wished.by_name
     written = {n for n in record.unlimited if n in present and present[n] == wished.get(n, present[n])}
     values = {}
     unlimited = set()
-    for name in target.asked:
+    for name in target.by_name:
         if name in settled:
             was_unlimited, values[name] = name in record.unlimited, settled[name]
         else:

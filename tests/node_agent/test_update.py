@@ -134,7 +134,7 @@ def test_memory_may_be_raised_however_much_is_in_use(bench: Bench) -> None:
 def test_more_than_pod_or_slice_allow_is_refused(bench: Bench, more: Limits) -> None:
     bench.runtime.set_parents("app", Limits(cpu_limit=400, memory_limit=200, cpuset_cpus="0"))
     assert bench.limits == Limits(cpu_limit=400, memory_limit=200), "what binds is in force"
-    result = bench.update(**more.asked)
+    result = bench.update(**more.model_dump(exclude_none=True))
     assert (result.reason, bench.runtime.updates) == (Reason.PARENT_LIMIT, 0)
 
 

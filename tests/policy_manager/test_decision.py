@@ -330,7 +330,7 @@ def test_a_target_only_ever_raises_what_is_near_its_limit_and_never_beyond_the_m
         assert decision.reason in (Reason.UNLIMITED, Reason.NO_BOTTLENECK, Reason.AT_MAXIMUM)
         return
     assert not decision.target.empty
-    for field, value in decision.target.asked.items():
+    for field, value in decision.target.numbers.items():
         used, limit = cpu if field == "cpu_limit" else memory
         assert limit is not None
         assert 100 * used / limit >= 80

@@ -163,7 +163,7 @@ class Monitor:
     def _nothing_is_dropped(
         self, key: Key, old: Limits, new: WorkloadRecord, item: object, *, same_intention: bool
     ) -> None:
-        dropped = self.wished[key] & (set(old.asked) - set((new.desired or Limits()).asked))
+        dropped = self.wished[key] & (set(old.by_name) - set((new.desired or Limits()).by_name))
         self.wished[key] -= dropped
         late = item == "tick" and isinstance(self._late.get(f"resources/state/{key[0]}/{key[1]}"), Cleared)
         if dropped and not (late or isinstance(item, Cleared)) and same_intention:
@@ -217,7 +217,7 @@ class Monitor:
         if (closes and confirmed) or (forgone and new.untouched and new.stage is Stage.CLOSED):
             self.retired[new.key].add(new.generation)
         if new.stage is Stage.CLOSED and new.verdict is Verdict.SYNCHRONIZED:
-            self.wished[new.key].update(new.target.asked)
+            self.wished[new.key].update(new.target.by_name)
 
     def said(self, process: Process, frame: Frame) -> None:
         """Judge a frame as it leaves."""

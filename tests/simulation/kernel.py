@@ -120,9 +120,9 @@ class Kernel(ContainerRuntime):
         truth = self.containers_by_name.get(name)
         if truth is not None and truth.running:
             truth.limits = truth.limits.merged(changes)
-            truth.ours = {k: v for k, v in truth.ours.items() if k not in changes.asked}
-            truth.by_hand |= changes.asked.keys()
-            self.given |= {(name, limit, value) for limit, value in changes.asked.items()}
+            truth.ours = {k: v for k, v in truth.ours.items() if k not in changes.by_name}
+            truth.by_hand |= changes.by_name.keys()
+            self.given |= {(name, limit, value) for limit, value in changes.by_name.items()}
             self._monitor.kernel_changed(self.node, truth)
 
     def _told(self) -> None:
@@ -205,7 +205,7 @@ class Kernel(ContainerRuntime):
         """Take limits away at once."""
         truth = self._truth(container)
         if truth is not None:
-            truth.limits = truth.limits.only(set(truth.limits.asked) - names)
+            truth.limits = truth.limits.only(set(truth.limits.by_name) - names)
 
     def glance(self, container: Container, *, memory: bool = False) -> Glance:
         """What it used so far; nothing ever falls short."""
@@ -274,10 +274,10 @@ class Kernel(ContainerRuntime):
         if here and not applied.empty:
             truth.limits = truth.limits.merged(applied)
             generation = getattr(write.order, "generation", None)
-            for name in applied.asked:
+            for name in applied.by_name:
                 truth.ours.pop(name, None)
                 if generation is None or name in truth.by_hand:  # a late command may undo what is being adopted
-                    self.given.add((truth.name, name, applied.asked[name]))
+                    self.given.add((truth.name, name, applied.by_name[name]))
                 if generation is not None:
                     truth.ours[name] = generation
                     truth.by_hand.discard(name)
@@ -304,8 +304,8 @@ class Kernel(ContainerRuntime):
 def _what_applies(mood: Mood, changes: Limits, world: World) -> Limits:
     if mood is Mood.FAILING:
         return Limits()
-    if mood is Mood.PARTIAL and len(changes.asked) > 1:
-        return changes.only({world.rng.choice(sorted(changes.asked))})
+    if mood is Mood.PARTIAL and len(changes.by_name) > 1:
+        return changes.only({world.rng.choice(sorted(changes.by_name))})
     if mood is Mood.LYING and world.chance(0.5):
         return Limits()
     return changes

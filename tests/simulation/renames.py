@@ -32,7 +32,7 @@ def follow(monitor: "Monitor", before: dict[Key, WorkloadRecord]) -> None:
         desired, now = before[old].desired, monitor.ledger.workloads[key].desired
         if desired is None:
             continue  # it takes the name as any other container would, with what is wished of that
-        dropped = (wished & set(desired.asked)) - set(now.asked if now else ())
+        dropped = (wished & set(desired.by_name)) - set(now.by_name if now else ())
         if dropped and monitor.ledger_lost_at is None:
             raise Violation(
                 "12 (desired limits go on under a new name)", f"{old} is {key}: {dropped} were dropped"

@@ -72,7 +72,7 @@ def _workload(system: "System", key: Key, record: WorkloadRecord) -> Iterator[st
 
 def _managed(system: "System", key: Key, record: WorkloadRecord, truth: Truth) -> Iterator[str]:
     wrong = mismatches(record.desired or Limits(), truth.limits)
-    taken_over = set((record.desired or Limits()).asked) - system.monitor.wished[key]
+    taken_over = set((record.desired or Limits()).by_name) - system.monitor.wished[key]
     # What a failed action left is desired until it is taken back; that it cannot be, FAILED says.
     if taken_over and system.monitor.ledger_lost_at is None and record.sync_state is not SyncState.FAILED:
         yield f"13: {taken_over} of {key} is desired, though no action that asked for it ended well"

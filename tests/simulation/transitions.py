@@ -230,11 +230,11 @@ class Transitions:
             for one in ledger.active.get(row.key, ())
             if one != row.action_id
         )
-        settled = (before.desired or Limits()).asked if held else known
+        settled = (before.desired or Limits()).by_name if held else known
         settled = {} if before.withheld else settled
-        in_force = (before.actual or Limits()).asked
-        for name in row.target.asked:
-            goes_to = row.rollback.asked.get(name)
+        in_force = (before.actual or Limits()).by_name
+        for name in row.target.by_name:
+            goes_to = row.rollback.by_name.get(name)
             wanted = settled[name] if name in settled else in_force.get(name, goes_to)
             if name not in {**settled, **in_force} and name not in row.rollback_unlimited:
                 self._fail("8 (what a failure goes back to)", f"{row.action_id}: {name} was unlimited")
@@ -247,7 +247,7 @@ class Transitions:
         if new.desired is None:
             self._synchronized[key] = {}
         elif old is not None and new.confirmed_generation == new.generation != old.confirmed_generation:
-            self._synchronized[key] = new.desired.asked
+            self._synchronized[key] = dict(new.desired.by_name)
         proved = old is not None and new.fence is not None and new.fence.generation >= new.generation
         rebuilt = isinstance(item, ResourceState) or (proved and isinstance(item, NodeSnapshot | StatusReply))
         if rebuilt and (old is None or new.generation > old.generation):
@@ -308,7 +308,7 @@ class Transitions:
         observed = observed or (isinstance(item, ActualReport) and new.last_failure is old.last_failure)
         if not observed or new.generation == old.generation or new.sync_state is SyncState.FAILED:
             return
-        before, given = (old.desired or Limits()).asked, self._system.kernels[key[0]].given
-        for name, value in (new.desired or Limits()).asked.items():
+        before, given = (old.desired or Limits()).by_name, self._system.kernels[key[0]].given
+        for name, value in (new.desired or Limits()).by_name.items():
             if before.get(name) != value and (key[1], name, value) not in given:
                 self._fail("12 (lost limits return)", f"{key}: {name} {value} was adopted, nobody gave it")

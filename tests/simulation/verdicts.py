@@ -103,5 +103,5 @@ def _by_what_is_in_force(told: StatusReply, row: ActionRow, record: WorkloadReco
 def _one_state_a_generation(before: WorkloadRecord, now: WorkloadRecord) -> None:
     """Within a generation limits are let go, but get no other value."""
     other = before.generation == now.generation and now.desired is not before.desired
-    if other and not now.wished.asked.items() <= before.wished.asked.items():
+    if other and not now.wished.by_name.items() <= before.wished.by_name.items():
         raise Violation("3 (generations increase)", f"{now.key}: {before.desired}, then {now.desired}")

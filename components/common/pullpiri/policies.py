@@ -31,7 +31,7 @@ def with_models(settings: Settings) -> Settings:
 
 
 def _filled(given: PolicySettings, one: Described, factor: float | None) -> PolicySettings:
-    grown = {name: math.floor(value * factor) for name, value in one.limits.asked.items()} if factor else {}
+    grown = {name: math.floor(value * factor) for name, value in one.limits.numbers.items()} if factor else {}
     most = Limits(**grown).merged(given.max)
     return given.model_copy(
         update={

@@ -133,7 +133,9 @@ class PodmanRuntime(ContainerRuntime):
                 self._rest.update(
                     container.id, self._complete(container, body, self._kernel.own_values(container))
                 )
-                unlimited = (name for name in lost.asked if (exact := CGROUP_KINDS[name].exact) and not exact(own))
+                unlimited = (
+                    name for name in lost.by_name if (exact := CGROUP_KINDS[name].exact) and not exact(own)
+                )
                 self.lift(container, frozenset(unlimited))
         except NotRunningError:
             return

@@ -190,7 +190,7 @@ class Kernel:
     def write_directly(self, container: Container, changes: Limits) -> None:
         """Write the limits that Podman's API lacks. Raises RuntimeRefusedError, too."""
         placement = self.cgroups.of(container)
-        for name, value in changes.asked.items():
+        for name, value in changes.by_name.items():
             kind = CGROUP_KINDS[name]
             for directory, file in kind.own(placement).items() if kind.oci is None else ():
                 try:
@@ -204,7 +204,7 @@ class Kernel:
         Returns the old values. Raises RuntimeRefusedError if that fails; then nothing is lowered.
         """
         placement, texts = self.cgroups.of(container), dict[str, str]()
-        for name, value in changes.asked.items():
+        for name, value in changes.by_name.items():
             for directory in CGROUP_KINDS[name].own(placement):
                 CGROUP_KINDS[name].announce(self._form, directory, value)
         bounds = {name: most for name, kind in CGROUP_KINDS.items() if (most := kind.most(body))}
@@ -225,7 +225,7 @@ class Kernel:
         """
         placement, texts = self.cgroups.of(container), {}
         try:
-            for name, value in changes.asked.items():
+            for name, value in changes.by_name.items():
                 kind = CGROUP_KINDS[name]
                 # Under cgroup v1 no cgroup may have more than the one above it: the outermost first.
                 for directory, file in reversed(kind.own(placement).items()):
@@ -267,7 +267,7 @@ def _write(texts: Mapping[str, str]) -> Written:
 
 def _too_much_inside(form: Format, placement: Placement, changes: Limits) -> str | None:
     """Check the cgroups below the container's. One may vanish at any moment."""
-    for name, wanted in changes.asked.items():
+    for name, wanted in changes.by_name.items():
         kind = CGROUP_KINDS[name]
         if kind.inside is None:
             continue

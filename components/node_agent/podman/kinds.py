@@ -202,7 +202,7 @@ def _above_quota(target: Limits, present: Enforced, _margin_mib: int) -> Refusal
     if cpu_limit is None or period == DEFAULT_PERIOD_US or in_force:
         return None
     quota = _quota_us(cpu_limit, period)
-    if not CPU_BURST.exceeds(target.cpu_burst, quota):
+    if not CPU_BURST.exceeds(target.cpu_burst or 0, quota):
         return None
     text = f"cpu_burst {target.cpu_burst}µs is above the quota, {quota} µs in a period of {period} µs"
     return Refusal(Reason.INVALID_TARGET, f"{text}; ask for a smaller burst")

@@ -76,7 +76,7 @@ def version_in(text: str) -> tuple[int, ...]:
 
 def resources_for(changes: Limits, own: OwnValues) -> Resources:
     """The body that makes `changes` and keeps the container's CFS period and swap allowance."""
-    return _merged(oci(value, own) for name, value in changes.asked.items() if (oci := CGROUP_KINDS[name].oci))
+    return _merged(oci(value, own) for name, value in changes.by_name.items() if (oci := CGROUP_KINDS[name].oci))
 
 
 def before(changed: Limits, own: OwnValues, shown: Limits, host: Host) -> Resources:
@@ -84,9 +84,11 @@ def before(changed: Limits, own: OwnValues, shown: Limits, host: Host) -> Resour
 
     "Unlimited" is written as all that the machine has, because some versions turn a quota of -1 into 1 %.
     """
-    rest = {name: value for name, value in shown.only(changed.asked).asked.items() if not CGROUP_KINDS[name].exact}
-    old = Limits(**{name: KINDS[name].none(host.total) for name in changed.asked} | rest)
-    return _merged([resources_for(old, own), *_exact(changed.asked, own)])
+    rest = {
+        name: value for name, value in shown.only(changed.by_name).by_name.items() if not CGROUP_KINDS[name].exact
+    }
+    old = Limits(**{name: KINDS[name].none(host.total) for name in changed.by_name} | rest)
+    return _merged([resources_for(old, own), *_exact(changed.by_name, own)])
 
 
 def full_set(body: Resources, own: OwnValues, stored: Mapping[str, Any]) -> Resources:

@@ -169,11 +169,11 @@ def _scalings(path: Path, wanted: Wanted, manager: Path, effects: Mapping[str, P
     for ending in reversed(read_endings(path, wanted.rows, wanted.node, wanted.workload)):
         final, action = ending.final, ending.action
         before = action.current or latest.get((final.node, final.workload_id)) or Limits()
-        before = before.only(action.target.asked)
+        before = before.only(action.target.by_name)
         limits = f"asked {describe(action.target)}"
         if final.actual is not None:
             latest[final.node, final.workload_id] = final.actual
-            stays = f"stays {describe(final.actual.only(action.target.asked))}"
+            stays = f"stays {describe(final.actual.only(action.target.by_name))}"
             limits = changed(before, final.actual, action.target) or stays
         more: dict[str, Any] = {} if before.empty else {"before": _plain(before)}
         event_id, doubt = final.cause.event_id, None

@@ -87,7 +87,7 @@ class History:
             case ContainerMetrics():
                 for one in message.containers:
                     if series := self._series.get((message.node, one.workload_id)):
-                        series.used.add(now_ms, *rooms(one.usage).values(), *map(one.limits.asked.get, ROOMS))
+                        series.used.add(now_ms, *rooms(one.usage).values(), *map(one.limits.numbers.get, ROOMS))
             case PerfDegraded():
                 series = self.follow(message.node, message.workload_id)
                 series.thresholds.update({one.metric: one.threshold for one in message.indicators})

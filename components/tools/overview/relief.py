@@ -48,7 +48,7 @@ def result_of(effect: PerfEffect | None) -> str:
 def changed(before: Limits | None, after: Limits | None, asked: Limits | None) -> str:
     """What became of what was asked for: "CPU 0.5 → 1", "CPU 1 → 1.8 of 2 asked"; empty: nothing was changed."""
     parts = []
-    for limit, wanted in (asked.asked if asked else {}).items():
+    for limit, wanted in (asked.by_name if asked else {}).items():
         then, now = getattr(before, limit, None), getattr(after, limit, None)
         if now is None or then == now:
             continue

@@ -164,7 +164,7 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
                 else ("recovered", text, Level.GOOD)
             )
         case ScalingAction():
-            before = f"{describe(one.current.only(set(one.target.asked)))} →" if one.current else ""
+            before = f"{describe(one.current.only(set(one.target.by_name)))} →" if one.current else ""
             waits = f", waits up to {one.wait_s:g} s for room" if one.on_shortage is OnShortage.WAIT else ""
             text = joined(before, describe(one.target), f"({one.cause.type}{waits})")
             return "dry run asked" if one.dry_run else "action asked", text, Level.BUSY

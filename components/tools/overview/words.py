@@ -46,7 +46,7 @@ def describe(limits: Limits | None) -> str:
     """Limits in a few words: "2 CPU, 2 GiB"; "–" when nothing is known."""
     if limits is None:
         return "–"
-    return ", ".join(KINDS[name].words(value) for name, value in limits.asked.items()) or "unlimited"
+    return ", ".join(KINDS[name].words(value) for name, value in limits.by_name.items()) or "unlimited"
 
 
 def describe_actual(actual: Limits | None, desired: Limits | None = None) -> str:
