@@ -102,6 +102,10 @@ class Amount(Frozen):
     cpu: int = Field(0, ge=0, le=LARGEST_INTEGER, description="millicores")
     memory: int = Field(0, ge=0, le=LARGEST_INTEGER, description="MiB")
 
+    def __str__(self) -> str:
+        """The amount with units: "500m CPU, 64Mi memory"."""
+        return ", ".join(f"{kind.show(kind.room(self))} {kind.noun}" for kind in ROOMS.values())
+
     def __add__(self, other: "Amount") -> "Amount":
         """Sum of both."""
         return Amount(cpu=self.cpu + other.cpu, memory=self.memory + other.memory)

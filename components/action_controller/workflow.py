@@ -24,7 +24,6 @@ from schemas.resources import (
     ValidateRequest,
 )
 from schemas.scaling import ScalingStatus
-from schemas.units import format_cpu, format_memory
 
 Step = Sequence[Message] | ScalingStatus
 
@@ -96,7 +95,7 @@ class Workflow:
         free = reply.available
         text = f"would be granted on {task.action.node}: {task.action.target}"
         if free is not None:
-            text += f"; available now: {format_cpu(free.cpu)} CPU, {format_memory(free.memory)} memory"
+            text += f"; available now: {free}"
         task.desired, task.generation = task.action.target, reply.generation
         return task.final(ActionOutcome.COMPLETED, None, text, now)
 
