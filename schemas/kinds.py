@@ -40,8 +40,10 @@ class Kind:
     """A hint that tells people how to write a value."""
     parse: Callable[[str], Value]
     """Reads a value as people write it. Raises ValueError."""
-    show: Callable[[Any], str] = str
-    """Formats a value exactly, with its unit."""
+    unit: str = ""
+    """The unit of an exact value: the "m" of "500m"."""
+    exact: Callable[[Any], str] = str
+    """Formats a value exactly, without its unit."""
     plain: Callable[[Any], str] = str
     """Formats a value for people. It may be rounded."""
     in_unit_of: Callable[[int, int], str] | None = None
@@ -61,9 +63,20 @@ class Kind:
     """Whether it can be lowered at any time. False: lowering it can kill processes, so it may be refused."""
     part: str = ""
     """Its field in an `Amount`, such as the total of a node; empty: it takes no room."""
+    chart_units: tuple[tuple[str, int], ...] = ()
+    """For a kind that takes room: the name and size of each unit in the page's chart, the largest first."""
     shortage: Reason | None = None
     """The reason for a refusal when the node has no room; None: it takes no room."""
     gauge: Gauge | None = None
+
+    @property
+    def lack(self) -> str:
+        """The words after the missing amount in a refusal: "more CPU". Views search messages for them."""
+        return f"more {self.noun}"
+
+    def show(self, value: Value) -> str:
+        """Format a value exactly, with its unit: "500m"."""
+        return f"{self.exact(value)}{self.unit}"
 
     def room(self, amount: object) -> int:
         """The part of an `Amount` that belongs to this kind, or 0 if it has none."""

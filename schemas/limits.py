@@ -4,7 +4,7 @@ Each kind of limit is described once, as a `Kind` on its field of `Limits`. Code
 or reverts limits iterates over `KINDS`.
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import lru_cache
 from types import MappingProxyType
 from typing import Annotated, Any, Final, Self
@@ -17,10 +17,9 @@ from schemas.message import LARGEST_INTEGER, Frozen
 from schemas.units import (
     BYTES_PER_MIB,
     LARGEST_QUANTITY,
+    MIB_PER_GIB,
     MILLICORES_PER_CPU,
     cpus,
-    format_cpu,
-    format_memory,
     memory,
     memory_in_unit_of,
     parse_cpu,
@@ -125,7 +124,7 @@ CPU: Final = Kind(
     title="CPU limit",
     write="2, 0.5 or 500m",
     parse=parse_cpu,
-    show=format_cpu,
+    unit="m",
     plain=cpus,
     noun="CPU",
     phrase="{} CPU",
@@ -133,6 +132,7 @@ CPU: Final = Kind(
     # systemd rounds quotas up to whole percents of a CPU.
     rounding=lambda wanted: max(CPU_STEP_MILLICORES, min(CPU_ROUNDING_MAX_MILLICORES, wanted // 100)),
     part="cpu",
+    chart_units=(("CPU", MILLICORES_PER_CPU),),
     shortage=Reason.INSUFFICIENT_CPU,
     gauge=Gauge("cpu_cores", "cores", MILLICORES_PER_CPU),
 )
@@ -142,7 +142,7 @@ MEMORY: Final = Kind(
     title="Memory limit",
     write="512Mi or 2Gi",
     parse=parse_memory,
-    show=format_memory,
+    unit="Mi",
     plain=memory,
     in_unit_of=memory_in_unit_of,
     noun="memory",
@@ -150,6 +150,7 @@ MEMORY: Final = Kind(
     rounding=lambda _: MEMORY_STEP_MIB,
     falls_freely=False,
     part="memory",
+    chart_units=(("GiB", MIB_PER_GIB), ("MiB", 1)),
     shortage=Reason.INSUFFICIENT_MEMORY,
     gauge=Gauge("memory_bytes", "bytes", 1 / BYTES_PER_MIB),
 )
@@ -169,7 +170,7 @@ CPUSET: Final = Kind(
     title="CPUs it may run on",
     write="numbers of CPUs, such as 0-2,4",
     parse=str,
-    show=format_cpuset,
+    exact=format_cpuset,
     plain=format_cpuset,
     noun="CPUs",
     phrase="CPUs {}",
@@ -191,7 +192,7 @@ CPU_BURST: Final = Kind(
     title="CPU time that may be saved up",
     write="microseconds, at most what the CPU limit allows in 100 ms",
     parse=parse_number,
-    show=lambda value: f"{value}µs",
+    unit="µs",
     plain=lambda value: f"{value / 1000:g} ms",
     noun="burst",
     phrase="{} burst",
@@ -331,17 +332,3 @@ def _holds(name: str, wanted: Value, desired: Limits, actual: Limits) -> bool:
 def read_limits(written: Mapping[str, str]) -> Limits:
     """Parse limits as people write them, keyed by name. Raises ValueError."""
     return Limits(**{name: KINDS[name].parse(text) for name, text in written.items()})
-
-
-def difference(desired: Limits, actual: Limits, names: Iterable[str]) -> str:
-    """Compare the named limits as text: "cpu_limit 500m desired, 200m in force"."""
-    return "; ".join(
-        f"{name} {KINDS[name].show(getattr(desired, name))} desired, {shown(name, actual)} in force"
-        for name in names
-    )
-
-
-def shown(name: str, limits: Limits) -> str:
-    """One of the limits with its unit, or "unlimited"."""
-    value = getattr(limits, name)
-    return "unlimited" if value is None else KINDS[name].show(value)

@@ -84,16 +84,6 @@ def parse_number(text: str) -> int:
     return int(text)
 
 
-def format_cpu(millicores: int) -> str:
-    """Write millicores as "1500m"."""
-    return f"{millicores}m"
-
-
-def format_memory(mib: int) -> str:
-    """Write MiB as "512Mi"."""
-    return f"{mib}Mi"
-
-
 def cpus(millicores: int) -> str:
     """CPUs with two decimals at most: "0.25", "2", "12.5"."""
     return f"{millicores / MILLICORES_PER_CPU:.2f}".rstrip("0").rstrip(".")

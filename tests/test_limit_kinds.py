@@ -16,10 +16,10 @@ from components.resource_manager.live import Live
 from components.resource_manager.recording import rollback_of
 from components.resource_manager.records import NodeRecord, WorkloadRecord
 from components.resource_manager.turn import Turn
-from components.tools.overview.words import describe
 from schemas import limits
 from schemas.limits import Amount, Limits, mismatches
 from schemas.scaling import ScalingAction
+from schemas.wording import describe
 from tests.cli.system import Configuration
 from tests.fixtures.podman import MakeBox
 from tests.fixtures.podman import box as box

@@ -23,7 +23,8 @@ from components.node_agent.runtime import (
 )
 from components.node_agent.store import IntentStore, StoreError
 from schemas.enums import Reason
-from schemas.limits import KINDS, ROOMS, Limits, difference, mismatches
+from schemas.limits import KINDS, ROOMS, Limits, mismatches
+from schemas.wording import difference
 
 
 @dataclass(frozen=True)

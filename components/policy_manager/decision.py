@@ -8,11 +8,12 @@ from typing import Final, NamedTuple
 from components.common.settings import PolicySettings
 from components.policy_manager.episode import Episode, Step
 from schemas.enums import Reason, SyncState
-from schemas.limits import ROOMS, Amount, Limits, shown
+from schemas.limits import ROOMS, Amount, Limits
 from schemas.metrics import Strain
 from schemas.performance import PerfEvent, PerfRecovered
 from schemas.resources import ResourceState
 from schemas.units import LARGEST_QUANTITY
+from schemas.wording import shown
 
 _ROUNDING: Final = 1e-6
 """1000 x 1.1 is 1100.0000000000002 in floating point, and must not become 1101."""

@@ -21,9 +21,10 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.turn import Turn
 from schemas.enums import Reason, ReconcileCause, SyncState
-from schemas.limits import Limits, difference
+from schemas.limits import Limits
 from schemas.message import Message
 from schemas.resources import Reconcile
+from schemas.wording import difference
 
 BACKOFF_LONGEST_S: Final = 300.0
 STEP_AGAIN_S: Final = 1.0

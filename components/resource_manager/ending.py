@@ -22,9 +22,10 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.turn import Turn
 from schemas.enums import Reason
-from schemas.limits import difference, mismatches
+from schemas.limits import mismatches
 from schemas.node import StatusReply, StatusRequest
 from schemas.resources import LastFailure, Reconcile
+from schemas.wording import difference
 
 ANSWER_WITHIN_S: Final = 10.0
 """How long an agent may take to report what is in force once a lease ended."""

@@ -22,8 +22,9 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.turn import Turn
 from schemas.enums import Reason, SyncState, UpdateResult, Verdict
-from schemas.limits import Limits, difference, mismatches
+from schemas.limits import Limits, mismatches
 from schemas.resources import ActualReply, ActualReport, credible
+from schemas.wording import difference
 
 LOST_AFTER_S: Final = 5.0
 """An attempt that is this late is sent again: ActionController lost it while it waited to retry."""

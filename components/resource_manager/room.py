@@ -142,6 +142,6 @@ def _short(kind: Kind, room: NodeCapacity, more: int) -> str:
     if more <= max(0, free):
         return ""
     return (
-        f"needs {write(more)} more {kind.noun}, node {room.node} has {write(max(0, free))} available: "
+        f"needs {write(more)} {kind.lack}, node {room.node} has {write(max(0, free))} available: "
         f"total {write(total)} − allocated {write(taken)} − reserved {write(held)}"
     )

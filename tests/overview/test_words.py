@@ -3,12 +3,9 @@
 import pytest
 
 from components.tools.overview.words import (
-    describe,
-    describe_actual,
     describe_indicators,
     describe_loans,
     describe_strain,
-    for_people,
     joined,
     lasting,
     listed,
@@ -18,6 +15,7 @@ from schemas.limits import Amount, Limits, ranges
 from schemas.metrics import Strain
 from schemas.performance import Indicator
 from schemas.scaling import Loan, NodeLoans
+from schemas.wording import describe, describe_actual, for_people
 
 
 @pytest.mark.parametrize(
@@ -90,6 +88,11 @@ def test_who_lends_to_whom_is_told_of_both() -> None:
 def test_quantities_are_rewritten_and_names_that_look_like_them_are_not() -> None:
     said = "held by radar-100m 500m, 200m-lidar 2048Mi, cam.30m (100m), 50m.a; needs 300m."
     assert for_people(said) == "held by radar-100m 0.5, 200m-lidar 2 GiB, cam.30m (0.1), 50m.a; needs 0.3."
+
+
+def test_the_unit_of_every_kind_is_rewritten() -> None:
+    exact = str(Limits(cpu_limit=500, memory_limit=64, cpu_burst=20_000))
+    assert for_people(exact) == "cpu_limit 0.5, memory_limit 64 MiB, cpu_burst 20 ms"
 
 
 @pytest.mark.parametrize("metric", ["latency_ms", "throughput"])

@@ -11,12 +11,12 @@ from hypothesis import strategies as st
 
 from schemas.codec import BadRequest, Cleared, Malformed, clear, decode, encode, unpack
 from schemas.enums import ActionOutcome, Phase, TaskState
-from schemas.limits import Limits, mismatches
+from schemas.limits import CPU, MEMORY, Limits, mismatches
 from schemas.message import Message, Wire, is_name
 from schemas.operations import DeadLetter
 from schemas.scaling import ScalingStatus
 from schemas.topics import TOPICS, lookup, topic_of
-from schemas.units import format_cpu, format_memory, parse_cpu, parse_memory
+from schemas.units import parse_cpu, parse_memory
 from tests.schemas.strategies import MESSAGE_TYPES, NAMES, any_message, messages
 
 ADDRESSES = st.sampled_from([topic.filter().replace("+", "x") for topic in TOPICS]) | st.text(max_size=60)
@@ -128,12 +128,12 @@ def test_a_deleted_topic_is_recognised(data: st.DataObject) -> None:
 
 @given(st.integers(0, 2**40))
 def test_a_cpu_quantity_reads_as_it_was_written(millicores: int) -> None:
-    assert parse_cpu(format_cpu(millicores)) == millicores
+    assert parse_cpu(CPU.show(millicores)) == millicores
 
 
 @given(st.integers(1, 2**40))
 def test_a_memory_quantity_reads_as_it_was_written(mib: int) -> None:
-    assert parse_memory(format_memory(mib)) == mib
+    assert parse_memory(MEMORY.show(mib)) == mib
 
 
 @given(st.text(max_size=30))

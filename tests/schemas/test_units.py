@@ -2,7 +2,8 @@
 
 import pytest
 
-from schemas.units import format_cpu, format_memory, parse_cpu, parse_memory
+from schemas.limits import CPU, MEMORY
+from schemas.units import parse_cpu, parse_memory
 
 
 @pytest.mark.parametrize(
@@ -45,4 +46,4 @@ def test_what_is_no_memory_quantity_is_refused_with_examples(text: str) -> None:
 
 
 def test_quantities_are_written_with_their_units() -> None:
-    assert (format_cpu(1500), format_memory(512)) == ("1500m", "512Mi")
+    assert (CPU.show(1500), MEMORY.show(512)) == ("1500m", "512Mi")

@@ -13,7 +13,7 @@ from components.common.settings import Settings
 from components.tools.cli.connection import Session, state_of, subscriptions_to
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.options import Configured, Node, Scope, Workload
-from components.tools.overview.words import describe, describe_actual, joined, listed
+from components.tools.overview.words import joined, listed
 from schemas.codec import HEAD_BYTES, Cleared, Decoded
 from schemas.enums import ConnectionState
 from schemas.message import is_name
@@ -22,6 +22,7 @@ from schemas.operations import ComponentStatus, DeadLetter
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import ScalingControl
 from schemas.topics import Role, topic_of
+from schemas.wording import describe, describe_actual
 
 ECHO_WITHIN_S: Final = 5.0
 REFUSAL_WITHIN_S: Final = 0.5

@@ -20,12 +20,13 @@ from components.tools.cli.journals import as_kept
 from components.tools.cli.options import Configured, Json, Needs, Scope
 from components.tools.cli.screen import console, show_table, styled
 from components.tools.overview.relief import changed, result_of
-from components.tools.overview.words import describe, for_people, joined, listed
+from components.tools.overview.words import joined, listed
 from schemas.enums import CauseType, EventOutcome
 from schemas.limits import Limits
 from schemas.performance import PerfEffect, PerfOutcome
 from schemas.scaling import ScalingStatus
 from schemas.topics import Role
+from schemas.wording import describe, for_people
 
 T = TypeVar("T")
 

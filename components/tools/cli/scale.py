@@ -24,7 +24,7 @@ from components.tools.cli.errors import (
 )
 from components.tools.cli.options import Configured, Json, Node, Workload
 from components.tools.cli.screen import console, styled
-from components.tools.overview.words import describe, describe_actual, joined
+from components.tools.overview.words import joined
 from schemas.enums import ActionOutcome, CauseType, Phase
 from schemas.limits import KINDS
 from schemas.node import NodeInfo, NodeSnapshot
@@ -32,6 +32,7 @@ from schemas.operations import ComponentStatus
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from schemas.topics import Role
+from schemas.wording import describe, describe_actual
 
 OWN_WITHIN_S: Final = 60.0
 LEFT_FOR_THE_ANSWER_S: Final = 2.0

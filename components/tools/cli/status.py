@@ -22,10 +22,11 @@ from components.tools.overview.conditions import presence_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.rows import node_rows, workload_row
-from components.tools.overview.words import describe, for_people, in_order, joined
+from components.tools.overview.words import in_order, joined
 from schemas.metrics import ContainerMetrics
 from schemas.operations import DeadLetter
 from schemas.scaling import ScalingStatus, VehicleMode
+from schemas.wording import describe, for_people
 
 ATTENTION_MAX: Final = 20
 WORKLOADS_MAX: Final = 30

@@ -12,9 +12,10 @@ from components.tools.overview.overview import Overview
 from components.tools.overview.relief import changed, result_of
 from components.tools.overview.rows import node_rows, workload_row
 from components.tools.overview.timeline import Timeline, Timelines
-from components.tools.overview.words import dotted, for_people, root_reason
+from components.tools.overview.words import dotted
 from schemas.enums import SyncState
 from schemas.limits import KINDS
+from schemas.wording import for_people, root_reason
 
 WORKLOADS_SHOWN_MAX: Final = 2_000
 """Beyond, those that are well are left out first."""

@@ -7,9 +7,10 @@ from components.common.by_hand import OpenActions
 from components.common.component import Instant
 from components.tools.dashboard.items import QueryError
 from components.tools.overview.events import LEVEL_OF_OUTCOME, Level
-from components.tools.overview.words import describe_actual, for_people, joined, lasting
+from components.tools.overview.words import joined, lasting
 from schemas.message import Message
 from schemas.scaling import ScalingAction, ScalingStatus
+from schemas.wording import describe_actual, for_people
 
 OPEN_MAX: Final = 16
 """Actions of the form under way at a time."""

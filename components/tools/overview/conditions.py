@@ -9,21 +9,13 @@ from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, 
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
 from components.tools.overview.relief import Relief
-from components.tools.overview.words import (
-    describe,
-    describe_actual,
-    describe_indicators,
-    dotted,
-    for_people,
-    joined,
-    lasting,
-    root_reason,
-)
+from components.tools.overview.words import describe_indicators, dotted, joined, lasting
 from schemas.enums import ActionOutcome, ConnectionState, Reason, SyncState
 from schemas.limits import mismatches
 from schemas.operations import ComponentStatus
 from schemas.resources import ResourceState
 from schemas.topics import Role
+from schemas.wording import describe, describe_actual, for_people, root_reason
 
 UNEQUAL_LONG_MS: Final = 1_500
 """During an action, desired and actual may differ for this long."""

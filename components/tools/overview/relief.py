@@ -2,11 +2,12 @@
 
 from dataclasses import dataclass, replace
 
-from components.tools.overview.words import compared, describe_effect, joined, root_reason
+from components.tools.overview.words import compared, describe_effect, joined
 from schemas.enums import ActionOutcome, CauseType, Reason
 from schemas.limits import KINDS, Limits
 from schemas.performance import PerfDegraded, PerfEffect
 from schemas.scaling import ScalingAction, ScalingStatus
+from schemas.wording import root_reason
 
 
 @dataclass(frozen=True)

@@ -7,20 +7,13 @@ from components.tools.overview.conditions import DEGRADED, condition_of, presenc
 from components.tools.overview.events import Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
-from components.tools.overview.words import (
-    describe,
-    describe_actual,
-    describe_loans,
-    describe_strain,
-    dotted,
-    natural,
-    number,
-)
+from components.tools.overview.words import describe_loans, describe_strain, dotted, natural, number
 from schemas.kinds import Kind
 from schemas.limits import CPU, MEMORY, Amount, Limits
 from schemas.metrics import Strain
 from schemas.resources import NodeCapacity
 from schemas.topics import Role
+from schemas.wording import describe, describe_actual
 
 
 @dataclass(frozen=True)

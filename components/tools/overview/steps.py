@@ -4,16 +4,7 @@ from dataclasses import dataclass
 from typing import Final, get_args
 
 from components.tools.overview.events import LEVEL_OF_OUTCOME, LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Event, Level
-from components.tools.overview.words import (
-    describe,
-    describe_actual,
-    describe_amount,
-    describe_effect,
-    describe_indicators,
-    for_people,
-    joined,
-    listed,
-)
+from components.tools.overview.words import describe_effect, describe_indicators, joined, listed
 from schemas.codec import Decoded
 from schemas.enums import CauseType, DesiredOperation, EventOutcome, OnShortage, Phase, UpdateResult, Verdict
 from schemas.limits import Limits
@@ -33,6 +24,7 @@ from schemas.resources import (
 )
 from schemas.scaling import ScalingAction, ScalingControl, ScalingStatus
 from schemas.topics import Role, topic_of
+from schemas.wording import describe, describe_actual, describe_amount, for_people
 
 ChainMessage = (
     PerfDegraded
@@ -172,8 +164,7 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
             text = f"{describe(one.desired)} again, generation {one.generation} ({one.cause})"
             return "reconcile asked", text, Level.WARN
         case ValidateRequest():
-            asked = Limits(cpu_limit=one.requested_cpu, memory_limit=one.requested_memory)
-            return "room asked for", joined(describe(asked), _again(one.attempt)), Level.BUSY
+            return "room asked for", joined(describe(one.wanted), _again(one.attempt)), Level.BUSY
         case ValidateReply():
             room = f"available {describe_amount(one.available)}" if one.available else ""
             if one.allowed:

@@ -1,20 +1,16 @@
-"""Limits, amounts, measures and reasons in a few words, as every page and terminal shows them."""
+"""Measures, loans and durations in a few words, as all views show them. For limits see `schemas/wording.py`."""
 
 import re
 from collections.abc import Iterable
 from functools import lru_cache
 from typing import Final
 
-from schemas.enums import Reason
-from schemas.limits import KINDS, ROOMS, Amount, Limits
+from schemas.limits import ROOMS
 from schemas.metrics import Strain
 from schemas.performance import Indicator, PerfEffect
 from schemas.scaling import NodeLoans
-from schemas.units import cpus, memory
 
 _DIGITS: Final = re.compile(r"([0-9]{1,18})")
-_QUANTITY: Final = re.compile(r"(?<![\w.-])([0-9]{1,15})(m|Mi)(?![\w-]|\.\w)")
-"""A quantity as components write it: "500m", "512Mi". The same letters within a name do not match."""
 
 _MEASURE: Final = {
     "latency_ms": ("", " ms"),
@@ -24,42 +20,6 @@ _MEASURE: Final = {
     "throttled_percent": ("throttled ", " %"),
 }
 """What stands before and after the value of a metric."""
-
-
-def for_people(message: str) -> str:
-    """A component's message, with its quantities in the units of the views: "needs 3 more CPU"."""
-    return _QUANTITY.sub(lambda found: (cpus if found[2] == "m" else memory)(int(found[1])), message)
-
-
-def root_reason(reason: Reason | None, message: str) -> Reason | None:
-    """The reason to show. A COOLDOWN or an EXPIRED may come from a full node.
-
-    The wire tells that only in the message, which then quotes ResourceManager: "needs 200m more CPU".
-    """
-    if reason not in (Reason.COOLDOWN, Reason.EXPIRED):
-        return reason
-    lacking = (kind.shortage for kind in ROOMS.values() if f" more {kind.noun}" in message)
-    return next(lacking, reason)
-
-
-def describe(limits: Limits | None) -> str:
-    """Limits in a few words: "2 CPU, 2 GiB"; "–" when nothing is known."""
-    if limits is None:
-        return "–"
-    return ", ".join(KINDS[name].words(value) for name, value in limits.by_name.items()) or "unlimited"
-
-
-def describe_actual(actual: Limits | None, desired: Limits | None = None) -> str:
-    """What is in force, as far as it matters: CPU and memory always, the rest when it is desired."""
-    if actual is None:
-        return "–"
-    shown = [name for name in KINDS if name in ROOMS or getattr(desired, name, None) is not None]
-    return ", ".join(KINDS[name].words(getattr(actual, name)) for name in shown)
-
-
-def describe_amount(amount: Amount) -> str:
-    """An amount: "2 CPU, 2 GiB"."""
-    return ", ".join(kind.words(kind.room(amount)) for kind in ROOMS.values())
 
 
 def describe_loans(loans: NodeLoans | None, workload: str) -> str | None:

@@ -1,0 +1,67 @@
+"""Limits and amounts as text. All of it iterates over the table of kinds.
+
+There are two forms:
+- Exact, in the `message` of a reply: "cpu_limit 500m". `str(limits)` and `str(amount)` write it, too.
+- For people, in the views: "0.5 CPU". It may be rounded.
+"""
+
+import re
+from collections.abc import Iterable
+from typing import Final
+
+from schemas.enums import Reason
+from schemas.limits import KINDS, ROOMS, Amount, Limits
+
+_BY_UNIT: Final = {kind.unit: kind for kind in reversed([*KINDS.values()]) if kind.unit}
+"""If several kinds have the same unit, the first one formats it."""
+_QUANTITY: Final = re.compile(rf"(?<![\w.-])([0-9]{{1,15}})({'|'.join(map(re.escape, _BY_UNIT))})(?![\w-]|\.\w)")
+"""An exact quantity: "500m", "512Mi". The same letters within a name do not match."""
+
+
+def difference(desired: Limits, actual: Limits, names: Iterable[str]) -> str:
+    """Compare the named limits as text: "cpu_limit 500m desired, 200m in force"."""
+    return "; ".join(
+        f"{name} {KINDS[name].show(getattr(desired, name))} desired, {shown(name, actual)} in force"
+        for name in names
+    )
+
+
+def shown(name: str, limits: Limits) -> str:
+    """One of the limits with its unit, or "unlimited"."""
+    value = getattr(limits, name)
+    return "unlimited" if value is None else KINDS[name].show(value)
+
+
+def describe(limits: Limits | None) -> str:
+    """Limits in a few words: "2 CPU, 2 GiB"; "–" when nothing is known."""
+    if limits is None:
+        return "–"
+    return ", ".join(KINDS[name].words(value) for name, value in limits.by_name.items()) or "unlimited"
+
+
+def describe_actual(actual: Limits | None, desired: Limits | None = None) -> str:
+    """What is in force, as far as it matters: CPU and memory always, the rest when it is desired."""
+    if actual is None:
+        return "–"
+    shown = [name for name in KINDS if name in ROOMS or getattr(desired, name, None) is not None]
+    return ", ".join(KINDS[name].words(getattr(actual, name)) for name in shown)
+
+
+def describe_amount(amount: Amount) -> str:
+    """An amount: "2 CPU, 2 GiB"."""
+    return ", ".join(kind.words(kind.room(amount)) for kind in ROOMS.values())
+
+
+def for_people(message: str) -> str:
+    """Convert the exact quantities in a message: "needs 3000m more CPU" becomes "needs 3 more CPU"."""
+    return _QUANTITY.sub(lambda found: _BY_UNIT[found[2]].plain(int(found[1])), message)
+
+
+def root_reason(reason: Reason | None, message: str) -> Reason | None:
+    """The reason to show. A COOLDOWN or an EXPIRED may come from a full node.
+
+    Only the message says so. It then quotes ResourceManager's refusal: "needs 200m more CPU".
+    """
+    if reason not in (Reason.COOLDOWN, Reason.EXPIRED):
+        return reason
+    return next((kind.shortage for kind in ROOMS.values() if f" {kind.lack}" in message), reason)
