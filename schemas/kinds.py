@@ -67,6 +67,8 @@ class Kind:
     """For a kind that takes room: the name and size of each unit in the page's chart, the largest first."""
     shortage: Reason | None = None
     """The reason for a refusal when the node has no room; None: it takes no room."""
+    relieves: str = ""
+    """The field in an `Amount` whose use can grow when this limit rises; empty: no policy scales it."""
     gauge: Gauge | None = None
 
     @property

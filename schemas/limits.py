@@ -134,6 +134,7 @@ CPU: Final = Kind(
     part="cpu",
     chart_units=(("CPU", MILLICORES_PER_CPU),),
     shortage=Reason.INSUFFICIENT_CPU,
+    relieves="cpu",
     gauge=Gauge("cpu_cores", "cores", MILLICORES_PER_CPU),
 )
 MEMORY: Final = Kind(
@@ -152,6 +153,7 @@ MEMORY: Final = Kind(
     part="memory",
     chart_units=(("GiB", MIB_PER_GIB), ("MiB", 1)),
     shortage=Reason.INSUFFICIENT_MEMORY,
+    relieves="memory",
     gauge=Gauge("memory_bytes", "bytes", 1 / BYTES_PER_MIB),
 )
 CPU_SHARES: Final = Kind(
@@ -164,6 +166,7 @@ CPU_SHARES: Final = Kind(
     none=lambda _: KERNEL_CPU_SHARES,
     # cgroup v2 maps 2..262144 shares onto 1..10000 weights, and crun versions differ in the formula.
     rounding=lambda wanted: max(SHARES_PER_WEIGHT, wanted // 8),
+    relieves="cpu",
 )
 CPUSET: Final = Kind(
     option="cpuset",
@@ -219,7 +222,6 @@ class Limits(Frozen):
     memory_limit: Annotated[MiB | None, MEMORY] = Field(None, description="memory limit, MiB")
     cpu_shares: Annotated[Shares | None, CPU_SHARES] = Field(None, description="relative CPU weight, 2 to 262144")
     cpuset_cpus: Annotated[CpuList | None, CPUSET] = Field(None, description='CPUs it may run on, such as "0-2,4"')
-
     pids_limit: Annotated[Processes | None, PIDS] = Field(None, description="most processes and threads")
     cpu_burst: Annotated[Microseconds | None, CPU_BURST] = Field(
         None, description="CPU time that it may save up for later periods, microseconds; 0: none"
@@ -272,9 +274,8 @@ class Limits(Frozen):
 
     def _bounded(self, bound: Self, choose: Callable[[Any, Any], Any]) -> Self:
         bounds = bound.by_name
-        return self.model_copy(
-            update={name: choose(value, bounds.get(name, value)) for name, value in self.by_name.items()}
-        )
+        chosen = {name: choose(value, bounds.get(name, value)) for name, value in self.by_name.items()}
+        return self.model_copy(update=chosen)
 
 
 _limits: Final = lru_cache(LIMITS_REMEMBERED, typed=True)(Limits)
@@ -303,8 +304,10 @@ ROOMS: Final = MappingProxyType({name: kind for name, kind in KINDS.items() if k
 """The kinds that use up a node's capacity."""
 SETTINGS: Final = MappingProxyType({name: kind.setting for name, kind in KINDS.items() if kind.setting})
 """The kinds that a policy can bound, with their keys in the configuration."""
+SCALED: Final = MappingProxyType({name: kind for name, kind in KINDS.items() if kind.relieves})
+"""The kinds that a policy raises when a workload is degraded, and lowers again."""
 SHORTAGES: Final = MappingProxyType({kind.shortage: kind for kind in ROOMS.values()})
-"""The same kinds, by the reason that says there is no room for them."""
+"""The kinds that take room, by the reason that says there is no room for them."""
 
 
 def rooms(amount: Amount) -> dict[str, int]:

@@ -26,6 +26,15 @@ def difference(desired: Limits, actual: Limits, names: Iterable[str]) -> str:
     )
 
 
+def compared(first: Limits, word: str, second: Limits) -> str:
+    """Each limit of `second` beside that of `first`: "cpu 500m → 1000m", "cpu 750m of 1000m"."""
+    texts = {name: shown(name, first) for name in first.by_name}
+    return ", ".join(
+        f"{KINDS[name].part or name} {texts.get(name, 'none')} {word} {shown(name, second)}"
+        for name in second.by_name
+    )
+
+
 def shown(name: str, limits: Limits) -> str:
     """One of the limits with its unit, or "unlimited"."""
     value = getattr(limits, name)

@@ -2,7 +2,7 @@
 
 from components.common.settings import PolicySettings, Settings, StartupSettings, ThresholdSettings
 from schemas.labels import OwnPolicy
-from schemas.limits import Limits
+from schemas.limits import SETTINGS, Limits
 
 
 def policy_for(settings: Settings, workload: str, own: OwnPolicy | None) -> PolicySettings:
@@ -10,14 +10,19 @@ def policy_for(settings: Settings, workload: str, own: OwnPolicy | None) -> Poli
     found = settings.policy_of(workload)
     if own is None:
         return found
-    most = Limits(cpu_limit=own.cpu_max, memory_limit=own.memory_max).merged(found.max)
-    least = Limits(cpu_limit=own.cpu_min, memory_limit=own.memory_min).merged(found.min).at_most(most)
-    told = own.model_dump(include={"factor", "priority", "lend"}, exclude_none=True)
+    most = _bounds(own, "max").merged(found.max)
+    least = _bounds(own, "min").merged(found.min).at_most(most)
+    labels = own.model_dump(include={"factor", "priority", "lend"}, exclude_none=True)
     if own.startup_cpu is not None:
         lasts = {} if own.startup_s is None else {"for_s": own.startup_s}
-        told["startup"] = StartupSettings(cpu=own.startup_cpu, **lasts)
-    said = {name: value for name, value in told.items() if name not in found.model_fields_set}
-    return found.model_copy(update={"min": least, "max": most, **said})
+        labels["startup"] = StartupSettings(cpu=own.startup_cpu, **lasts)
+    gaps = {name: value for name, value in labels.items() if name not in found.model_fields_set}
+    return found.model_copy(update={"min": least, "max": most, **gaps})
+
+
+def _bounds(own: OwnPolicy, end: str) -> Limits:
+    """The limits in labels such as `cpu_max` and `memory_max`."""
+    return Limits(**{name: getattr(own, f"{setting.key}_{end}", None) for name, setting in SETTINGS.items()})
 
 
 def thresholds_for(settings: Settings, workload: str, own: OwnPolicy | None) -> ThresholdSettings | None:

@@ -15,6 +15,7 @@ from pydantic import BaseModel, Field, ValidationError, model_validator
 from components.common.broker_settings import BrokerSettings, Section
 from components.common.http_settings import DashboardSettings, FormUse, MetricsSettings
 from components.common.quantities import Cpu, ReservedSettings, WrittenLimits
+from schemas.kinds import Kind
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, SETTINGS, Limits
 from schemas.message import NAME_PATTERN
 from schemas.scaling import PRIORITY_DEFAULT
@@ -148,6 +149,15 @@ class PolicySettings(Section):
     startup: StartupSettings | None = None
     lend: bool = False
     """Whether the workload lends its unused room to others on its node."""
+
+    @property
+    def ceiling(self) -> Limits:
+        """The highest limits to which the policy raises: `max` and `max_shares`."""
+        return self.max.merged(Limits(cpu_shares=self.max_shares))
+
+    def short_percent(self, kind: Kind) -> float:
+        """The use of a limit at which its resource is short, such as `cpu_percent`."""
+        return float(getattr(self, f"{kind.relieves}_percent"))
 
     @model_validator(mode="after")
     def _min_below_max(self) -> "PolicySettings":

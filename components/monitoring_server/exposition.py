@@ -13,7 +13,7 @@ from components.common.metrics import counter, from_zero, gauges, totals
 from components.monitoring_server.fleet import Fleet
 from components.monitoring_server.workload import Workload
 from schemas.enums import EventOutcome, PerfStatus
-from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
+from schemas.limits import ROOMS
 
 WORKLOADS_SHOWN_MAX: Final = 5_000
 """A scrape must not hold up the samples; the metrics topics show them all."""
@@ -81,10 +81,11 @@ def _workloads(shown: dict[tuple[str, str], Workload]) -> Iterator[Metric]:
 
 def _containers(shown: dict[tuple[str, str], Workload]) -> Iterator[Metric]:
     uses = {key: use for key, one in shown.items() if (use := one.shown_use) is not None}
-    cpu = ((key, use.usage.cpu / MILLICORES_PER_CPU) for key, use in uses.items())
-    yield gauges("piriscale_usage_cpu_cores", "CPU that the container uses, cores", _LABELS, cpu)
-    memory = ((key, use.usage.memory * BYTES_PER_MIB) for key, use in uses.items())
-    yield gauges("piriscale_usage_memory_bytes", "Memory that the container uses, bytes", _LABELS, memory)
+    for kind in ROOMS.values():
+        if (gauge := kind.gauge) is not None:
+            used = ((key, kind.room(use.usage) / gauge.per_unit) for key, use in uses.items())
+            text = f"{kind.noun[0].upper()}{kind.noun[1:]} that the container uses, {gauge.unit}"
+            yield gauges(f"piriscale_usage_{gauge.name}", text, _LABELS, used)
     held = ((key, shown[key].throttled_ms / _MS_PER_S) for key in uses)
     yield totals("piriscale_cpu_throttled_seconds", "Seconds in which the CPU limit held it up", _LABELS, held)
     hits = ((key, shown[key].limit_hits) for key in uses)

@@ -1,6 +1,7 @@
 """One workload as MonitoringServer sees it: what was last measured, and whether it is in an episode."""
 
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import Final
 
 from components.common.settings import MonitoringSettings, ThresholdSettings
@@ -16,12 +17,14 @@ from components.monitoring_server.window import (
     thresholds_of,
 )
 from schemas.enums import PerfStatus
-from schemas.limits import Amount
+from schemas.limits import SCALED, Amount
 from schemas.metrics import AppMetrics, ContainerUse, Strain
 from schemas.performance import Indicator, PerfOutcome
 
 EPISODES_SOON: Final = 10
 """This many episodes may begin in a burst; after that, one per second."""
+_scaled: Final = attrgetter(*SCALED)
+"""The values of the limits that a policy scales."""
 
 
 @dataclass
@@ -113,7 +116,11 @@ class Workload:
             self.pending_kills = 0
         elif use.oom_kills and memory and use.limits.memory_limit and self.episode and not self.episode.had_kill:
             self.pending_kills += use.oom_kills
-        if before is not None and before.limits is not use.limits and _other_limits(before, use):
+        if (
+            before is not None
+            and before.limits is not use.limits
+            and _scaled(before.limits) != _scaled(use.limits)
+        ):
             self.begin_anew(now)  # this sample spans the change, so it is skipped too
             return False
         self._recent.add(use, now)
@@ -257,9 +264,3 @@ def _fills(before: ContainerUse | None, after: ContainerUse, span_s: float, limi
     """Whether the container's memory will reach the limit within a second at its current growth rate."""
     grown = after.usage.memory - before.usage.memory if before is not None else 0
     return grown > 0 and after.usage.memory + grown / max(span_s, SHORTEST_SPAN_S) >= limit
-
-
-def _other_limits(before: ContainerUse, after: ContainerUse) -> bool:
-    then, now = before.limits, after.limits
-    same = then.cpu_limit == now.cpu_limit and then.memory_limit == now.memory_limit
-    return not same or then.cpu_shares != now.cpu_shares

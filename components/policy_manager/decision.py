@@ -1,14 +1,13 @@
 """What a performance event leads to. Pure: facts in, a decision out."""
 
 import math
-from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from components.common.settings import PolicySettings
 from components.policy_manager.episode import Episode, Step
 from schemas.enums import Reason, SyncState
-from schemas.limits import ROOMS, Amount, Limits
+from schemas.limits import ROOMS, SCALED, Amount, Limits
 from schemas.metrics import Strain
 from schemas.performance import PerfEvent, PerfRecovered
 from schemas.resources import ResourceState
@@ -19,6 +18,8 @@ _ROUNDING: Final = 1e-6
 """1000 x 1.1 is 1100.0000000000002 in floating point, and must not become 1101."""
 NODE_BUSY_PERCENT: Final = 90.0
 """At this CPU usage a node is busy: containers without a CPU limit then compete by weight."""
+WEIGHTS: Final = {name: kind for name, kind in SCALED.items() if name not in ROOMS}
+"""The scaled kinds that take no room. A policy raises one only where its resource has no limit."""
 
 
 @dataclass(frozen=True)
@@ -66,8 +67,8 @@ class Scale:
 Decision = NotRequired | Scale
 
 
-_Sign = tuple[str, float | None, float]
-"""A sign that a resource is short: its text with a place for the value, the value, and the threshold."""
+_Signs = dict[str, list[tuple[str, float | None, float]]]
+"""The signs that a limit is too low, by its name. Each has a text with a placeholder, a value and a threshold."""
 
 
 class _Use(NamedTuple):
@@ -98,7 +99,8 @@ def decide(facts: Facts) -> Decision:  # noqa: C901 - a table: a row for each ou
         return NotRequired(
             Reason.NO_DATA, f"the {missing} of {event.workload_id} on {event.node} {verb} not known"
         )
-    uses = _uses(event, event.usage, current, facts.policy)
+    signs = _signs(event, facts.policy)
+    uses = [_use(name, event.usage, current, facts.policy, signs) for name in SCALED if name in ROOMS]
     if all(use.limit is None for use in uses):
         return NotRequired(Reason.UNLIMITED, f"nothing to raise: {_list(uses)}")
     bottlenecks = [use for use in uses if use.short]
@@ -149,47 +151,52 @@ def _no_effect(fruitless: tuple[Step, ...], uses: list[_Use]) -> str:
     return f"{count} did not help: {steps}; now {_list(uses)}"
 
 
-def _uses(event: PerfEvent, usage: Amount, current: Limits, policy: PolicySettings) -> list[_Use]:
-    """CPU and memory. On a busy node the weight decides how much CPU a container without a CPU limit gets."""
+def _signs(event: PerfEvent, policy: PolicySettings) -> _Signs:
+    """The signs of each scaled kind, besides a use near the limit."""
     strain, pressure = event.strain or Strain(), policy.pressure_percent
-    of_cpu = [("throttled in {:.0f} % of its periods", strain.cpu_throttled_percent, policy.throttled_percent)]
-    of_weight = [
-        ("on a node {:.0f} % busy", event.node_cpu_percent, NODE_BUSY_PERCENT),
-        ("waiting for CPU {:.0f} % of the time", strain.cpu_pressure_percent, pressure),
-    ]
-    of_memory = [
-        ("waiting for memory {:.0f} % of the time", strain.memory_pressure_percent, pressure),
-        ("at its limit {} times", strain.memory_limit_hits, 1),
-        ("{} processes killed for want of memory", strain.oom_kills, 1),
-    ]
-    cpu = _use_of_room("cpu_limit", usage, current, policy.cpu_percent, of_cpu)
-    memory = _use_of_room("memory_limit", usage, current, policy.memory_percent, of_memory)
-    shares = current.cpu_shares
-    weight = _with_signs(_Use("cpu_shares", shares, f"{cpu.text}, with {shares} shares", short=False), of_weight)
-    return [weight if cpu.limit is None and shares and weight.short else cpu, memory]
+    return {
+        "cpu_limit": [
+            ("throttled in {:.0f} % of its periods", strain.cpu_throttled_percent, policy.throttled_percent),
+        ],
+        "cpu_shares": [
+            ("on a node {:.0f} % busy", event.node_cpu_percent, NODE_BUSY_PERCENT),
+            ("waiting for CPU {:.0f} % of the time", strain.cpu_pressure_percent, pressure),
+        ],
+        "memory_limit": [
+            ("waiting for memory {:.0f} % of the time", strain.memory_pressure_percent, pressure),
+            ("at its limit {} times", strain.memory_limit_hits, 1),
+            ("{} processes killed for want of memory", strain.oom_kills, 1),
+        ],
+    }
 
 
-def _use_of_room(name: str, usage: Amount, current: Limits, short_percent: float, signs: Sequence[_Sign]) -> _Use:
-    kind, limit = ROOMS[name], getattr(current, name)
+def _use(name: str, usage: Amount, current: Limits, policy: PolicySettings, signs: _Signs) -> _Use:
+    """The use of one resource. If it has no limit, its weight decides how much a container gets on a busy node."""
+    kind, limit = ROOMS[name], current.number(name)
     used = f"{kind.part} {kind.show(kind.room(usage))}"
-    if limit is None:
-        return _Use(name, None, f"{used}, unlimited", short=False)
-    percent = 100 * kind.room(usage) / limit
-    text = f"{used} of {kind.show(limit)} ({percent:.0f} %)"
-    return _with_signs(_Use(name, limit, text, percent >= short_percent), signs)
+    if limit is not None:
+        percent = 100 * kind.room(usage) / limit
+        text = f"{used} of {kind.show(limit)} ({percent:.0f} %)"
+        return _with_signs(_Use(name, limit, text, percent >= policy.short_percent(kind)), signs)
+    for field, weight in current.only(WEIGHTS).numbers.items():
+        text = f"{used}, unlimited, with {WEIGHTS[field].words(weight)}"
+        use = _with_signs(_Use(field, weight, text, short=False), signs)
+        if use.short and WEIGHTS[field].relieves == kind.relieves:
+            return use
+    return _Use(name, None, f"{used}, unlimited", short=False)
 
 
-def _with_signs(use: _Use, signs: Sequence[_Sign]) -> _Use:
-    texts = [use.text, *(text.format(value) for text, value, _ in signs if value)]
-    short = use.short or any((value or 0) >= threshold for _, value, threshold in signs)
+def _with_signs(use: _Use, signs: _Signs) -> _Use:
+    own = signs.get(use.field, [])
+    texts = [use.text, *(text.format(value) for text, value, _ in own if value)]
+    short = use.short or any((value or 0) >= threshold for _, value, threshold in own)
     return _Use(use.field, use.limit, " ".join(texts), short)
 
 
 def raised_to(field: str, limit: int, policy: PolicySettings) -> int:
     """The limit times the factor, within minimum and maximum."""
     wanted = math.ceil(limit * policy.factor - _ROUNDING)
-    most = {**policy.max.by_name, "cpu_shares": policy.max_shares}.get(field, LARGEST_QUANTITY)
-    return int(min(max(wanted, policy.min.by_name.get(field, 1)), most))
+    return min(max(wanted, policy.min.number(field) or 1), policy.ceiling.number(field) or LARGEST_QUANTITY)
 
 
 def _list(uses: list[_Use]) -> str:
@@ -197,5 +204,8 @@ def _list(uses: list[_Use]) -> str:
 
 
 def _list_maximum(policy: PolicySettings) -> str:
-    most = ", ".join(f"{kind.option} {shown(name, policy.max)}" for name, kind in ROOMS.items())
-    return f"the maximum is {most}, {policy.max_shares} shares"
+    most = (
+        kind.words(policy.ceiling.number(name)) if name in WEIGHTS else f"{kind.option} {shown(name, policy.max)}"
+        for name, kind in SCALED.items()
+    )
+    return f"the maximum is {', '.join(most)}"

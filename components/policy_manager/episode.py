@@ -4,9 +4,10 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final, Self
 
-from schemas.limits import KINDS, Amount, Limits
+from schemas.limits import SCALED, Amount, Limits
 from schemas.performance import LOWER_IS_WORSE, PerfEvent
 from schemas.scaling import AGEING_S, PRIORITY_MAX, ScalingAction
+from schemas.wording import compared
 
 BETTER: Final = 0.1
 """The smallest change that counts, as a share of the previous value."""
@@ -20,9 +21,6 @@ UNDO_TRIES_MAX: Final = 3
 
 _OF_USE: Final = frozenset({"cpu_percent", "throttled_percent", "memory_percent"})
 """Metrics that show how near the usage is to its limit, not how well the workload does."""
-
-_USE_OF: Final = {"cpu_limit": "cpu", "memory_limit": "memory", "cpu_shares": "cpu"}
-"""The limits that a policy raises, each with the resource whose usage can then grow."""
 
 
 class Verdict(StrEnum):
@@ -51,11 +49,7 @@ class Step:
     verdict: Verdict | None = None
 
     def __str__(self) -> str:
-        changes = ", ".join(
-            f"{KINDS[name].part or name} {KINDS[name].show(then)} → {KINDS[name].show(now)}"
-            for name, now in self.target.by_name.items()
-            if name in _USE_OF and (then := getattr(self.came_from, name)) is not None
-        )
+        changes = compared(self.came_from, "→", self.target.only(self.came_from.by_name))
         return f"{self.metric} {self.before:g} before, {self.after:g} after {changes}"
 
     def added(self, name: str) -> int:
@@ -73,8 +67,8 @@ class Step:
         if self.metric in LOWER_IS_WORSE:
             better = -better
         uses_more = any(
-            getattr(used, resource) >= (1 + BETTER) * max(getattr(self.used, resource), 1)
-            for name, resource in _USE_OF.items()
+            getattr(used, kind.relieves) >= (1 + BETTER) * max(getattr(self.used, kind.relieves), 1)
+            for name, kind in SCALED.items()
             if name in self.target.by_name
         )
         verdict = Verdict.DID_NOT
@@ -190,7 +184,7 @@ class Episode:
         target = {}
         helped = max((at for at, step in enumerate(self.steps) if step.verdict is Verdict.HELPED), default=-1)
         useless = (*self.fruitless, *(step for step in self.steps[helped + 1 :] if step.verdict is Verdict.GROWS))
-        for name in _USE_OF:
+        for name in SCALED:
             present = getattr(current, name) or 0
             lower = max(present - sum(step.added(name) for step in useless), getattr(least, name) or 1)
             if lower < present:

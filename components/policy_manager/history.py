@@ -5,6 +5,7 @@ from typing import Final, Self
 
 from components.common.component import Instant
 from components.common.settings import PolicySettings
+from components.policy_manager.decision import WEIGHTS
 from components.policy_manager.episode import Episode
 from components.policy_manager.restoring import Restoring
 from schemas.enums import ActionOutcome, CauseType
@@ -153,7 +154,7 @@ class History:
                 return ended.after_step_back(action, now)
             return ended if in_force else self  # nothing was lowered, so no cooldown delays a raise
         if outcome in IN_FORCE and action.current is not None:
-            names = set(ROOMS) | ({"cpu_shares"} & action.target.by_name.keys())
+            names = {*ROOMS, *action.target.only(WEIGHTS).by_name}
             own = self._unboosted(action.current).merged(self.mode.before)
             return replace(ended, baseline=own.only(names).merged(self.baseline or Limits()))
         return ended
@@ -199,7 +200,7 @@ class History:
 
     def returns_after(self, policy: PolicySettings) -> float | None:
         """How long the workload must be healthy to return to its baseline; None: never. Weight always returns."""
-        weight = self.baseline is not None and self.baseline.cpu_shares is not None
+        weight = self.baseline is not None and not self.baseline.only(WEIGHTS).empty
         return WEIGHT_AFTER_S if policy.restore_after_s is None and weight else policy.restore_after_s
 
     def gives_back(self, restore_after_s: float | None, now: Instant) -> bool:

@@ -58,10 +58,9 @@ def lent(lenders: Iterable[Lender], lack: Amount, margin_mib: int) -> dict[str, 
     for one in sorted(
         lenders, key=lambda one: (one.priority, one.peak.cpu / (one.limits.cpu_limit or 1), one.name)
     ):
-        spare = one.spare(margin_mib)
-        part = Amount(cpu=min(spare.cpu, lack.cpu), memory=min(spare.memory, lack.memory))
-        if part != Amount():
-            given[one.name], lack = part, lack.less(part)
+        rest = lack.less(one.spare(margin_mib))
+        if rest != lack:
+            given[one.name], lack = lack.less(rest), rest
     return given
 
 

@@ -12,8 +12,8 @@ from components.policy_manager.lending import Lender, given_back, lacking, lent,
 from components.policy_manager.messages import Key, key_of, scaling_action
 from components.policy_manager.shortage import MAKES_ROOM, is_first, lent_for
 from components.policy_manager.state import NODES_MAX, OpenAction, State
-from schemas.enums import ActionOutcome, CauseType, Reason, SyncState
-from schemas.limits import Amount, Limits
+from schemas.enums import ActionOutcome, CauseType, SyncState
+from schemas.limits import ROOMS, SHORTAGES, Amount, Limits, amount_of
 from schemas.node import ContainerReport, StatusReply, StatusRequest
 from schemas.performance import PerfEvent
 from schemas.scaling import LOANS_MAX, Loan, NodeLoans, ScalingAction, ScalingStatus
@@ -24,7 +24,6 @@ AGAIN_S: Final = 60.0
 """A lender that needed its room back lends nothing to the same borrower for this long."""
 TRY_AGAIN_S: Final = 10.0
 """The least time between two unrequested returns on one node."""
-_LACKS: Final = frozenset({Reason.INSUFFICIENT_CPU, Reason.INSUFFICIENT_MEMORY})
 _BORROW: Final = frozenset({CauseType.PERF, CauseType.STARTUP_BOOST})
 _LEAST: Final = Limits(cpu_limit=50, memory_limit=16)
 """Every lender keeps at least these limits, so that it can wake up."""
@@ -52,7 +51,7 @@ class Loans:
         action = running.action
         if running.refused is not None:
             return []
-        lacks = status.reason in _LACKS and is_first(action) and action.cause.type in _BORROW
+        lacks = status.reason in SHORTAGES and is_first(action) and action.cause.type in _BORROW
         there = (key for key in self._state.workloads if key[0] == action.node)
         if not lacks or not any(self._lends(key, key_of(action)) for key in there):
             return None
@@ -74,7 +73,7 @@ class Loans:
             limits = lenders[name].limits
             scale = Scale(limits, lowered(limits, amount, _LEAST))
             actions.append(self._state.unasked((node, name), CauseType.LEND, scale, now))
-            had = Amount(cpu=limits.cpu_limit or 0, memory=limits.memory_limit or 0)
+            had = amount_of(limits.only(ROOMS).numbers)
             loans.append(Loan(lender=name, borrower=action.workload_id, lent=amount, had=had, since=now.epoch_ms))
         raised = lent_for(action, lack.less(sum((one.lent for one in loans), Amount())))
         if not loans or raised is None:

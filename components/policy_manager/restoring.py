@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from components.common.settings import PolicySettings
-from schemas.limits import Amount, Limits
+from schemas.limits import SCALED, Amount, Limits
 from schemas.metrics import Strain
 from schemas.performance import PerfEvent
 from schemas.scaling import ScalingAction
@@ -93,13 +93,11 @@ def step_back(
     Its next step lies between the limit that throttled it and the limit that cured it.
     Agents refuse a memory limit that leaves less than `margin_mib` free.
     """
-    target, more = {}, used.memory * ROOM
-    for name, need in (
-        ("cpu_limit", used.cpu * max(ROOM * 100 / policy.cpu_percent, held_up * math.sqrt(policy.factor))),
-        ("memory_limit", max(more * 100 / policy.memory_percent, more + margin_mib)),
-        ("cpu_shares", 0),
-    ):
-        least, present = getattr(baseline, name), getattr(current, name)
+    target, for_bursts = {}, used.cpu * held_up * math.sqrt(policy.factor)
+    floors = {"cpu_limit": for_bursts, "memory_limit": used.memory * ROOM + margin_mib}
+    for name, kind in SCALED.items():
+        need = max(kind.room(used) * ROOM * 100 / policy.short_percent(kind), floors.get(name, 0))
+        least, present = baseline.number(name), current.number(name)
         if least is None or present is None or least >= present:
             continue
         lower = max(least, math.ceil(present / policy.factor), math.floor(need) + 1)

@@ -6,7 +6,7 @@ from typing import Final
 
 from components.common.component import Instant, Output
 from components.common.metrics import durations
-from components.policy_manager.decision import Scale, limits_in_force, raised_to
+from components.policy_manager.decision import WEIGHTS, Scale, limits_in_force, raised_to
 from components.policy_manager.history import IN_FORCE, within
 from components.policy_manager.journal import Change
 from components.policy_manager.loans import Loans, question_of
@@ -176,7 +176,7 @@ class Scalings:
         current, restoring = state.limits(key), history.restoring
         baseline = (history.baseline or Limits()).merged(policy.baseline)
         if policy.restore_after_s is None:
-            baseline = baseline.only({"cpu_shares"})
+            baseline = baseline.only(WEIGHTS)
         if current is None:
             return []
         target = step_back(

@@ -6,11 +6,12 @@ from typing import Any, Final
 from components.common.repeater import request_id
 from components.policy_manager.messages import action_id_of
 from schemas.enums import ActionOutcome, CauseType, OnShortage, Reason
-from schemas.limits import KINDS, Amount, Limits, rooms
+from schemas.limits import SHORTAGES, Amount, Limits, rooms
 from schemas.resources import NodeCapacity
 from schemas.scaling import ScalingAction, ScalingStatus
+from schemas.wording import compared
 
-NO_ROOM: Final = frozenset({Reason.INSUFFICIENT_CPU, Reason.INSUFFICIENT_MEMORY, Reason.INFEASIBLE})
+NO_ROOM: Final = frozenset({*SHORTAGES, Reason.INFEASIBLE})
 WORTHWHILE: Final = 1.1
 """Less than a tenth more is not worth a scaling."""
 WAIT_S: Final = 60.0
@@ -80,12 +81,8 @@ def rest_of(
 
 def how_much(action: ScalingAction, wanted: Limits, why: str) -> str:
     """A text that compares a replacement action's target with the limits first wanted."""
-    amounts = []
-    for name, value in wanted.numbers.items():
-        given = KINDS[name].show(getattr(action.target, name)) if getattr(action.target, name) else "none"
-        amounts.append(f"{KINDS[name].part or name} {given} of {KINDS[name].show(value)}")
     whose = "with room that others lend" if action.keeps_room else "what there is"
-    return f"{whose}: {', '.join(amounts)}{f' ({why})' if why else ''}"
+    return f"{whose}: {compared(action.target, 'of', wanted)}{f' ({why})' if why else ''}"
 
 
 def _lacked(action: ScalingAction, status: ScalingStatus) -> bool:

@@ -2,7 +2,7 @@
 
 import logging
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -10,9 +10,10 @@ from typing import Final
 import yaml
 
 from components.common.settings import SettingsError
-from schemas.limits import ROOMS, Limits
+from schemas.kinds import Setting
+from schemas.limits import SETTINGS, Limits
 from schemas.message import NAME_LENGTH_MAX, is_name
-from schemas.units import read_cpu, read_memory
+from schemas.wording import shown
 
 _log = logging.getLogger(__name__)
 
@@ -153,36 +154,32 @@ def _containers(model: Place) -> Iterator[Described]:
             raise own.wrong(f"{workload!r} cannot be a workload's name: {allowed}")
         resources = container.find("resources")
         limits, requests = (_quantities(resources, key) for key in ("limits", "requests"))
-        for limit, kind in ROOMS.items():
-            least, most = getattr(requests, limit), getattr(limits, limit)
+        for limit, (key, _) in SETTINGS.items():
+            least, most = requests.number(limit), limits.number(limit)
             if resources is not None and least is not None and most is not None and least > most:
-                told = f"requests.{kind.option} {kind.show(least)} is above limits.{kind.option} {kind.show(most)}"
-                raise resources.wrong(told)
+                text = f"requests.{key} {shown(limit, requests)} is above limits.{key} {shown(limit, limits)}"
+                raise resources.wrong(text)
         line = container.node.start_mark.line + 1
         yield Described(workload, limits, requests, f"{container.file}:{line}")
 
 
 def _quantities(resources: Place | None, key: str) -> Limits:
-    """CPU and memory of `limits` or `requests`; other resources, such as GPUs, are not ours to scale."""
+    """Read `limits` or `requests`. Resources that no policy can bound, such as GPUs, are ignored."""
     part = resources.find(key) if resources is not None else None
     if part is None:
         return Limits()
-    return Limits(cpu_limit=_quantity(part, "cpu", read_cpu), memory_limit=_quantity(part, "memory", read_memory))
+    return Limits(**{name: _quantity(part, setting) for name, setting in SETTINGS.items()})
 
 
-def _quantity(part: Place, resource: str, read: Callable[[str], int]) -> int | None:
-    place = part.find(resource)
+def _quantity(part: Place, setting: Setting) -> int | None:
+    place, understood = part.find(setting.key), _UNDERSTOOD.get(setting.key)
     if place is None:
         return None
     text = place.text.strip()
-    if part.path.endswith("limits") and not _UNDERSTOOD[resource].fullmatch(text):
-        _log.warning(
-            "%s: %s = %s: Pullpiri's own agent does not understand this, and sets no such limit",
-            place.file,
-            place.path,
-            text,
-        )
+    if part.path.endswith("limits") and not (understood and understood.fullmatch(text)):
+        warning = "%s: %s = %s: Pullpiri's own agent does not understand this, and sets no such limit"
+        _log.warning(warning, place.file, place.path, text)
     try:
-        return read(f"{text[:-1]}k" if text.endswith("K") else text)
+        return setting.read(f"{text[:-1]}k" if text.endswith("K") else text)
     except ValueError as error:
         raise place.wrong(str(error)) from error
