@@ -39,7 +39,7 @@ class Reason(StrEnum):
     STORAGE_ERROR = "STORAGE_ERROR", "a component cannot write to its disk", _RETRIED
     SUPERSEDED = "SUPERSEDED", "a newer action replaced it"
     EXPIRED = "EXPIRED", "it came too late", _RETRIED
-    OVERLOADED = "OVERLOADED", "another action is in progress", _RETRIED
+    OVERLOADED = "OVERLOADED", "it cannot be done at this moment", _RETRIED
     COOLDOWN = "COOLDOWN", "it was scaled a moment ago"
     AT_MAXIMUM = "AT_MAXIMUM", "at its maximum"
     NO_BOTTLENECK = "NO_BOTTLENECK", "neither CPU nor memory is short"

@@ -1,5 +1,6 @@
 """The messages that a NodeAgent receives and publishes."""
 
+from collections.abc import Mapping
 from typing import Annotated, ClassVar, Final
 
 from pydantic import ConfigDict, Field
@@ -158,6 +159,11 @@ class Capability(Frozen):
 
     supported: bool
     reason: Text | None = None
+
+
+def why_unsupported(node: str, unsupported: Mapping[str, str], limits: Limits) -> str:
+    """Why a node cannot change these limits, from `NodeInfo.unsupported`; empty: it can change all of them."""
+    return "; ".join(f"{name} on {node}: {unsupported[name]}" for name in limits.by_name if name in unsupported)
 
 
 class NodeInfo(Message):

@@ -12,10 +12,9 @@ from components.common.settings import Settings
 from components.node_agent.podman.kinds import CGROUP_KINDS, CgroupKind
 from components.node_agent.podman.rest import before, full_set, resources_for
 from components.resource_manager.ledger import Ledger
-from components.resource_manager.live import Live
 from components.resource_manager.recording import rollback_of
 from components.resource_manager.records import NodeRecord, WorkloadRecord
-from components.resource_manager.turn import Turn
+from components.resource_manager.turn import Live, Turn
 from schemas import limits
 from schemas.limits import Amount, Limits, mismatches
 from schemas.scaling import ScalingAction

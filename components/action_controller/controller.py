@@ -4,7 +4,7 @@ import math
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Final, TypeVar
 
 from prometheus_client.core import Metric
 
@@ -14,7 +14,7 @@ from components.action_controller.nodes import Node
 from components.action_controller.refusals import OPEN_MAX, REFUSED_MAX, give_back, too_many, unreadable
 from components.action_controller.task import Key, Task, task_of_reconcile, task_resumed
 from components.action_controller.workflow import Step, Workflow
-from components.common.component import Instant, Output
+from components.common.component import Instant, Output, Refusal
 from components.common.durable import Durable
 from components.common.settings import ActionControllerSettings
 from components.common.storage import StorageError
@@ -26,10 +26,10 @@ from schemas.resources import ActualReply, DesiredReply, NodeCapacity, Reconcile
 from schemas.scaling import OURS, ScalingAction, ScalingStatus, SignedAction, proved
 from schemas.topics import Role
 
-SUPERSEDED: Final = "a newer action for this workload took its place"
+SUPERSEDED: Final = Refusal(Reason.SUPERSEDED, "a newer action for this workload took its place")
 STORE_AGAIN_S: Final = 1.0
 """How often a final status that could not be stored is tried."""
-SAID_AFTER_S: Final = 5.0
+PUBLISHED_AFTER_S: Final = 5.0
 """A final status counts as published after so long on one connection."""
 _Reply = TypeVar("_Reply", bound=Reply)
 
@@ -57,13 +57,13 @@ class ActionController(Durable):
         """The reconcile under way on a workload; beside it an action may wait for room."""
         self._refused: dict[str, ScalingStatus] = {}
         """Final statuses of the latest actions refused without acceptance. A duplicate gets the same status."""
-        self._said: dict[str, float] = {}
+        self._sent: dict[str, float] = {}
         """When each final status was sent that may not have arrived. The next start sends these again."""
         self._connected = math.inf
         """When the connection was made. Infinite while disconnected: messages may then reach nobody."""
         self.handlers = {
-            ScalingAction: self._asked,
-            SignedAction: self._asked,
+            ScalingAction: self._on_action,
+            SignedAction: self._on_action,
             Reconcile: self._reconcile,
             ValidateReply: self._validated,
             DesiredReply: partial(self._reply, self._workflow.recorded),
@@ -88,7 +88,7 @@ class ActionController(Durable):
     def start(self, now: Instant) -> list[Output]:
         """Resume the actions that a crash interrupted, and resend final statuses that may have been lost."""
         unpublished = self._journal.unpublished()
-        self._said = {final.action_id: now.monotonic for final in unpublished}
+        self._sent = {final.action_id: now.monotonic for final in unpublished}
         out: list[Output] = [*unpublished]
         for action, accepted_ms in self._journal.open_actions():
             out += self._admit(task_resumed(action, accepted_ms, now), now)
@@ -103,24 +103,24 @@ class ActionController(Durable):
         """Note that messages sent from now on may reach nobody, and may be lost with this process."""
         self._connected = math.inf
 
-    def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
+    def failed(self, item: object, error: Exception, now: Instant) -> list[Output] | None:
         """Refuse an action that could not be stored. Open tasks continue when the journal works again."""
         if not isinstance(error, StorageError):
             return None
         if not isinstance(item, ScalingAction):
             return []  # the request stays open, so its answer comes again
-        return [self._refuse(item, Reason.STORAGE_ERROR, str(error), now)]
+        return [self._refuse(item, Refusal(Reason.STORAGE_ERROR, str(error)), now)]
 
     def due(self, now: Instant) -> Iterator[Output]:
         """Run due retries, end tasks that waited too long, and note which final statuses were published."""
         self._retry_early(now)
         for task in [t for t in self._tasks.values() if t.due is not None and t.due <= now.monotonic]:
             yield from self._follow(task, task.ending or self._workflow.due(task, now), now)
-        heard = now.monotonic - SAID_AFTER_S
-        if published := [one for one, at in self._said.items() if max(at, self._connected) <= heard]:
-            self._journal.said(published)
+        cutoff = now.monotonic - PUBLISHED_AFTER_S
+        if published := [one for one, at in self._sent.items() if max(at, self._connected) <= cutoff]:
+            self._journal.mark_published(published)
             for action_id in published:
-                del self._said[action_id]
+                del self._sent[action_id]
 
     def prune(self, now: Instant) -> list[Output]:
         """Forget old final statuses."""
@@ -134,21 +134,21 @@ class ActionController(Durable):
             if node and node.boot_id > max(task.boot_id, task.met_boot):
                 task.met_boot, task.due = node.boot_id, now.monotonic
 
-    def _asked(self, action: ScalingAction, now: Instant) -> list[Output]:
+    def _on_action(self, action: ScalingAction, now: Instant) -> list[Output]:
         """Take an action. Where names are proved, only PolicyManager may use its causes."""
         if not self._names_proved:
-            return self._action(action.unsigned() if isinstance(action, SignedAction) else action, now)
+            return self._accept(action.unsigned() if isinstance(action, SignedAction) else action, now)
         counts = proved(action)
-        return self._action(counts, now) if counts is not None else []
+        return self._accept(counts, now) if counts is not None else []
 
-    def _action(self, action: ScalingAction, now: Instant) -> list[Output]:
+    def _accept(self, action: ScalingAction, now: Instant) -> list[Output]:
         if action.action_id in self._tasks:
             return []  # a repeat: it is under way, and will end
         known = self._refused.get(action.action_id) or self._journal.final_of(action.action_id)
         if known is not None:
             return [known.model_copy(update={"wire": action.wire})]
-        if text := too_many(self._tasks.values(), action.asked_by, names_proved=self._names_proved):
-            return [self._refuse(action, Reason.OVERLOADED, text, now)]
+        if refusal := too_many(self._tasks.values(), action.asked_by, names_proved=self._names_proved):
+            return [self._refuse(action, refusal, now)]
         if action.node in self._nodes:
             name = self._nodes[action.node].aliases.name_of(action.workload_id)
             action = action.model_copy(update={"workload_id": name})
@@ -164,10 +164,10 @@ class ActionController(Durable):
         known = self._refused.get(action_id) or self._journal.final_of(action_id)
         return [known.model_copy(update={"wire": bad.wire}) if known else self._note_refusal(unreadable(bad))]
 
-    def _refuse(self, action: ScalingAction, reason: Reason, text: str, now: Instant) -> ScalingStatus:
+    def _refuse(self, action: ScalingAction, refusal: Refusal, now: Instant) -> ScalingStatus:
         """Refuse an action without accepting it."""
         task = Task(action, now)
-        return self._note_refusal(task.final(ActionOutcome.REJECTED, reason, text, None))
+        return self._note_refusal(task.final(ActionOutcome.REJECTED, refusal.reason, refusal.message, None))
 
     def _note_refusal(self, final: ScalingStatus) -> ScalingStatus:
         self._exposition.ended(final)
@@ -183,18 +183,15 @@ class ActionController(Durable):
         cannot decide how it ends.
         """
         self._tasks[task.id] = task
-        if task.action.target.empty:
-            text = "nothing is asked for; name at least one limit in target"
-            return self._end(task, Reason.INVALID_TARGET, text, now)
-        if task.action.node in self._nodes and (text := self._nodes[task.action.node].refusal(task.action)):
-            return self._end(task, Reason.UNSUPPORTED, text, now)
+        if refusal := (self._nodes.get(task.action.node) or Node()).refusal(task.action):
+            return self._end(task, refusal, now)
         if task.action.dry_run:
             return self._follow(task, self._workflow.begin(task, now), now)
         lane = self._lanes.setdefault(task.key, [])
         older = [one for one in lane if one.waits_for_room or (one is not lane[0] and not one.resumed_ms)]
         lane.append(task)
-        out = [message for one in older for message in self._end(one, Reason.SUPERSEDED, SUPERSEDED, now)]
-        return out + self._let_by(task.key, now) + self._begin_next(task.key, now)
+        out = [message for one in older for message in self._end(one, SUPERSEDED, now)]
+        return out + self._preempt_reconcile(task.key, now) + self._begin_next(task.key, now)
 
     def _begin_next(self, key: Key, now: Instant) -> list[Output]:
         """Begin the action whose turn it is, if its workload is free."""
@@ -224,7 +221,7 @@ class ActionController(Durable):
         self._tasks[task.id] = self._reconciling[key] = task
         return [task.status(), *self._follow(task, self._workflow.begin(task, now), now)]
 
-    def _let_by(self, key: Key, now: Instant) -> list[Output]:
+    def _preempt_reconcile(self, key: Key, now: Instant) -> list[Output]:
         """Have a reconcile give way to an action that waits for it."""
         task = self._reconciling.get(key)
         if task is None or not self._is_awaited(key):
@@ -236,7 +233,7 @@ class ActionController(Durable):
         task = self._workflow.waiting_for(reply.in_reply_to)
         if task is None:
             return []  # answered before, given up, or somebody else's
-        return self._follow(task, step(task, reply, now), now) + self._let_by(task.key, now)
+        return self._follow(task, step(task, reply, now), now) + self._preempt_reconcile(task.key, now)
 
     def _validated(self, reply: ValidateReply, now: Instant) -> list[Output]:
         task = self._workflow.waiting_for(reply.in_reply_to)
@@ -254,7 +251,7 @@ class ActionController(Durable):
         before, named = task.key, task.action.model_copy(update={"workload_id": reply.workload_id})
         key = (named.node, named.workload_id)
         if not task.resumed_ms and any(one.accepted > task.accepted for one in self._lanes.get(key, [])):
-            return self._end(task, Reason.SUPERSEDED, SUPERSEDED, now)
+            return self._end(task, SUPERSEDED, now)
         self._leave(task)
         if key in self._lanes or key in self._reconciling:
             self._workflow.stop_asking(task)
@@ -270,7 +267,7 @@ class ActionController(Durable):
         before, node.available = node.available, capacity.available
         node.term = capacity.term
         out: list[Output] = []
-        if capacity.available.cpu <= before.cpu and capacity.available.memory <= before.memory:
+        if before.larger(capacity.available) == before:
             return out
         waiting = [one for one in self._tasks.values() if one.waits_for_room and one.action.node == capacity.node]
         for task in sorted(waiting, key=lambda one: -one.urgency(now.monotonic)):
@@ -279,7 +276,7 @@ class ActionController(Durable):
 
     def _info(self, info: NodeInfo, now: Instant) -> list[Output]:
         """Repeat unanswered updates when an agent restarts: they may have been sent before it subscribed."""
-        if not credible(info.boot_id, now.epoch_ms) or not self._nodes[info.node].heard(info):
+        if not credible(info.boot_id, now.epoch_ms) or not self._nodes[info.node].update(info):
             return []
         return [*self._workflow.unanswered_updates(info.node, now)]
 
@@ -301,11 +298,11 @@ class ActionController(Durable):
             return self._close(task, step, now)
         out: list[Output] = list(step)
         if task.waits_for_room and len(self._lanes[task.key]) > 1:
-            out += self._end(task, Reason.SUPERSEDED, SUPERSEDED, now)
+            out += self._end(task, SUPERSEDED, now)
         return out
 
-    def _end(self, task: Task, reason: Reason, text: str, now: Instant) -> list[Output]:
-        return self._close(task, task.final(ActionOutcome.REJECTED, reason, text, now), now)
+    def _end(self, task: Task, refusal: Refusal, now: Instant) -> list[Output]:
+        return self._close(task, task.final(ActionOutcome.REJECTED, refusal.reason, refusal.message, now), now)
 
     def _close(self, task: Task, final: ScalingStatus, now: Instant) -> list[Output]:
         """Store the final status first. Only then publish it and free the workload for the next action."""
@@ -317,7 +314,7 @@ class ActionController(Durable):
             task.ending, task.due = final, now.monotonic + STORE_AGAIN_S
             return []
         self._exposition.ended(final)
-        self._said[task.id] = now.monotonic
+        self._sent[task.id] = now.monotonic
         self._tasks.pop(task.id, None)
         if self._reconciling.get(task.key) is task:
             del self._reconciling[task.key]

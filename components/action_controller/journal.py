@@ -91,7 +91,7 @@ class Journal:
         )
         return [_final(body, wire) for body, wire in rows]
 
-    def said(self, action_ids: Iterable[str]) -> None:
+    def mark_published(self, action_ids: Iterable[str]) -> None:
         """Note that these final statuses were published."""
         with self.database.transaction() as connection:
             connection.executemany("UPDATE actions SET said = 1 WHERE action_id = ?", [(i,) for i in action_ids])

@@ -3,8 +3,10 @@
 from dataclasses import dataclass, field
 
 from components.common.aliases import Aliases
+from components.common.component import Refusal
+from schemas.enums import Reason
 from schemas.limits import Amount, rooms
-from schemas.node import NodeInfo
+from schemas.node import NodeInfo, why_unsupported
 from schemas.scaling import ScalingAction
 
 
@@ -21,7 +23,7 @@ class Node:
     unsupported: dict[str, str] = field(default_factory=dict)
     """Limits that cannot be changed there, and why."""
 
-    def heard(self, info: NodeInfo) -> bool:
+    def update(self, info: NodeInfo) -> bool:
         """Store an agent's info, unless a later boot is already known. Returns whether the boot is new."""
         if info.boot_id < self.boot_id:
             return False
@@ -36,7 +38,9 @@ class Node:
         has, wants = action.current.numbers if action.current else {}, action.target.numbers
         return all(wants.get(name, 0) - has.get(name, 0) <= free for name, free in rooms(self.available).items())
 
-    def refusal(self, action: ScalingAction) -> str:
-        """Why an action cannot be carried out here; empty: no reason is known."""
-        refused = (name for name in action.target.by_name if name in self.unsupported)
-        return "; ".join(f"{name} on {action.node}: {self.unsupported[name]}" for name in refused)
+    def refusal(self, action: ScalingAction) -> Refusal | None:
+        """Why an action cannot be carried out here; None: no reason is known."""
+        if action.target.empty:
+            return Refusal(Reason.INVALID_TARGET, "nothing is asked for; name at least one limit in target")
+        text = why_unsupported(action.node, self.unsupported, action.target)
+        return Refusal(Reason.UNSUPPORTED, text) if text else None

@@ -4,6 +4,7 @@ from collections.abc import Collection
 from typing import Final
 
 from components.action_controller.task import Task
+from components.common.component import Refusal
 from components.common.repeater import request_id
 from schemas.codec import BadRequest
 from schemas.enums import ActionOutcome, Phase, Reason, TaskState, UpdateResult
@@ -20,15 +21,16 @@ NAMELESS: Final = "-"
 """The placeholder in a status for a name that the action lacked."""
 
 
-def too_many(tasks: Collection[Task], asked_by: str | None, *, names_proved: bool) -> str:
-    """Why one more action of this identity is too many; empty if it is not. Unknown senders count as one."""
+def too_many(tasks: Collection[Task], asked_by: str | None, *, names_proved: bool) -> Refusal | None:
+    """Why one more action of this identity is too many; None: it is not. Unknown senders count as one."""
     then = "are under way; ask again, with a new id, when some have ended"
     if len(tasks) >= OPEN_MAX:
-        return f"{OPEN_MAX} actions {then}"
+        return Refusal(Reason.OVERLOADED, f"{OPEN_MAX} actions {then}")
     if not names_proved or asked_by == DECIDER:
-        return ""
+        return None
     theirs = sum(task.reconcile is None and task.action.asked_by == asked_by for task in tasks)
-    return f"{theirs} actions of {asked_by or 'unknown senders'} {then}" if theirs >= OPEN_EACH else ""
+    text = f"{theirs} actions of {asked_by or 'unknown senders'} {then}"
+    return Refusal(Reason.OVERLOADED, text) if theirs >= OPEN_EACH else None
 
 
 def unreadable(bad: BadRequest) -> ScalingStatus:

@@ -27,13 +27,13 @@ from schemas.scaling import ScalingStatus
 
 Step = Sequence[Message] | ScalingStatus
 
-PASSING: Final = frozenset({Reason.OVERLOADED, Reason.STORAGE_ERROR})
+TEMPORARY: Final = frozenset({Reason.OVERLOADED, Reason.STORAGE_ERROR})
 """What ResourceManager answers when it could neither grant nor refuse."""
 MISMATCH: Final = frozenset({Reason.PARTIAL, Reason.VERIFY_FAILED})
 """Failures that leave limits other than the desired ones in force: the outcome is INCONSISTENT."""
 ANSWER_GRACE_S: Final = 1.0
 """How long after an update's deadline its answer may still come."""
-LOOK_AGAIN_S: Final = 5.0
+RECHECK_S: Final = 5.0
 """How often an action that waits for room retries by itself, in case a capacity message is lost."""
 _OBSERVED: Final = ("actual", "boot_id", "seq", "fence", "written")
 """The fields of an agent's answer that the report passes on."""
@@ -85,7 +85,7 @@ class Workflow:
             return self._would_happen(task, reply, now) if task.action.dry_run else self._record(task, now)
         if reply.reason is Reason.EXPIRED:
             return self.wake(task, now)  # an earlier process run had reached a higher attempt
-        if reply.reason in PASSING:
+        if reply.reason in TEMPORARY:
             return self._validate_later(task, now)
         if reply.reason in SHORTAGES and task.action.on_shortage is OnShortage.WAIT and not task.action.dry_run:
             return self._wait(task, now)
@@ -117,7 +117,7 @@ class Workflow:
             text = f"no room came within {task.action.wait_s:g} s: {task.message}"
             return task.final(ActionOutcome.REJECTED, Reason.EXPIRED, text, now)
         task.enter(Phase.WAITING, now.monotonic)
-        task.due = min(task.wait_until, now.monotonic + LOOK_AGAIN_S)
+        task.due = min(task.wait_until, now.monotonic + RECHECK_S)
         return [task.status()]
 
     def wake(self, task: Task, now: Instant) -> Step:
@@ -171,7 +171,7 @@ class Workflow:
         if reply.verdict is not None:
             return self._judged(task, reply, now)
         task.reason, task.message = reply.reason, reply.message
-        if reply.reason in PASSING or reply.reason is Reason.EXPIRED:
+        if reply.reason in TEMPORARY or reply.reason is Reason.EXPIRED:
             return self._validate_later(task, now, at_once=reply.reason is Reason.EXPIRED)
         return self._give_up(task, now)
 
@@ -190,9 +190,9 @@ class Workflow:
             unlimited=task.reconcile.unlimited if task.reconcile else None,
             **desired.by_name,
         )
-        said = self._ask(task, Phase.UPDATING, request, now)
+        out = self._ask(task, Phase.UPDATING, request, now)
         task.due = now.monotonic + self._settings.deadline_ms / 1000 + ANSWER_GRACE_S
-        return said
+        return out
 
     def updated(self, task: Task, reply: UpdateReply, now: Instant) -> Step:
         """Report the agent's answer to ResourceManager, which judges it."""
@@ -215,7 +215,7 @@ class Workflow:
     def unanswered_updates(self, node: str, now: Instant) -> list[Message]:
         """The updates that an agent has not answered, to be sent again at once."""
         return self._repeater.repeat_all(
-            now.monotonic, lambda said: isinstance(said, UpdateRequest) and said.node == node
+            now.monotonic, lambda sent: isinstance(sent, UpdateRequest) and sent.node == node
         )
 
     def _no_answer(self, task: Task, now: Instant) -> Step:

@@ -4,12 +4,12 @@ A granted validation with `reserve` is the reservation, made in the same transac
 gets the same answer.
 """
 
+from datetime import UTC, datetime
 from typing import Final
 
 from components.common.component import Refusal
 from components.common.labelled import policy_for
-from components.resource_manager.ending import end_reconcile, free
-from components.resource_manager.live import Kept
+from components.resource_manager.ending import end_reconcile, free, start_lease
 from components.resource_manager.records import (
     ActionRow,
     Granted,
@@ -21,9 +21,10 @@ from components.resource_manager.records import (
     verdict_of,
 )
 from components.resource_manager.room import allocated, share, why_refused
-from components.resource_manager.turn import Turn
+from components.resource_manager.turn import KeptRoom, Turn
 from schemas.enums import Reason
 from schemas.limits import SHORTAGES, Amount, Limits, amount_of
+from schemas.node import why_unsupported
 from schemas.resources import ValidateReply, ValidateRequest
 from schemas.topics import Role
 
@@ -41,7 +42,7 @@ def validate(turn: Turn, request: ValidateRequest) -> None:
     record = found if isinstance(found, WorkloadRecord) else None
     available = turn.available(request.node)
     result = _no_reservation(request) or _grant(turn, request, found)
-    turn.say(
+    turn.send(
         ValidateReply(
             in_reply_to=request.id,
             wire=request.wire,
@@ -84,7 +85,7 @@ def _grant(turn: Turn, request: ValidateRequest, found: WorkloadRecord | Refusal
         # are confirmed, because a late RECORD from the earlier process run may still arrive.
         if row.stage is Stage.RESERVED and request.attempt > row.attempt:
             # That RECORD may come after the lease. A late copy of this request must not reopen the row then.
-            turn.ledger.keep_row(replace(row, attempt=request.attempt))
+            turn.ledger.save_row(replace(row, attempt=request.attempt))
         return row.ended or Granted()
     if row is not None and row.reason is not None and request.attempt == row.attempt:
         return Refusal(row.reason, row.message)
@@ -100,8 +101,8 @@ def _grant(turn: Turn, request: ValidateRequest, found: WorkloadRecord | Refusal
     if refusal is not None:
         free(turn, fresh.answered(refusal))  # a late copy cannot open it
         return refusal
-    turn.ledger.keep_row(fresh)
-    turn.lease(fresh.action_id)
+    turn.ledger.save_row(fresh)
+    start_lease(turn, fresh.action_id)
     record = turn.ledger.workloads.get(fresh.key)
     if record is not None and record.reconcile is not None:
         end_reconcile(turn, record, failed(Reason.SUPERSEDED, "an action took its place"))
@@ -113,11 +114,11 @@ def find(turn: Turn, node_name: str, workload_id: str) -> WorkloadRecord | Refus
     node, agent = turn.node(node_name), turn.agent(node_name)
     unknown = node_name not in turn.ledger.nodes
     if unknown and turn.ledger.replaces_lost:
-        text = f"the ledger was lost, and the agent of {node_name} has not spoken since; try again in a moment"
+        text = f"the ledger was lost, and the agent of {node_name} has not reported since; try again in a moment"
         return Refusal(Reason.OVERLOADED, text)
     if unknown and not agent.here:
         known = ", ".join(sorted(turn.ledger.nodes)[:8]) or "none"
-        text = f"no agent of a node {node_name} was ever heard; known nodes: {known}"
+        text = f"node {node_name} is unknown: its agent never connected; known nodes: {known}"
         return Refusal(Reason.UNKNOWN_NODE, text)
     if not node.reported:
         lack = "what runs there" if node.total is not None else "how large the node is"
@@ -125,7 +126,7 @@ def find(turn: Turn, node_name: str, workload_id: str) -> WorkloadRecord | Refus
         return Refusal(Reason.NODE_UNAVAILABLE, text)
     if not agent.reachable:
         away = "is away; nothing there can be scaled without it. Start it, then ask again"
-        silent = "is connected, but does not tell what is in force; see its log, restart it"
+        silent = "is connected, but does not report its limits. Read its log, then restart it"
         text = f"the agent of {node_name} {silent if agent.silent else away}"
         return Refusal(Reason.NODE_UNAVAILABLE, text)
     record = turn.ledger.workloads.get((node_name, workload_id)) or _by_id_or_model(turn, node_name, workload_id)
@@ -156,7 +157,7 @@ def _refusal(turn: Turn, request: ValidateRequest, record: WorkloadRecord, wante
         return Refusal(Reason.UNSUPPORTED, record.policy.refusal(record.name))
     generation = record.generation if record.managed else 0
     if request.base_generation is not None and request.base_generation != generation:
-        text = f"decided on generation {request.base_generation}, the present one is {generation}; decide anew"
+        text = f"decided on generation {request.base_generation}, the present one is {generation}; decide again"
         return Refusal(Reason.SUPERSEDED, text)
     other = turn.ledger.open_row(record.key)
     if other is not None and other.action_id != request.action_id:
@@ -165,13 +166,19 @@ def _refusal(turn: Turn, request: ValidateRequest, record: WorkloadRecord, wante
     if turn.ledger.replaces_lost:
         text = "the ledger was rebuilt and may not know every reservation yet; try again in a moment"
         return Refusal(Reason.OVERLOADED, text)
-    if unmeasured := turn.unmeasured(record.node):
-        text = (
-            f"the agent of {record.node} has not reported yet what its unlimited containers use ({unmeasured[0]})"
-        )
+    if unknown := unmeasured(turn, record.node):
+        text = f"the agent of {record.node} has not reported yet what its unlimited containers use ({unknown[0]})"
         return Refusal(Reason.OVERLOADED, f"{text}; try again in a moment")
     refusal = why_no_room(turn, record, wanted)
     return refusal and _with_holders(turn, record, refusal)
+
+
+def unmeasured(turn: Turn, node: str) -> tuple[str, ...]:
+    """Unlimited containers whose use is not known, since their agent has not reported since our own start.
+
+    A change of usage alone is not stored, so a new process has only old values.
+    """
+    return () if turn.agent(node).has_reported else turn.ledger.taken(node)[1]
 
 
 def why_no_room(turn: Turn, record: WorkloadRecord, wanted: Limits) -> Refusal | None:
@@ -179,10 +186,9 @@ def why_no_room(turn: Turn, record: WorkloadRecord, wanted: Limits) -> Refusal |
     node = turn.node(record.node)
     if node.total is None:
         return Refusal(Reason.UNKNOWN_NODE, f"the size of {record.node} is not known")
-    for name in wanted.by_name:
-        if name in node.unsupported:
-            return Refusal(Reason.UNSUPPORTED, f"{name} on {record.node}: {node.unsupported[name]}")
-    counted = replace(record, withheld=False, desired=record.wished.merged(wanted))
+    if text := why_unsupported(record.node, node.unsupported, wanted):
+        return Refusal(Reason.UNSUPPORTED, text)
+    counted = replace(record, withheld=False, desired=record.desired_limits.merged(wanted))
     trial = ActionRow("trial", record.node, record.name, Stage.RESERVED, target=wanted)
     rows = [*turn.ledger.active_rows(record.key), trial]
     maximum = policy_for(turn.settings, record.name, record.policy).max
@@ -205,7 +211,7 @@ def _keep_room(
     same = before is not None and before.action_id == request.action_id
     until = before.until if before and same else turn.now.monotonic + ROOM_KEPT_S
     asked = amount_of(wanted.numbers)
-    turn.live.kept[record.key] = Kept(request.action_id or "", asked.less(turn.allocated(record)), until)
+    turn.live.kept[record.key] = KeptRoom(request.action_id or "", asked.less(turn.allocated(record)), until)
 
 
 def _kept_for_others(turn: Turn, record: WorkloadRecord) -> Amount:
@@ -229,10 +235,17 @@ def _with_holders(turn: Turn, asking: WorkloadRecord, refusal: Refusal) -> Refus
     holders = sorted((holder for holder in held if holder[1]), key=lambda h: (-h[0], -h[1], h[2].name))
     named = [
         f"{record.name} {one.show(amount)}"
-        + (f" (does not run; kept for it until {turn.held_until(record)})" if absent else "")
+        + (f" (does not run; kept for it until {held_until(turn, record)})" if absent else "")
         for absent, amount, record in holders[:HOLDERS_NAMED]
     ]
     if len(holders) > HOLDERS_NAMED:
         rest = sum(amount for _, amount, _ in holders[HOLDERS_NAMED:])
         named.append(f"{len(holders) - HOLDERS_NAMED} others {one.show(rest)}")
     return Refusal(refusal.reason, f"{refusal.message}. Held by {', '.join(named)}") if named else refusal
+
+
+def held_until(turn: Turn, record: WorkloadRecord) -> str:
+    """When the room of a workload that does not run will be free, as people read it."""
+    until = turn.live.absent.get(record.key, turn.now.monotonic + turn.rules.absent_hold_s)
+    epoch_s = turn.now.epoch_ms / 1000 + until - turn.now.monotonic
+    return f"{datetime.fromtimestamp(round(epoch_s), UTC):%H:%M:%S} UTC"

@@ -2,10 +2,9 @@
 
 from typing import Final
 
-from components.resource_manager import absence, agents
+from components.resource_manager import presence
 from components.resource_manager.drift import consider
 from components.resource_manager.ending import container_gone, lease_answered, release
-from components.resource_manager.live import Question
 from components.resource_manager.records import (
     ActionRow,
     NodeRecord,
@@ -16,7 +15,7 @@ from components.resource_manager.records import (
     replace,
 )
 from components.resource_manager.retained import take_over
-from components.resource_manager.turn import Turn
+from components.resource_manager.turn import Query, Turn
 from schemas.enums import Reason, ReconcileCause, SnapshotTrigger, SyncState, Verdict
 from schemas.limits import Limits
 from schemas.node import ContainerReport, NodeSnapshot, StatusReply
@@ -28,22 +27,22 @@ CAUSE_OF: Final = {
     SnapshotTrigger.UPDATE: ReconcileCause.UPDATE,
     SnapshotTrigger.CONTAINER: ReconcileCause.CONTAINER_START,
 }
-WAITS_FOR_A_START: Final = "restarts by itself: what is desired waits for a start that it survives"
+WAITS_FOR_A_START: Final = "restarts by itself; the desired limits are applied when it keeps running"
 
 
 def snapshot(turn: Turn, report: NodeSnapshot) -> None:
     """Take in all containers of a node."""
-    node = agents.node_of(turn, report)
-    if agents.outdated(turn, node, report.boot_id):
+    node = presence.node_of(turn, report)
+    if presence.outdated(turn, node, report.boot_id):
         return
     if not node.heard:
         turn.ledger.nodes[report.node] = node = replace(node, heard=True)
     cause = _take_in(turn, node, report, CAUSE_OF[report.trigger])
     for record in turn.ledger.workloads_of(report.node):  # what was taken over must fit beside all the others
         if record.withheld and record.running and not record.confirmed_generation:
-            consider(turn, absence.admit_again(turn, record), cause)
+            consider(turn, presence.admit_again(turn, record), cause)
     if not report.truncated:
-        absence.missed(turn, report)
+        presence.missed(turn, report)
 
 
 def status(turn: Turn, report: StatusReply) -> None:
@@ -56,14 +55,14 @@ def _take_in_answer(turn: Turn, report: StatusReply) -> None:
     """An answer proves nothing about containers that it does not name."""
     if not report.success or report.node not in turn.ledger.nodes:
         return
-    node = agents.node_of(turn, report)
+    node = presence.node_of(turn, report)
     if report.boot_id < node.boot_id or not credible(report.boot_id, turn.now.epoch_ms):
         return
-    if Question.ALL.is_answered_by(report):
-        turn.live.requests.answered((Question.ALL, report.node))
-    if agents.reveals_forgery(turn, report):
-        later = agents.new_boot(turn, node, node.boot_id + 1)  # above all reports sent in the agent's name
-        agents.outdated(turn, later, report.boot_id)
+    if Query.ALL.is_answered_by(report):
+        turn.live.requests.answered((Query.ALL, report.node))
+    if presence.reveals_forgery(turn, report):
+        later = presence.new_boot(turn, node, node.boot_id + 1)  # above all reports sent in the agent's name
+        presence.outdated(turn, later, report.boot_id)
         return
     _take_in(turn, node, report, ReconcileCause.PERIODIC)
 
@@ -75,10 +74,10 @@ def judge_ended(turn: Turn) -> None:
         if record is None or record.dormant:
             continue
         if not record.running:
-            absence.note(turn, record)  # it was confirmed late
+            presence.note_absent(turn, record)  # it was confirmed late
         elif record.sync_state is SyncState.SYNCHRONIZED and not turn.agent(record.node).reachable:
             text = f"the agent of {record.node} is away; what is in force there is not known"
-            agents.unobserved(turn, record, text)
+            presence.unobserved(turn, record, text)
         elif record.confirmed_generation == record.generation:
             consider(turn, record, ReconcileCause.UPDATE)
 
@@ -88,11 +87,11 @@ def _take_in(
 ) -> ReconcileCause:
     """Take in an agent's report. Returns the cause for reconciles: STARTUP for the first since our start."""
     stamp = (report.boot_id, report.seq)
-    agents.heard(turn, report.node, stamp)
-    agents.new_boot(turn, node, report.boot_id)
+    presence.note_heartbeat(turn, report.node, stamp)
+    presence.new_boot(turn, node, report.boot_id)
     agent = turn.agent(report.node)
-    turn.live.agents[report.node] = replace(agent, spoke=True)
-    cause = cause if agent.spoke else ReconcileCause.STARTUP
+    turn.live.agents[report.node] = replace(agent, has_reported=True)
+    cause = cause if agent.has_reported else ReconcileCause.STARTUP
     # A rename or a rollback below takes a new generation. That must not hide a fence above the known one.
     known = {
         one.workload_id: turn.ledger.generations.get((report.node, one.workload_id), 0)
@@ -121,13 +120,13 @@ def _seen(
     known = min(known, record.generation)
     record = _same_workload(turn, record, container)
     was_running, was_dormant = record.running, record.dormant
-    record = _left_alone(turn, turn.keep(_observed(turn, record, container, stamp)))
-    record = agents.recognize_unlimited(turn, record)
+    record = _release_if_disabled(turn, turn.save(_observed(turn, record, container, stamp)))
+    record = presence.recognize_unlimited(turn, record)
     record = _check_fence(turn, record, known)
     if container.running:
         turn.live.absent.pop(key, None)
     if record.managed and container.running and (was_dormant or (record.withheld and record.confirmed_generation)):
-        record = absence.admit_again(turn, record)
+        record = presence.admit_again(turn, record)
     if container.running and not was_running:
         turn.live.retry_at.pop(key, None)
         cause = cause if cause is ReconcileCause.STARTUP else ReconcileCause.CONTAINER_START
@@ -136,7 +135,7 @@ def _seen(
     if record.managed and unreadable and turn.ledger.open_row(key) is None:
         turn.fail(record, Reason.QUERY_FAILED, f"the agent of {node} could not read the limits of {record.name}")
     elif not container.running and not record.dormant:
-        absence.note(turn, record)
+        presence.note_absent(turn, record)
     else:
         consider(turn, record, cause)
 
@@ -185,26 +184,26 @@ def _same_workload(turn: Turn, record: WorkloadRecord, container: ContainerRepor
     """
     other_image = container.image_id and record.image_id and container.image_id != record.image_id
     if other_image and container.runtime_id != record.runtime_id:
-        text = f"{record.name} is another image by now; its earlier limits do not apply to it"
+        text = f"{record.name} has another image now; its earlier limits do not apply"
         record = release(turn, container_gone(turn, record, text))
     born = _first_reported(turn, record, container)
     if born is None:
         return record
     if record.managed and record.created_with not in (None, born):
         text = (
-            f"created anew with {born} (before: {record.created_with}), so that is what its owner "
-            f"wants: it holds, and what was desired ({record.desired}) has ended; scale it again if it should not"
+            f"re-created with {born} (before: {record.created_with}). These limits stay. "
+            f"The desired limits ({record.desired}) were dropped; scale it again if you need them"
         )
         record = replace(release(turn, container_gone(turn, record, text)), message=text)
-    return turn.keep(replace(record, created_with=born, created_id=container.runtime_id))
+    return turn.save(replace(record, created_with=born, created_id=container.runtime_id))
 
 
-def _left_alone(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
+def _release_if_disabled(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
     """Forget what was asked for when the container's label says that nobody may touch it."""
     if not record.managed or record.policy is None or not record.policy.untouchable:
         return record
-    text = f"{record.policy.refusal(record.name)}; what was desired ({record.desired}) has ended"
-    return turn.keep(replace(release(turn, container_gone(turn, record, text)), message=text))
+    text = f"{record.policy.refusal(record.name)}; the desired limits ({record.desired}) were dropped"
+    return turn.save(replace(release(turn, container_gone(turn, record, text)), message=text))
 
 
 def _first_reported(turn: Turn, record: WorkloadRecord, container: ContainerReport) -> Limits | None:
@@ -228,7 +227,7 @@ def _renamed(turn: Turn, report: NodeSnapshot | StatusReply, stamp: Stamp) -> li
     """
     by_id = {record.runtime_id: record for record in turn.ledger.workloads_of(report.node) if record.runtime_id}
     # An answer about one container does not tell what has become of another that had its name.
-    about_one = isinstance(report, StatusReply) and Question.LEASE.is_answered_by(report)
+    about_one = isinstance(report, StatusReply) and Query.LEASE.is_answered_by(report)
     moved, named = [], []
     for container in report.containers:
         record = by_id.get(container.runtime_id)
@@ -246,7 +245,7 @@ def _renamed(turn: Turn, report: NodeSnapshot | StatusReply, stamp: Stamp) -> li
 
 def _leave(turn: Turn, record: WorkloadRecord, name: str) -> tuple[WorkloadRecord, list[ActionRow]]:
     """Give up a name. Returns the actions whose commands may still be written: it is the same container."""
-    text = f"{record.name} is called {name} by now"
+    text = f"{record.name} was renamed to {name}"
     sent = [row for row in turn.ledger.active_rows(record.key) if row.stage is not Stage.RESERVED]
     record = container_gone(turn, record, text)
     turn.forget(record.key)
@@ -260,15 +259,15 @@ def _arrive(turn: Turn, record: WorkloadRecord, sent: list[ActionRow], name: str
     if not record.managed:
         return  # any desired state of that name is judged as for any other container that takes the name
     if there is not None:
-        container_gone(turn, there, f"another container has the name {name} by now")
+        container_gone(turn, there, f"another container has the name {name} now")
     revision = there.revision if there else 0
     moved = replace(record, name=name, fence=None, attempt=0, confirmed_generation=0, revision=revision)
     generation = turn.ledger.next_generation(moved)
-    moved = turn.keep(replace(moved, generation=generation), SyncEvent.RECORDED)
-    turn.keep(
+    moved = turn.save(replace(moved, generation=generation), SyncEvent.RECORDED)
+    turn.save(
         replace(moved, message=f"was called {record.name} before; its limits are confirmed under the new name")
     )
     for row in sent:
         held = replace(row, stage=Stage.HELD, verdict=Verdict.FAILED, rollback_generation=generation, closed_ms=0)
         there_too = f"{name}:{generation}:{row.action_id}"
-        turn.ledger.keep_row(replace(held, action_id=there_too, workload=name))
+        turn.ledger.save_row(replace(held, action_id=there_too, workload=name))

@@ -9,7 +9,6 @@ from typing import Final
 from components.common.component import Refusal
 from components.common.repeater import FIRST_REPEAT_S, request_id
 from components.resource_manager.ending import confirm
-from components.resource_manager.live import ADOPTED, Contest
 from components.resource_manager.records import (
     ATTEMPT_CREDIBLE_MAX,
     NO_START,
@@ -19,7 +18,7 @@ from components.resource_manager.records import (
     WorkloadRecord,
     replace,
 )
-from components.resource_manager.turn import Turn
+from components.resource_manager.turn import ADOPTED, Contest, Turn
 from schemas.enums import Reason, ReconcileCause, SyncState
 from schemas.limits import Limits
 from schemas.message import Message
@@ -35,7 +34,7 @@ OFTEN_S: Final = 3600.0
 """Replaces AGAIN_WITHIN_S from the second correction in a row on."""
 QUIET_S: Final = 300.0
 """The desired limits are restored once the other party has changed nothing for this long."""
-_HEALED_BY_NEWS: Final = frozenset({Reason.NODE_UNAVAILABLE, Reason.QUERY_FAILED})
+_HEALED_BY_A_REPORT: Final = frozenset({Reason.NODE_UNAVAILABLE, Reason.QUERY_FAILED})
 
 
 def consider(turn: Turn, record: WorkloadRecord, cause: ReconcileCause) -> WorkloadRecord:
@@ -91,24 +90,24 @@ def _may_judge(turn: Turn, record: WorkloadRecord) -> bool:
     )
 
 
-def _news_heals(record: WorkloadRecord) -> bool:
-    return record.sync_state is SyncState.FAILED and record.reason in _HEALED_BY_NEWS
+def _report_heals(record: WorkloadRecord) -> bool:
+    return record.sync_state is SyncState.FAILED and record.reason in _HEALED_BY_A_REPORT
 
 
 def _drifted(turn: Turn, record: WorkloadRecord, wrong: list[str], cause: ReconcileCause) -> WorkloadRecord:
-    text = difference(record.wished, record.in_force, wrong)
+    text = difference(record.desired_limits, record.in_force, wrong)
     same_start = record.confirmed_start == record.start
     changed = set(wrong) & set(record.in_force.by_name) if turn.rules.drift == "adopt" and same_start else set()
     if changed:
         record = _adopt(turn, record, record.in_force.only(changed))
         if changed == set(wrong):
-            return turn.keep(replace(confirm(turn, record, record.stamp), message=f"adopted: {text}"))
+            return turn.save(replace(confirm(turn, record, record.stamp), message=f"adopted: {text}"))
         return _reconcile(turn, record, cause)  # what was removed is put back, together with what was adopted
     leave_it = turn.rules.drift == "report" and same_start
     before = record.sync_state
-    record = turn.keep(record, SyncEvent.REAPPEARED if leave_it and _news_heals(record) else SyncEvent.DRIFTED)
+    record = turn.save(record, SyncEvent.REAPPEARED if leave_it and _report_heals(record) else SyncEvent.DRIFTED)
     if record.sync_state is SyncState.DRIFT_DETECTED:
-        record = turn.keep(replace(record, reason=None, message=text))
+        record = turn.save(replace(record, reason=None, message=text))
         if before is not SyncState.DRIFT_DETECTED:
             turn.count(turn.live.drifts, record.node, cause)
     if leave_it:
@@ -122,12 +121,12 @@ def _adopt(turn: Turn, record: WorkloadRecord, present: Limits) -> WorkloadRecor
     turn.count(turn.live.drifts, record.node, ADOPTED)
     adopted = replace(
         record,
-        desired=record.wished.merged(present),
+        desired=record.desired_limits.merged(present),
         generation=turn.ledger.next_generation(record),
         unlimited=record.unlimited - set(present.by_name),
         attempt=0,
     )
-    return turn.keep(adopted, SyncEvent.RECORDED)
+    return turn.save(adopted, SyncEvent.RECORDED)
 
 
 # Reconciles: sent, repeated until they are reported, tried again later.
@@ -155,8 +154,8 @@ def _reconcile(
         runtime_id=record.runtime_id,
         corrects=corrects,
     )
-    record = turn.keep(replace(record, reconcile=under_way, reconciles=record.reconciles + 1))
-    turn.say(repeat(turn, record))
+    record = turn.save(replace(record, reconcile=under_way, reconciles=record.reconciles + 1))
+    turn.send(repeat(turn, record))
     return record
 
 
@@ -218,7 +217,7 @@ def _contest(turn: Turn, record: WorkloadRecord, wrong: list[str], cause: Reconc
         by_event = cause is ReconcileCause.CONTAINER_START
         known = "told by an event of Podman" if by_event else "found in the cgroup only"
         contest = replace(contest or Contest(record.start), seen=Limits(), changed_at=now, known=known)
-    seen = record.in_force.only(set(record.wished.by_name))
+    seen = record.in_force.only(set(record.desired_limits.by_name))
     if seen != contest.seen:
         contest = replace(contest, seen=seen, changed_at=contest.changed_at if contest.seen == Limits() else now)
     elif now >= contest.changed_at + QUIET_S:
@@ -230,13 +229,13 @@ def _contest(turn: Turn, record: WorkloadRecord, wrong: list[str], cause: Reconc
 
 def _leave_to_other(turn: Turn, record: WorkloadRecord, wrong: list[str], contest: Contest) -> WorkloadRecord:
     """Report that the drift is not corrected, why not, and how to end the contest."""
-    record = turn.keep(record, SyncEvent.REAPPEARED if _news_heals(record) else SyncEvent.DRIFTED)
+    record = turn.save(record, SyncEvent.REAPPEARED if _report_heals(record) else SyncEvent.DRIFTED)
     if record.sync_state is not SyncState.DRIFT_DETECTED:
         return record
-    text = difference(record.wished, record.in_force, wrong or sorted(record.wished.by_name))
+    text = difference(record.desired_limits, record.in_force, wrong or sorted(record.desired_limits.by_name))
     message = (
         f"{text}; somebody else changed it again after it was corrected ({contest.known}). "
-        f"It is left to the other until that has been quiet for {QUIET_S / 60:g} minutes. Make one of the two the "
-        f"owner: stop the other and say `piriscale own {record.name}`, or `piriscale release {record.name}`"
+        f"piriscale stops correcting it until it is unchanged for {QUIET_S / 60:g} minutes. Either stop the other "
+        f"program and run `piriscale own {record.name}`, or run `piriscale release {record.name}`"
     )
-    return turn.keep(replace(record, reason=Reason.CONTESTED, message=message))
+    return turn.save(replace(record, reason=Reason.CONTESTED, message=message))

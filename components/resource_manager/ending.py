@@ -7,7 +7,6 @@ from typing import Final, TypeVar
 
 from components.common.component import Refusal
 from components.common.repeater import request_id
-from components.resource_manager.live import Lease, Question
 from components.resource_manager.records import (
     NO_START,
     SYNCHRONIZED,
@@ -20,7 +19,7 @@ from components.resource_manager.records import (
     failed,
     replace,
 )
-from components.resource_manager.turn import Turn
+from components.resource_manager.turn import Lease, Query, Turn
 from schemas.enums import Reason
 from schemas.limits import mismatches
 from schemas.node import StatusReply, StatusRequest
@@ -36,15 +35,15 @@ _End = TypeVar("_End", bound=Ended | Refusal)
 
 def close(turn: Turn, row: ActionRow, end: _End) -> _End:
     """Close a row. A verdict stays the answer for a day. Without a verdict, another attempt is judged again."""
-    turn.end_lease(row.action_id)
+    _end_lease(turn, row.action_id)
     turn.ended[row.key] = None
     free(turn, row.answered(end))
     return end
 
 
 def free(turn: Turn, row: ActionRow) -> None:
-    """Let go of the room of a row's target and rollback."""
-    turn.ledger.keep_row(replace(row, stage=Stage.CLOSED, closed_ms=turn.now.epoch_ms))
+    """Free the room of a row's target and rollback."""
+    turn.ledger.save_row(replace(row, stage=Stage.CLOSED, closed_ms=turn.now.epoch_ms))
 
 
 def confirm(turn: Turn, record: WorkloadRecord, stamp: Stamp) -> WorkloadRecord:
@@ -61,10 +60,10 @@ def confirm(turn: Turn, record: WorkloadRecord, stamp: Stamp) -> WorkloadRecord:
         confirmed_generation=record.generation,
         confirmed_start=NO_START if lost_since else record.start,
     )
-    record = turn.keep(confirmed, SyncEvent.CONFIRMED)
+    record = turn.save(confirmed, SyncEvent.CONFIRMED)
     turn.ended[record.key] = None
     if record.restoring:
-        record = let_go(turn, record, record.restoring)
+        record = release_limits(turn, record, record.restoring)
     turn.live.backoff.pop(record.key, None)
     turn.live.retry_at.pop(record.key, None)
     return record
@@ -76,12 +75,12 @@ def roll_back(turn: Turn, record: WorkloadRecord, row: ActionRow, reason: Reason
     Until then target and rollback both stay allocated, and the workload is FAILED with the action's reason.
     """
     generation = turn.ledger.next_generation(record)
-    turn.end_lease(row.action_id)
+    _end_lease(turn, row.action_id)
     ended = row.answered(failed(reason, text))
-    turn.ledger.keep_row(replace(ended, stage=Stage.HELD, rollback_generation=generation))
+    turn.ledger.save_row(replace(ended, stage=Stage.HELD, rollback_generation=generation))
     taken_back = replace(
         record,
-        desired=record.wished.merged(row.rollback),
+        desired=record.desired_limits.merged(row.rollback),
         generation=generation,
         unlimited=(record.unlimited - set(row.rollback.by_name)) | row.rollback_unlimited,
         restoring=record.restoring | row.added | row.restoring,
@@ -91,18 +90,18 @@ def roll_back(turn: Turn, record: WorkloadRecord, row: ActionRow, reason: Reason
     return turn.fail(taken_back, reason, text)
 
 
-def let_go(turn: Turn, record: WorkloadRecord, names: frozenset[str]) -> WorkloadRecord:
+def release_limits(turn: Turn, record: WorkloadRecord, names: frozenset[str]) -> WorkloadRecord:
     """Remove the named limits from the desired state. If none remain, the workload is no longer managed."""
-    desired = record.wished.only(set(record.wished.by_name) - names)
+    desired = record.desired_limits.only(set(record.desired_limits.by_name) - names)
     record = replace(record, restoring=record.restoring - names)
     if desired.empty:
-        return turn.keep(replace(record, desired=None, synchronized=None), SyncEvent.RELEASED)
+        return turn.save(replace(record, desired=None, synchronized=None), SyncEvent.RELEASED)
     synchronized = record.synchronized and record.synchronized.only(set(desired.by_name))
-    return turn.keep(replace(record, desired=desired, synchronized=synchronized))
+    return turn.save(replace(record, desired=desired, synchronized=synchronized))
 
 
 def release(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
-    """Let go of a workload: nobody asks for limits any more; its generation stays remembered."""
+    """Release a workload: it has no desired limits any more. Its generation is remembered."""
     record = end_reconcile(turn, record, failed(Reason.SUPERSEDED, "released"))
     released = replace(
         record,
@@ -115,7 +114,7 @@ def release(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
         withheld=False,
         attempt=0,
     )
-    return turn.keep(released, SyncEvent.RELEASED)
+    return turn.save(released, SyncEvent.RELEASED)
 
 
 def container_gone(turn: Turn, record: WorkloadRecord, text: str) -> WorkloadRecord:
@@ -141,10 +140,23 @@ def end_reconcile(turn: Turn, record: WorkloadRecord, end: Ended) -> WorkloadRec
         under_way.action_id, *record.key, Stage.CLOSED, under_way.attempt, generation=record.generation
     )
     free(turn, row.answered(end))
-    return turn.keep(replace(record, reconcile=None))
+    return turn.save(replace(record, reconcile=None))
 
 
 # Leases run on this process's own clock, from its own start.
+
+
+def start_lease(turn: Turn, action_id: str) -> Lease:
+    """Start or restart an action's lease."""
+    _end_lease(turn, action_id)
+    turn.live.leases[action_id] = lease = Lease(turn.now.monotonic + turn.rules.lease_s)
+    return lease
+
+
+def _end_lease(turn: Turn, action_id: str) -> None:
+    """Forget an action's lease, and the question sent when it expired."""
+    turn.live.leases.pop(action_id, None)
+    turn.live.requests.answered((Query.LEASE, action_id))
 
 
 def trust(turn: Turn) -> None:
@@ -163,28 +175,26 @@ def expire(turn: Turn) -> None:
 
 
 def _expire(turn: Turn, row: ActionRow) -> None:
-    now, lease = turn.now.monotonic, turn.live.leases.get(row.action_id) or turn.lease(row.action_id)
+    now, lease = turn.now.monotonic, turn.live.leases.get(row.action_id) or start_lease(turn, row.action_id)
     if now < lease.until:
         return
     if row.stage is Stage.RESERVED:
         close(turn, row, Refusal(Reason.EXPIRED, "nothing was recorded before its lease ended"))
-    elif not lease.asked:
-        turn.live.leases[row.action_id] = Lease(now + ANSWER_WITHIN_S, asked=True)
+    elif not lease.queried:
+        turn.live.leases[row.action_id] = Lease(now + ANSWER_WITHIN_S, queried=True)
         question = StatusRequest(
-            id=request_id(Question.LEASE, row.action_id), node=row.node, workload_id=row.workload
+            id=request_id(Query.LEASE, row.action_id), node=row.node, workload_id=row.workload
         )
-        turn.say(turn.live.requests.repeat((Question.LEASE, row.action_id), question, now))
+        turn.send(turn.live.requests.repeat((Query.LEASE, row.action_id), question, now))
     elif (record := turn.ledger.workloads.get(row.key)) is not None:
-        text = f"its lease ended and the agent of {row.node} did not say what is in force"
+        text = f"its lease ended and the agent of {row.node} did not report its limits"
         roll_back(turn, record, row, Reason.QUERY_FAILED, text)
 
 
 def lease_answered(turn: Turn, report: StatusReply) -> None:
     """Confirm or roll back a row, depending on the limits that its agent reports."""
-    asked = (action_id for action_id, lease in turn.live.leases.items() if lease.asked)
-    row = next(
-        (turn.ledger.row(one) for one in asked if request_id(Question.LEASE, one) == report.in_reply_to), None
-    )
+    asked = (action_id for action_id, lease in turn.live.leases.items() if lease.queried)
+    row = next((turn.ledger.row(one) for one in asked if request_id(Query.LEASE, one) == report.in_reply_to), None)
     record = turn.ledger.workloads.get(row.key) if row else None
     if row is None or row.stage is not Stage.RECORDED or record is None:
         return
@@ -199,8 +209,8 @@ def lease_answered(turn: Turn, report: StatusReply) -> None:
     elif here.actual is None:
         text = f"its lease ended and the limits of {row.workload} cannot be read"
         roll_back(turn, record, row, Reason.QUERY_FAILED, text)
-    elif (wrong := mismatches(record.wished, here.actual)) or record.generation != row.generation:
-        text = f"its lease ended: {difference(record.wished, here.actual, wrong)}"
+    elif (wrong := mismatches(record.desired_limits, here.actual)) or record.generation != row.generation:
+        text = f"its lease ended: {difference(record.desired_limits, here.actual, wrong)}"
         roll_back(turn, record, row, Reason.VERIFY_FAILED, text)
     else:
         confirm(turn, record, (report.boot_id, report.seq))

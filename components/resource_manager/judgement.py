@@ -6,7 +6,15 @@ After a target was recorded, the outcome of an action is the verdict given here.
 from typing import Final
 
 from components.resource_manager.drift import note_correction, repeat, try_later
-from components.resource_manager.ending import close, confirm, end_reconcile, free, let_go, roll_back
+from components.resource_manager.ending import (
+    close,
+    confirm,
+    end_reconcile,
+    free,
+    release_limits,
+    roll_back,
+    start_lease,
+)
 from components.resource_manager.records import (
     SYNCHRONIZED,
     ActionRow,
@@ -45,7 +53,7 @@ def judge(turn: Turn, report: ActualReport) -> None:
         unknown = ActionRow(report.action_id, report.node, report.workload_id, Stage.CLOSED, report.attempt)
         judged = close(turn, unknown, failed(Reason.EXPIRED, text))
     record = turn.ledger.workloads.get((report.node, report.workload_id))
-    turn.say(
+    turn.send(
         ActualReply(
             in_reply_to=report.id,
             wire=report.wire,
@@ -71,7 +79,7 @@ def _observe(turn: Turn, record: WorkloadRecord, report: ActualReport) -> Worklo
     if report.generation > record.generation and credible(report.generation, turn.now.epoch_ms):
         # This ledger is an old copy. The newer ledger that recorded this generation may have left no other trace.
         turn.ledger.doubt(record.key, report.generation)
-    return record if seen is record else turn.keep(seen)
+    return record if seen is record else turn.save(seen)
 
 
 def _judge_action(turn: Turn, report: ActualReport, row: ActionRow) -> Ended | Retry:
@@ -87,7 +95,7 @@ def _judge_action(turn: Turn, report: ActualReport, row: ActionRow) -> Ended | R
     if report.generation != row.generation:
         text = f"reported generation {report.generation}, recorded was {row.generation}"
         return Retry(Reason.EXPIRED, text)
-    failure = _failure_of(report, record.wished)
+    failure = _failure_of(report, record.desired_limits)
     if failure is None:
         confirm(turn, record, (report.boot_id, report.seq))
         return SYNCHRONIZED
@@ -97,9 +105,9 @@ def _judge_action(turn: Turn, report: ActualReport, row: ActionRow) -> Ended | R
     remain = row.failures < turn.settings.action_controller.retries
     if failure.reason.retried and remain and record.running and record.runtime_id == row.runtime_id:
         again = replace(row, failures=row.failures + 1, failed_attempt=report.attempt)
-        turn.ledger.keep_row(again.answered(failure))
-        turn.lease(row.action_id)
-        turn.keep(replace(record, reason=failure.reason, message=failure.message))
+        turn.ledger.save_row(again.answered(failure))
+        start_lease(turn, row.action_id)
+        turn.save(replace(record, reason=failure.reason, message=failure.message))
         return failure
     record = roll_back(turn, record, row, failure.reason, failure.message)
     if row.untouched:
@@ -113,7 +121,7 @@ def _skip_rollback(turn: Turn, record: WorkloadRecord, row: ActionRow, stamp: St
     Limits that nobody had asked for before are left to whoever set them. Other desired limits are sent as usual if
     they are not confirmed yet or not in force.
     """
-    record = let_go(turn, record, row.added)
+    record = release_limits(turn, record, row.added)
     if record.desired is None:
         free(turn, row)
     elif row.settled and record.stamp == stamp and not record.wrong:
@@ -135,7 +143,7 @@ def _judge_reconcile(
     turn: Turn, report: ActualReport, record: WorkloadRecord, under_way: ReconcileRecord
 ) -> Ended | Retry:
     if record.desired is None or report.generation != record.generation:
-        superseded = failed(Reason.SUPERSEDED, "another state is desired by now")
+        superseded = failed(Reason.SUPERSEDED, "another state is desired now")
         end_reconcile(turn, record, superseded)
         return superseded
     failure = _failure_of(report, record.desired)
@@ -152,7 +160,7 @@ def _judge_reconcile(
         again = replace(under_way, failures=under_way.failures + 1, attempt=report.attempt + 1)
         settings = turn.settings.action_controller
         patience = settings.retry_interval_s + settings.deadline_ms / 1000 + LOST_AFTER_S
-        repeat(turn, turn.keep(replace(record, reconcile=again)), first_s=patience)
+        repeat(turn, turn.save(replace(record, reconcile=again)), first_s=patience)
         return failure
     ended = failed(failure.reason, failure.message)
     try_later(turn, end_reconcile(turn, record, ended), failure)

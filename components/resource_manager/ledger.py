@@ -3,9 +3,10 @@
 import sqlite3
 from collections import UserDict, defaultdict
 from collections.abc import Collection, ItemsView, Mapping, ValuesView
+from enum import StrEnum
 from pathlib import Path
 from types import MappingProxyType
-from typing import Any, Final, TypeVar
+from typing import Final, TypeVar
 
 from pydantic import TypeAdapter
 
@@ -36,14 +37,18 @@ KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
 CLOSED_MAX: Final = 50_000
 """The most closed rows kept. Endless requests would otherwise fill the disk."""
 
-
-_YES: Final = "yes"
-_NO: Final = "no"
 _NODE, _WORKLOAD, _ACTION = TypeAdapter(NodeRecord), TypeAdapter(WorkloadRecord), TypeAdapter(ActionRow)
 _NO_TRIAL: Final[Mapping[str, Share]] = MappingProxyType({})
 
 K = TypeVar("K")
 V = TypeVar("V")
+
+
+class _Flag(StrEnum):
+    """What a ledger knows about its own past; see the properties of the same names."""
+
+    REPLACES_LOST = "replaces_lost"
+    TAKES_OVER = "takes_over"
 
 
 class Table(UserDict[K, V]):
@@ -86,7 +91,7 @@ class Tally(Table[K, int]):
         return 0
 
 
-def tables_of(owner: object) -> list[Table[Any, Any]]:
+def tables_of(owner: object) -> list[Table[object, object]]:
     """The tables that an object has as attributes."""
     return [table for table in vars(owner).values() if isinstance(table, Table)]
 
@@ -101,7 +106,7 @@ class Ledger:
         """
         self.database = Database(path, _MIGRATIONS)
         self._opened_s = epoch_s
-        self.meta: Table[str, str] = Table()
+        self._flags: Table[_Flag, bool] = Table()
         self.nodes: Table[str, NodeRecord] = Table()
         self.workloads: Table[Key, WorkloadRecord] = Table()
         self.generations: Table[Key, int] = Table()
@@ -109,15 +114,16 @@ class Ledger:
         self._active_rows: Table[str, ActionRow] = Table()
         self.tables = tables_of(self)
         """The tables that a turn changes all together or not at all. The owner adds others that are not stored."""
+        meta = {str(key): str(value) for key, value in self.database.query("SELECT key, value FROM meta")}
+        self._generation_base = int(meta.get("generation_base", epoch_s))
+        self._flags.update({flag: meta.get(flag) == "yes" for flag in _Flag})
         self._load()
-        if "generation_base" not in self.meta:
-            lost = _YES if self.database.set_aside is not None else _NO
-            self.meta.update(generation_base=str(epoch_s), takes_over=_YES, replaces_lost=lost)
+        if "generation_base" not in meta:
+            self._flags.update({_Flag.TAKES_OVER: True, _Flag.REPLACES_LOST: self.database.set_aside is not None})
             self.commit()
 
     def _load(self) -> None:
         query = self.database.query
-        self.meta.update((str(key), str(value)) for key, value in query("SELECT key, value FROM meta"))
         for node, name, generation in query("SELECT node, name, generation FROM generations"):
             self.generations[str(node), str(name)] = int(str(generation))
         self.nodes.update((one.node, one) for one in self._read(_NODE, "nodes"))
@@ -153,12 +159,12 @@ class Ledger:
     @property
     def replaces_lost(self) -> bool:
         """Whether this ledger replaces a lost or newer one, and may not know every reservation yet."""
-        return self.meta.get("replaces_lost") == _YES
+        return self._flags[_Flag.REPLACES_LOST]
 
     @property
     def takes_over(self) -> bool:
         """Whether the file is so new that an earlier one may have been lost. Retained states are then adopted."""
-        return self.meta.get("takes_over") == _YES
+        return self._flags[_Flag.TAKES_OVER]
 
     def workloads_of(self, node: str) -> list[WorkloadRecord]:
         """All workloads of a node."""
@@ -198,22 +204,22 @@ class Ledger:
         clock was set back, that is above every generation in the lost file.
         """
         fenced = record.fence.generation if record.fence else 0
-        base = max(int(self.meta["generation_base"]), self._opened_s)
+        base = max(self._generation_base, self._opened_s)
         return max(base, record.generation, self.generations.get(record.key, 0), fenced) + 1
 
     # Changes: in memory at once, on disk with `commit`.
 
     def doubt(self, key: Key, generation: int) -> None:
         """Grant nothing for now: a newer ledger reached this generation, and its grants are unknown here."""
-        self.meta["replaces_lost"] = _YES
+        self._flags[_Flag.REPLACES_LOST] = True
         self.generations[key] = max(self.generations.get(key, 0), generation)
 
     def trust(self) -> None:
         """Note that the grants of a lost ledger have expired."""
-        self.meta.update({flag: _NO for flag in ("replaces_lost", "takes_over") if self.meta.get(flag) == _YES})
+        self._flags.update({flag: False for flag in _Flag if self._flags[flag]})
 
-    def keep(self, record: WorkloadRecord) -> None:
-        """Keep a workload, and its generation for ever."""
+    def save(self, record: WorkloadRecord) -> None:
+        """Save a workload. Its generation is remembered for ever."""
         self.workloads[record.key] = record
         self.by_node[record.node].setdefault(record.name, Share())
         self._uncounted.add(record.key)
@@ -228,8 +234,8 @@ class Ledger:
         if not self.by_node[node]:
             del self.by_node[node]
 
-    def keep_row(self, row: ActionRow) -> ActionRow:
-        """Keep an action's row."""
+    def save_row(self, row: ActionRow) -> ActionRow:
+        """Save an action's row."""
         self._active_rows[row.action_id] = row
         (self.active[row.key].add if row.counts else self.active[row.key].discard)(row.action_id)
         if not self.active[row.key]:
@@ -246,10 +252,12 @@ class Ledger:
 
     def commit(self) -> None:
         """Store the changes, all or nothing. Raises StorageError."""
-        news = [key for key in self.workloads.before if self._is_news(key)]
-        if news or any(table.before for table in (self.meta, self.nodes, self.generations, self._active_rows)):
+        changed = [key for key in self.workloads.before if self._must_store(key)]
+        if changed or any(
+            table.before for table in (self._flags, self.nodes, self.generations, self._active_rows)
+        ):
             with self.database.transaction() as connection:
-                self._write(connection, news)
+                self._write(connection, changed)
         for action_id in list(self._active_rows.before):
             if not self._active_rows[action_id].counts:
                 del self._active_rows[action_id]
@@ -261,7 +269,7 @@ class Ledger:
             table.undo()
         self._index()
 
-    def _is_news(self, key: Key) -> bool:
+    def _must_store(self, key: Key) -> bool:
         """Whether a change must be stored. Measurements alone are not, or each snapshot would cost a write."""
         record, before = self.workloads.get(key), self.workloads.before[key]
         if record is None or before is None:
@@ -270,11 +278,11 @@ class Ledger:
         follows = ("usage", "busy", "stamp") if same_actual else ("usage", "busy")
         return vars(record) | {name: getattr(before, name) for name in follows} != vars(before)
 
-    def _write(self, connection: sqlite3.Connection, news: Collection[Key]) -> None:
-        """Write the changes inside the caller's transaction. Only the workloads in `news` are written."""
+    def _write(self, connection: sqlite3.Connection, changed: Collection[Key]) -> None:
+        """Write the changes inside the caller's transaction. Only the workloads in `changed` are written."""
         put, new = connection.executemany, "INSERT OR REPLACE INTO"
         nodes = [(node, self.nodes.get(node)) for node in self.nodes.before]
-        records = [(key, self.workloads.get(key)) for key in news]
+        records = [(key, self.workloads.get(key)) for key in changed]
         rows = [self._active_rows[action_id] for action_id in self._active_rows.before]
         put("DELETE FROM nodes WHERE node = ?", [(name,) for name, node in nodes if node is None])
         put(
@@ -289,7 +297,9 @@ class Ledger:
             f"{new} actions VALUES (?, ?, ?)",
             [(row.action_id, row.closed_ms, _ACTION.dump_json(row).decode()) for row in rows],
         )
-        put(f"{new} meta VALUES (?, ?)", [(key, self.meta[key]) for key in self.meta.before])
+        if self._flags.before:
+            flags = [(flag.value, "yes" if value else "no") for flag, value in self._flags.items()]
+            put(f"{new} meta VALUES (?, ?)", [*flags, ("generation_base", str(self._generation_base))])
         put(
             f"{new} generations VALUES (?, ?, ?)",
             [(*key, self.generations[key]) for key in self.generations.before],

@@ -2,9 +2,8 @@
 
 import math
 from collections.abc import Callable, Iterable, Iterator
-from functools import partial
 from itertools import product
-from typing import Any, Final
+from typing import Final, TypeVar
 
 from prometheus_client.core import Metric
 
@@ -14,23 +13,21 @@ from components.common.metrics import from_zero, gauges
 from components.common.settings import Settings
 from components.common.storage import StorageError
 from components.resource_manager import (
-    absence,
     admission,
-    agents,
     containers,
     drift,
     ending,
     judgement,
+    presence,
     recording,
     retained,
 )
 from components.resource_manager.ledger import Ledger, tables_of
-from components.resource_manager.live import DRIFT_CAUSES, Live
 from components.resource_manager.records import replace
-from components.resource_manager.turn import Turn
+from components.resource_manager.turn import DRIFT_CAUSES, Live, Turn
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
-from schemas.limits import KINDS, Limits
+from schemas.limits import KINDS, ROOMS, Limits
 from schemas.message import Wire
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply
 from schemas.operations import ComponentStatus
@@ -45,7 +42,6 @@ from schemas.resources import (
 )
 from schemas.scaling import VehicleMode
 from schemas.topics import Role, address_of
-from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
 HOUSEKEEPING_S: Final = 0.25
 """How often leases, holds and withheld workloads are checked."""
@@ -55,6 +51,7 @@ LATER_MAX: Final = 10_000
 """The bound on topics whose last message waits to be stored, because the disk was full."""
 
 _WORKLOAD: Final = ("node", "workload")
+_Item = TypeVar("_Item")
 
 Retained = ResourceState | ComponentStatus | Cleared
 """Messages that their senders do not repeat."""
@@ -78,24 +75,33 @@ class ResourceManager(Durable):
         """Whether reports from agents could not be stored, so that the agents must be asked again."""
         self._next_housekeeping = now.monotonic
         self._next_refresh = now.monotonic + REFRESH_S
-        steps: dict[type, Callable[[Turn, Any], None]] = {
-            ValidateRequest: admission.validate,
-            DesiredRequest: recording.record_or_abandon,
-            ActualReport: judgement.judge,
-            NodeInfo: agents.info,
-            NodeSnapshot: containers.snapshot,
-            StatusReply: containers.status,
-            ComponentStatus: agents.presence,
-            ResourceState: retained.state,
-            VehicleMode: self._mode,
-            Cleared: self._cleared,
-            BadRequest: _refuse,
-        }
-        self.handlers = {kind: partial(self._handle, step) for kind, step in steps.items()}
+        self.handlers = {}
+        self._on(ValidateRequest, admission.validate)
+        self._on(DesiredRequest, recording.record_or_abandon)
+        self._on(ActualReport, judgement.judge)
+        self._on(NodeInfo, presence.info)
+        self._on(NodeSnapshot, containers.snapshot)
+        self._on(StatusReply, containers.status)
+        self._on(ComponentStatus, presence.agent_status)
+        self._on(ResourceState, retained.state)
+        self._on(VehicleMode, self._mode)
+        self._on(Cleared, self._cleared)
+        self._on(BadRequest, _refuse)
+
+    def _on(self, kind: type[_Item], step: Callable[[Turn, _Item], None]) -> None:
+        """Handle each item of this type as one turn. If its changes cannot be stored, nothing changes."""
+
+        def handle(item: _Item, now: Instant) -> list[Output]:
+            out = self._turn(now, lambda turn: step(turn, item))
+            if self._later and isinstance(item, Retained):
+                self._later.pop(_address(item), None)
+            return out
+
+        self.handlers[kind] = handle
 
     def misread(self, now: Instant) -> str | None:
         """A notice of nodes whose name another machine has taken; None: there are none."""
-        return agents.moved(self.live, now)
+        return presence.moved(self.live, now)
 
     def samples(self) -> Iterable[Metric]:
         """States, limits, capacity and drift, for Prometheus."""
@@ -104,22 +110,15 @@ class ResourceManager(Durable):
     def connected(self, now: Instant) -> list[Output]:
         """Republish all retained topics, repeat open requests, and ask every agent what runs."""
         self.live.started = min(self.live.started, now.monotonic)
-        return [*self._turn(now, _publish_all), *super().connected(now), *self._turn(now, agents.ask_all)]
+        return [*self._turn(now, _publish_all), *super().connected(now), *self._turn(now, presence.ask_all)]
 
-    def _handle(self, step: Callable[[Turn, Any], None], item: object, now: Instant) -> list[Output]:
-        """Do one turn. Raises StorageError when its changes could not be written; then nothing changed."""
-        out = self._turn(now, lambda turn: step(turn, item))
-        if self._later and isinstance(item, Retained):
-            self._later.pop(_address(item), None)
-        return out
-
-    def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
+    def failed(self, item: object, error: Exception, now: Instant) -> list[Output] | None:
         """Answer what could not be judged or recorded; nothing was granted."""
         reason, text = Reason.INVALID_TARGET, f"{type(error).__name__}, see the log"
         if isinstance(error, StorageError):
             reason, text = Reason.STORAGE_ERROR, str(error)
-        recorded = isinstance(item, DesiredRequest) and item.operation is DesiredOperation.RECORD
-        if recorded or isinstance(item, ValidateRequest):
+        abandons = isinstance(item, DesiredRequest) and item.operation is DesiredOperation.ABANDON
+        if isinstance(item, ValidateRequest | DesiredRequest) and not abandons:
             self.live.term += 1
             names = {"id": item.id, "node": item.node, "workload_id": item.workload_id}
             turn = Turn(self.ledger, self.live, self._settings, now)
@@ -175,11 +174,11 @@ class ResourceManager(Durable):
         if self.problem is None:  # otherwise the agents only seem silent: their reports cannot be stored
             if self._missed:
                 self._missed = False
-                agents.ask_all(turn)
-            agents.check_silence(turn)
+                presence.ask_all(turn)
+            presence.check_silence(turn)
         if not self._later:  # a postponed message may say that a node is away
-            absence.check_holds(turn)
-        absence.judge_withheld(turn)
+            presence.check_holds(turn)
+        presence.judge_withheld(turn)
         retained.restate(turn)
         drift.retry_due(turn)
 
@@ -200,7 +199,7 @@ def _publish_all(turn: Turn) -> None:
         if record.dormant:
             turn.live.cleared[record.key] = turn.now.monotonic  # the echo may have waited for this connection
         else:
-            turn.say(record.view())
+            turn.send(record.view())
         if record.reconcile is not None:
             drift.repeat(turn, record)
     for node in turn.ledger.nodes:
@@ -212,11 +211,11 @@ def _refuse(turn: Turn, bad: BadRequest) -> None:
     wrong = {"in_reply_to": bad.identity["id"], "reason": bad.reason, "message": bad.text, "wire": bad.wire}
     names = {"node": bad.identity["node"], "workload_id": bad.identity["workload_id"]}
     if bad.request is ValidateRequest:
-        turn.say(ValidateReply(allowed=False, **names, available=turn.available(names["node"]), **wrong))
+        turn.send(ValidateReply(allowed=False, **names, available=turn.available(names["node"]), **wrong))
     elif bad.request is DesiredRequest:
-        turn.say(DesiredReply(success=False, **wrong))
+        turn.send(DesiredReply(success=False, **wrong))
     elif bad.request is ActualReport:
-        turn.say(ActualReply(verdict=Verdict.FAILED, sync_state=SyncState.UNKNOWN, **wrong))
+        turn.send(ActualReply(verdict=Verdict.FAILED, sync_state=SyncState.UNKNOWN, **wrong))
 
 
 def _address(item: Retained) -> str:
@@ -233,15 +232,15 @@ def _families(ledger: Ledger, live: Live) -> Iterator[Metric]:
         (*_WORKLOAD, "state"),
         (((*one.key, state), int(one.sync_state is state)) for one in present for state in SyncState),
     )
-    desired = [(record.key, record.wished) for record in present]
+    desired = [(record.key, record.desired_limits) for record in present]
     actual = [(record.key, record.in_force if record.actual_known else Limits()) for record in present]
     yield from _limits("desired", "desired", desired)
     yield from _limits("actual", "in force", actual)
     yield from _capacity(live)
     yield gauges(
         "piriscale_node_up",
-        "1 while the agent of a node can be reached and tells what is in force, 0 while it is away or silent; "
-        "before it spoke it counts as there",
+        "1 while the agent of a node is reachable and reports, and before its first report; "
+        "0 while it is away or silent",
         ("node",),
         (((node,), int(node not in live.agents or live.agents[node].reachable)) for node in nodes),
     )
@@ -250,7 +249,7 @@ def _families(ledger: Ledger, live: Live) -> Iterator[Metric]:
     yield from from_zero(live.overwrites, zip(nodes))
     yield gauges(
         "piriscale_reservations",
-        "Actions that hold room: open, or ended without it being known what is in force",
+        "Actions that hold room: open, or ended with unknown limits in force",
         (),
         [((), sum(map(len, ledger.active.values())))],
     )
@@ -259,7 +258,7 @@ def _families(ledger: Ledger, live: Live) -> Iterator[Metric]:
 def _limits(which: str, text: str, workloads: list[tuple[tuple[str, str], Limits]]) -> Iterator[Metric]:
     for name, kind in KINDS.items():
         if kind.gauge is not None:
-            values = ((key, getattr(limits, name)) for key, limits in workloads)
+            values = ((key, limits.number(name)) for key, limits in workloads)
             yield gauges(
                 f"piriscale_{which}_{kind.gauge.name}",
                 f"{kind.title} {text}, {kind.gauge.unit}; absent: none",
@@ -269,17 +268,15 @@ def _limits(which: str, text: str, workloads: list[tuple[tuple[str, str], Limits
 
 
 def _capacity(live: Live) -> Iterator[Metric]:
-    kinds = ("total", "allocated", "reserved", "available")
-    amounts = [((node, kind), getattr(room, kind)) for node, room in live.capacities.items() for kind in kinds]
-    yield gauges(
-        "piriscale_node_capacity_cores",
-        "CPU of a node, cores: available is total without allocated and reserved",
-        ("node", "kind"),
-        ((labels, amount.cpu / MILLICORES_PER_CPU) for labels, amount in amounts),
-    )
-    yield gauges(
-        "piriscale_node_capacity_bytes",
-        "Memory of a node, bytes: available is total without allocated and reserved",
-        ("node", "kind"),
-        ((labels, amount.memory * BYTES_PER_MIB) for labels, amount in amounts),
-    )
+    for kind in ROOMS.values():
+        if kind.gauge is not None:
+            yield gauges(
+                f"piriscale_node_capacity_{kind.gauge.unit}",
+                f"{kind.noun} of a node, {kind.gauge.unit}: available is total without allocated and reserved",
+                ("node", "kind"),
+                (
+                    ((node, part), kind.room(getattr(room, part)) / kind.gauge.per_unit)
+                    for node, room in live.capacities.items()
+                    for part in ("total", "allocated", "reserved", "available")
+                ),
+            )

@@ -4,7 +4,7 @@ from typing import Final
 
 from components.common.component import Refusal
 from components.resource_manager.admission import why_no_room
-from components.resource_manager.ending import close, roll_back
+from components.resource_manager.ending import close, roll_back, start_lease
 from components.resource_manager.records import (
     ActionRow,
     Ended,
@@ -20,6 +20,7 @@ from components.resource_manager.records import (
 from components.resource_manager.turn import Turn
 from schemas.enums import DesiredOperation, Reason, SyncState
 from schemas.limits import KINDS, ROOMS, Amount, Limits
+from schemas.node import why_unsupported
 from schemas.resources import DesiredReply, DesiredRequest
 
 _OVER: Final = Refusal(Reason.EXPIRED, "the reservation has ended; validate again")
@@ -38,7 +39,7 @@ def record_or_abandon(turn: Turn, request: DesiredRequest) -> None:
     row = turn.ledger.row(request.action_id)
     recorded = row if isinstance(result, Granted) else None
     record = turn.ledger.workloads.get(recorded.key) if recorded else None
-    turn.say(
+    turn.send(
         DesiredReply(
             in_reply_to=request.id,
             wire=request.wire,
@@ -54,7 +55,7 @@ def record_or_abandon(turn: Turn, request: DesiredRequest) -> None:
     )
     if record is not None and record.sync_state is SyncState.PENDING:
         record = turn.publish(record)  # publishes PENDING, then APPLYING
-        turn.publish(turn.keep(record, SyncEvent.HANDED_OVER))
+        turn.publish(turn.save(record, SyncEvent.HANDED_OVER))
 
 
 def _record(turn: Turn, request: DesiredRequest) -> Result:
@@ -66,7 +67,7 @@ def _record(turn: Turn, request: DesiredRequest) -> Result:
         return _EARLY_RECORD_REFUSED if request.term else _OVER
     if row.stage is Stage.RECORDED:
         if request.attempt > row.attempt:
-            turn.ledger.keep_row(replace(row, attempt=request.attempt))
+            turn.ledger.save_row(replace(row, attempt=request.attempt))
         return Granted()
     if request.term is not None and (request.term != str(turn.live.term) or request.workload_id != row.workload):
         return _EARLY_RECORD_REFUSED
@@ -96,10 +97,8 @@ def _why_not_recorded(
     if late is not None:
         # Recording would count the withheld limits again. They were not reserved, and others took their room.
         return Refusal(Reason.EXPIRED, late.message)
-    for name, why in turn.node(row.node).unsupported.items():
-        if name in request.target.by_name:
-            return failed(Reason.UNSUPPORTED, f"{name} on {row.node}: {why}")
-    return None
+    text = why_unsupported(row.node, turn.node(row.node).unsupported, request.target)
+    return failed(Reason.UNSUPPORTED, text) if text else None
 
 
 def _record_granted(turn: Turn, request: DesiredRequest, row: ActionRow, record: WorkloadRecord) -> None:
@@ -109,15 +108,15 @@ def _record_granted(turn: Turn, request: DesiredRequest, row: ActionRow, record:
     names = frozenset(request.target.by_name)
     desired = replace(
         record,
-        desired=record.wished.merged(request.target),
+        desired=record.desired_limits.merged(request.target),
         generation=generation,
         unlimited=record.unlimited - names,
         restoring=record.restoring - names,
         attempt=0,
         withheld=False,
     )
-    turn.keep(desired, SyncEvent.RECORDED)
-    turn.lease(row.action_id)
+    turn.save(desired, SyncEvent.RECORDED)
+    start_lease(turn, row.action_id)
     recorded = replace(
         row,
         stage=Stage.RECORDED,
@@ -126,13 +125,13 @@ def _record_granted(turn: Turn, request: DesiredRequest, row: ActionRow, record:
         generation=generation,
         rollback=rollback,
         rollback_unlimited=unlimited,
-        added=names - set(record.wished.by_name),
+        added=names - set(record.desired_limits.by_name),
         restoring=names & record.restoring,
         settled=not record.managed or record.confirmed_generation == record.generation,
         boot_id=turn.node(row.node).boot_id,
         runtime_id=record.runtime_id,
     )
-    turn.ledger.keep_row(recorded)
+    turn.ledger.save_row(recorded)
 
 
 def rollback_of(turn: Turn, record: WorkloadRecord, target: Limits) -> tuple[Limits, frozenset[str]]:
@@ -146,8 +145,8 @@ def rollback_of(turn: Turn, record: WorkloadRecord, target: Limits) -> tuple[Lim
     held = any(row.stage is Stage.HELD for row in turn.ledger.active_rows(record.key))
     before = record.desired if held else record.synchronized
     settled = {} if record.withheld or before is None else before.by_name
-    present, wished = record.in_force.by_name, record.wished.by_name
-    written = {n for n in record.unlimited if n in present and present[n] == wished.get(n, present[n])}
+    present, desired = record.in_force.by_name, record.desired_limits.by_name
+    written = {n for n in record.unlimited if n in present and present[n] == desired.get(n, present[n])}
     values = {}
     unlimited = set()
     for name in target.by_name:

@@ -201,7 +201,7 @@ class WorkloadRecord:
         return (self.runtime_id, self.started_at)
 
     @property
-    def wished(self) -> Limits:
+    def desired_limits(self) -> Limits:
         """The desired limits; none, if nobody asked for any."""
         return self.desired or _NO_LIMITS
 
@@ -213,7 +213,7 @@ class WorkloadRecord:
     @property
     def wrong(self) -> list[str]:
         """Names of the desired limits that are not in force."""
-        return mismatches(self.wished, self.in_force)
+        return mismatches(self.desired_limits, self.in_force)
 
     @property
     def managed(self) -> bool:

@@ -6,11 +6,9 @@ Also deletions by people: deleting a workload's state releases it, and deleting 
 import logging
 from typing import Final
 
-from components.resource_manager import agents
-from components.resource_manager.absence import admit_again
+from components.resource_manager import presence
 from components.resource_manager.drift import consider
 from components.resource_manager.ending import free, release
-from components.resource_manager.live import Echo
 from components.resource_manager.records import (
     REVISION_CREDIBLE_MAX,
     Key,
@@ -19,7 +17,7 @@ from components.resource_manager.records import (
     WorkloadRecord,
     replace,
 )
-from components.resource_manager.turn import Turn
+from components.resource_manager.turn import Echo, Turn
 from schemas.codec import Cleared
 from schemas.enums import ReconcileCause
 from schemas.node import NodeInfo
@@ -69,7 +67,9 @@ def restate(turn: Turn) -> None:
         record = turn.ledger.workloads.get(key)
         if record is not None and not record.dormant:
             turn.count(turn.live.overwrites, record.node)
-            _log.warning("resources/state/%s/%s: somebody else overwrote it; said again from the ledger", *key)
+            _log.warning(
+                "resources/state/%s/%s: somebody else overwrote it; published again from the ledger", *key
+            )
             turn.publish(record)
     for key in [key for key, at in turn.live.cleared.items() if now >= at + ECHO_S]:
         del turn.live.cleared[key]
@@ -88,9 +88,9 @@ def take_over(turn: Turn, received: ResourceState) -> None:
         return
     if received.revision > REVISION_CREDIBLE_MAX:
         return
-    begun_anew = turn.ledger.takes_over and not (record and record.managed)
+    new_ledger = turn.ledger.takes_over and not (record and record.managed)
     old_copy = record is not None and record.fence is not None and record.fence.generation > known
-    if not (begun_anew or old_copy):
+    if not (new_ledger or old_copy):
         if turn.now.monotonic < turn.live.started + turn.rules.lease_s and len(turn.live.claims) < CLAIMS_MAX:
             turn.live.claims.setdefault(key, received)
         return
@@ -106,10 +106,10 @@ def take_over(turn: Turn, received: ResourceState) -> None:
         withheld=True,  # until it is known to fit
         revision=max(record.revision, received.revision),
     )
-    record = turn.keep(taken, SyncEvent.RECORDED)
-    record = replace(record, message="taken over from what the lost ledger had said; to be confirmed")
-    record = agents.recognize_unlimited(turn, turn.keep(record))
-    consider(turn, admit_again(turn, record), ReconcileCause.STARTUP)
+    record = turn.save(taken, SyncEvent.RECORDED)
+    record = replace(record, message="taken over from the retained state of a lost ledger; not confirmed yet")
+    record = presence.recognize_unlimited(turn, turn.save(record))
+    consider(turn, presence.admit_again(turn, record), ReconcileCause.STARTUP)
 
 
 def cleared(turn: Turn, item: Cleared) -> None:
@@ -117,7 +117,7 @@ def cleared(turn: Turn, item: Cleared) -> None:
     if item.message is ResourceState:
         _release(turn, (item.values["node"], item.values["workload_id"]))
     elif item.message is NodeInfo and not turn.agent(item.values["node"]).here:
-        agents.forget_node(turn, item.values["node"], f"node {item.values['node']} was forgotten")
+        presence.forget_node(turn, item.values["node"], f"node {item.values['node']} was forgotten")
 
 
 def _release(turn: Turn, key: Key) -> None:

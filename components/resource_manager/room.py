@@ -44,7 +44,7 @@ def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
     if record.dormant:
         return Share()
     active = [row for row in rows if row.counts]
-    unset = [name for name in ROOMS if getattr(record.in_force, name) is None]
+    unset = [name for name in ROOMS if record.in_force.number(name) is None]
     sources: list[Numbers] = [_NOTHING]
     if record.managed or record.running:  # a container that is gone keeps its room only if managed
         # While an action replaces "unlimited", the node's total that was written for it is still in force.
@@ -62,7 +62,7 @@ def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
 
 def _counted(limits: Limits, record: WorkloadRecord, by_use: frozenset[str]) -> list[int]:
     return [
-        kind.room(record.usage) if name in by_use else getattr(limits, name) or 0 for name, kind in ROOMS.items()
+        kind.room(record.usage) if name in by_use else limits.number(name) or 0 for name, kind in ROOMS.items()
     ]
 
 
@@ -82,7 +82,7 @@ def _sum(shares: Iterable[Share]) -> list[int]:
     for those in members.values():
         within = zip(ROOMS, _sum(one._replace(parents=one.parents[1:]) for one in those), strict=True)
         parts.append(
-            [_at_most(taken, [getattr(one.parents[0].limits, name) for one in those]) for name, taken in within]
+            [_at_most(taken, [one.parents[0].limits.number(name) for one in those]) for name, taken in within]
         )
     return list(map(sum, zip(*parts, strict=True)))
 
@@ -110,7 +110,7 @@ def why_refused(
     never, short = [], []
     for name, kind in ROOMS.items():
         rises = kind.room(after) > kind.room(before)
-        never.append(_infeasible(kind, room, rises, getattr(maximum, name), getattr(wanted, name)))
+        never.append(_infeasible(kind, room, rises, maximum.number(name), wanted.number(name)))
         short.append((kind.shortage, _short(kind, room, kind.room(taken) - kind.room(room.allocated))))
     if any(never):
         return Refusal(Reason.INFEASIBLE, "; ".join(filter(None, never)))

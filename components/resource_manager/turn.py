@@ -1,7 +1,12 @@
-"""One turn of ResourceManager: the known state, the time, the rules, and the messages to send at its end."""
+"""What each step works with. A `Turn` has the ledger, the time, the rules, and the messages to send at its end.
 
+`Live` is what only this process knows. None of it is stored: after a restart leases and holds begin again.
+"""
+
+import math
 from collections.abc import Mapping
-from datetime import UTC, datetime
+from dataclasses import dataclass, field
+from enum import StrEnum
 from itertools import islice
 from types import MappingProxyType
 from typing import Final
@@ -9,10 +14,13 @@ from typing import Final
 from prometheus_client import Counter
 
 from components.common.component import Instant, Output
+from components.common.metrics import counter
+from components.common.presence import away
+from components.common.repeater import Repeater
 from components.common.settings import ResourceManagerSettings, Settings
-from components.resource_manager.ledger import Ledger
-from components.resource_manager.live import Agent, Lease, Live, Question
+from components.resource_manager.ledger import Ledger, Table, Tally
 from components.resource_manager.records import (
+    NEVER,
     Key,
     NodeRecord,
     Stamp,
@@ -23,9 +31,10 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.room import Share, allocated
 from schemas.codec import Cleared
-from schemas.enums import Reason
-from schemas.limits import Amount
-from schemas.message import Message
+from schemas.enums import Reason, ReconcileCause
+from schemas.limits import Amount, Limits
+from schemas.message import Message, Reply
+from schemas.operations import ComponentStatus
 from schemas.resources import Fence, NodeCapacity, ResourceState, credible
 
 _NO_CAUSE: Final = frozenset({SyncEvent.CONFIRMED, SyncEvent.RECORDED, SyncEvent.RELEASED, SyncEvent.REAPPEARED})
@@ -33,6 +42,167 @@ _NO_CAUSE: Final = frozenset({SyncEvent.CONFIRMED, SyncEvent.RECORDED, SyncEvent
 _NO_TRIAL: Final[Mapping[str, Share]] = MappingProxyType({})
 RESERVATIONS_LISTED: Final = 32
 """The most reservations listed for a node. Each workload has at most one action under way."""
+ADOPTED: Final = "ADOPTED"
+"""A drift label besides the reconcile causes: somebody else's change was adopted."""
+DRIFT_CAUSES: Final = (*ReconcileCause, ADOPTED)
+
+
+class Query(StrEnum):
+    """Why an agent is asked what is in force. The id of the request begins with this."""
+
+    ALL = "all"
+    """The agent or ResourceManager has started."""
+    LEASE = "lease"
+    """The lease of a recorded action has ended. The answer is about one container."""
+    SILENT = "silent"
+    """The agent has not reported for some time."""
+
+    def is_answered_by(self, reply: Reply) -> bool:
+        """Whether the reply answers a question of this kind."""
+        return reply.in_reply_to.startswith(f"{self}:")
+
+
+@dataclass(frozen=True)
+class Heartbeat:
+    """When an agent last sent a new report, and the question sent to it since."""
+
+    at: float
+    stamp: Stamp = NEVER
+    queried_at: float | None = None
+    question: str = ""
+    """The id of that question."""
+
+
+@dataclass(frozen=True)
+class Agent:
+    """What this process knows of the agent of a node."""
+
+    presence: ComponentStatus | None = None
+    coming_until: float = 0.0
+    """The deadline for a newly connected agent to report its node's size and containers."""
+    has_reported: bool = False
+    """Whether the agent has reported its containers since this process started."""
+    counted: Stamp = NEVER
+    """Its latest complete snapshot that was counted."""
+    heartbeat: Heartbeat | None = None
+    silent: bool = False
+    """The agent is connected, but neither reports nor answers."""
+    notice: str = ""
+    """What has ended because another machine took the node's name. People see it until `notice_until`."""
+    notice_until: float = -math.inf
+
+    @property
+    def away(self) -> bool:
+        """Whether the agent is known to be away. An agent not heard since our own start counts as present."""
+        return self.presence is not None and away(self.presence)
+
+    @property
+    def here(self) -> bool:
+        """Whether the agent is known to be connected."""
+        return self.presence is not None and not self.away
+
+    @property
+    def reachable(self) -> bool:
+        """Whether commands have a chance to arrive.
+
+        The ledger knows the containers of an agent that has not reported yet. Refusing the requests that came
+        while ResourceManager was down would make each of its restarts visible to users.
+        """
+        return not (self.silent or self.away)
+
+
+@dataclass(frozen=True)
+class Lease:
+    """How long an action may hold room; once it is over, how long its agent may take to say what is in force."""
+
+    until: float
+    queried: bool = False
+
+
+@dataclass(frozen=True)
+class Contest:
+    """Limits that another party changed and we corrected. The other party may have changed them again."""
+
+    start: tuple[str, int]
+    """The container's start; see `WorkloadRecord.start`."""
+    names: frozenset[str] = frozenset()
+    times: int = 0
+    """How many times in a row the limits were corrected. `at` is the time of the last correction."""
+    at: float = 0.0
+    seen: Limits | None = None
+    """The limits that the other party put in force; None: it has not changed them again."""
+    changed_at: float = 0.0
+    known: str = ""
+    """How the other party's change was detected, in words."""
+
+
+@dataclass(frozen=True)
+class KeptRoom:
+    """Room that goes to one action as soon as it is free."""
+
+    action_id: str
+    lacks: Amount
+    until: float
+
+
+@dataclass(frozen=True)
+class Echo:
+    """What came back to us of a workload's retained state."""
+
+    revision: int = 0
+    """The highest one on this connection."""
+    overwritten: bool = False
+    restate_at: float = 0.0
+    """The earliest time at which an overwritten state may be published again."""
+
+
+@dataclass
+class Live:
+    """Presence, deadlines on this process's own clock, open requests, and counters."""
+
+    started: float
+    """When this process was first connected to the bus."""
+    term: int = 0
+    """Keeps a late RECORD from starting an action whose refusal could not be stored.
+
+    A RECORD that does not wait for its grant names the term, and holds only in that one. The term begins at the
+    start's epoch µs, and grows with each such refusal.
+    """
+    requests: Repeater = field(default_factory=Repeater)
+    agents: Table[str, Agent] = field(default_factory=Table)
+    capacities: Table[str, NodeCapacity] = field(default_factory=Table)
+    """The last published capacity of each node."""
+    leases: Table[str, Lease] = field(default_factory=Table)
+    kept: Table[Key, KeptRoom] = field(default_factory=Table)
+    """The workloads that get freed room first."""
+    absent: Table[Key, float] = field(default_factory=Table)
+    """Until when an absent or stopped workload is held."""
+    missing: Tally[Key] = field(default_factory=Tally)
+    """Complete snapshots in a row without the workload."""
+    retry_at: Table[Key, float] = field(default_factory=Table)
+    backoff: Tally[Key] = field(default_factory=Tally)
+    contests: Table[Key, Contest] = field(default_factory=Table)
+    cleared: Table[Key, float] = field(default_factory=Table)
+    """When we last deleted a retained state."""
+    echoes: Table[Key, Echo] = field(default_factory=Table)
+    claims: Table[Key, ResourceState] = field(default_factory=Table)
+    """Newer states than ours that came soon after the start: a fence may yet prove them."""
+
+    def __post_init__(self) -> None:
+        text = "Times that limits in force were found to differ from those desired"
+        self.drifts = counter("piriscale_drift", text, "node", "cause")
+        self.reconciles = counter("piriscale_reconcile_attempts", "Reconciles that ended, by verdict", "result")
+        text = "Retained states that somebody else wrote, published again from the ledger"
+        self.overwrites = counter("piriscale_states_overwritten", text, "node")
+
+    def forget_node(self, node: str) -> None:
+        """Forget a node, and end its series."""
+        self.agents.pop(node, None)
+        self.capacities.pop(node, None)
+        self.requests.answered((Query.ALL, node))
+        for counted, labels in ((self.overwrites, [node]), *((self.drifts, [node, one]) for one in DRIFT_CAUSES)):
+            counted.labels(*labels)  # only a series that exists can be removed
+            counted.remove(*labels)
 
 
 class Turn:
@@ -65,43 +235,26 @@ class Turn:
 
     # Changing.
 
-    def keep(self, record: WorkloadRecord, event: SyncEvent | None = None) -> WorkloadRecord:
-        """Keep a changed workload; with an event its synchronization state moves on."""
+    def save(self, record: WorkloadRecord, event: SyncEvent | None = None) -> WorkloadRecord:
+        """Save a changed workload. An event changes its synchronization state."""
         if event is not None:
             state = transition(record.sync_state, event)
             since = record.since if state is record.sync_state else self.now.epoch_ms
             record = replace(record, sync_state=state, since=since)
         if event in _NO_CAUSE:
             record = replace(record, reason=None, message=None)
-        self.ledger.keep(record)
+        self.ledger.save(record)
         return record
 
     def fail(self, record: WorkloadRecord, reason: Reason, message: str) -> WorkloadRecord:
         """Mark a workload FAILED for a reason."""
-        return self.keep(replace(record, reason=reason, message=message), SyncEvent.FAILED)
+        return self.save(replace(record, reason=reason, message=message), SyncEvent.FAILED)
 
     def count(self, what: Counter, *labels: str) -> None:
         """Count something for Prometheus."""
         self.counted.append(what.labels(*labels))
 
-    def lease(self, action_id: str) -> Lease:
-        """Start or restart an action's lease."""
-        self.end_lease(action_id)
-        self.live.leases[action_id] = lease = Lease(self.now.monotonic + self.rules.lease_s)
-        return lease
-
-    def end_lease(self, action_id: str) -> None:
-        """Forget an action's lease, and the question sent when it expired."""
-        self.live.leases.pop(action_id, None)
-        self.live.requests.answered((Question.LEASE, action_id))
-
     # Room.
-
-    def held_until(self, record: WorkloadRecord) -> str:
-        """When the room of a workload that does not run will be free, as people read it."""
-        until = self.live.absent.get(record.key, self.now.monotonic + self.rules.absent_hold_s)
-        epoch_s = self.now.epoch_ms / 1000 + until - self.now.monotonic
-        return f"{datetime.fromtimestamp(round(epoch_s), UTC):%H:%M:%S} UTC"
 
     def allocated(self, record: WorkloadRecord) -> Amount:
         """Room that a workload takes."""
@@ -129,13 +282,6 @@ class Turn:
         node = self.node(name)
         return None if node.total is None else self.room(node).available
 
-    def unmeasured(self, node: str) -> tuple[str, ...]:
-        """Unlimited containers whose use is not known, since their agent has not reported since our own start.
-
-        A change of usage alone is not stored, so a new process has only old values.
-        """
-        return () if self.agent(node).spoke else self.ledger.taken(node)[1]
-
     # Reports from others.
 
     def credible(self, fence: Fence | None) -> Fence | None:
@@ -148,16 +294,16 @@ class Turn:
 
     # Publishing.
 
-    def say(self, message: Message) -> None:
+    def send(self, message: Message) -> None:
         """Publish at the end of the turn."""
         self.out.append(message)
 
     def publish(self, record: WorkloadRecord) -> WorkloadRecord:
         """Publish a workload's `resources/state` now, with a new revision."""
         published = replace(record, revision=record.revision + 1)
-        self.ledger.keep(published)
+        self.ledger.save(published)
         self._published[record.key] = published
-        self.say(published.view())
+        self.send(published.view())
         return published
 
     def forget(self, key: Key) -> None:
@@ -196,4 +342,4 @@ class Turn:
         room = self.room(node).model_copy(update={"reservations": listed, "term": str(self.live.term)})
         if self.live.capacities.get(name) != room:
             self.live.capacities[name] = room
-            self.say(room)
+            self.send(room)

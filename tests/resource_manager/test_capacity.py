@@ -292,10 +292,10 @@ def made(change: tuple[int | None, int | None, bool], name: str, ledger: Ledger)
     """Have a workload with at most one reservation."""
     cpu, target, running = change
     one = record(name=name, actual=limits(cpu, 100), usage=amount(7, 7), running=running)
-    ledger.keep(one)
+    ledger.save(one)
     stage = Stage.CLOSED if target is None else Stage.RESERVED
     reserved = replace(row(stage, limits(target, 100), NO_LIMITS), action_id=name, workload=name)
-    ledger.keep_row(reserved)
+    ledger.save_row(reserved)
     return share(one, [reserved])
 
 

@@ -36,7 +36,7 @@ def test_other_creation_limits_hold_and_end_what_was_desired(bench: Bench) -> No
 
     state = bench.state()
     assert (state.desired, state.sync_state) == (None, SyncState.UNKNOWN)
-    for told in ("created anew", "cpu_limit 1000", "cpu_limit 2000", "cpu_limit 2500"):
+    for told in ("re-created", "cpu_limit 1000", "cpu_limit 2000", "cpu_limit 2500"):
         assert told in str(state.message)
     assert sent_at(bench, cam(2, 600, Limits(cpu_limit=1000, memory_limit=1024)), NAV) == [], "it is its owner's"
 

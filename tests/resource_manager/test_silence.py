@@ -34,12 +34,12 @@ def test_an_agent_that_tells_nothing_and_answers_nothing_is_as_good_as_away(benc
     bench.after(ANSWER_S)
 
     assert (bench.state().sync_state, bench.state().reason) == (SyncState.FAILED, Reason.NODE_UNAVAILABLE)
-    assert "did not tell what is in force for 10" in (bench.state().message or "")
+    assert "has not reported its limits for 10" in (bench.state().message or "")
     assert bench.state().actual is None
     assert bench.state("nav").actual is None, "not even of what nobody manages"
     refusal = bench.validate("a-2", cpu=2600)
     assert refusal.reason is Reason.NODE_UNAVAILABLE
-    assert "connected, but does not tell" in refusal.message
+    assert "connected, but does not report" in refusal.message
     assert bench.capacity().allocated.cpu == 5500, "what it holds, it still holds"
 
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from components.resource_manager.agents import COMING_S
+from components.resource_manager.presence import COMING_S
 from components.resource_manager.records import Stage
 from schemas.enums import ConnectionState, Reason, Verdict
 from schemas.limits import Amount, Limits

@@ -122,6 +122,7 @@ ANSWERABLE: dict[type[Message], tuple[str, ...]] = {
     PerfDegraded: ("event_id", "node", "workload_id"),
     PerfRecovered: ("event_id", "node", "workload_id"),
 }
+"""A wire pin: a sender that gets these fields right gets an answer, whatever else is wrong."""
 
 
 def names(roles: AbstractSet[Role]) -> str:

@@ -5,6 +5,8 @@ Each run is a process of its own, as people start it, so that a seed means the s
 
 import argparse
 import ast
+import builtins
+import re
 import subprocess
 import sys
 
@@ -73,6 +75,25 @@ def test_every_rule_is_where_the_list_says(name: str) -> None:
             without(ast.parse(source), RULES[name], module),
         ):
             compile(tree, module, "exec")
+
+
+def test_the_code_without_a_rule_uses_only_names_that_exist() -> None:
+    """After a rename it would raise an error. The run would fail, and the rule would falsely count as noticed."""
+    product = "".join(
+        file.read_text() for part in ("components", "schemas") for file in (ROOT / part).rglob("*.py")
+    )
+    attributes, unknown = set(re.findall(r"\w+", product)), []
+    for which, edit in ((one.name, edit) for one in RULES.values() for edit in one.edits):
+        nodes = [node for code in (edit.new, edit.decides) for node in ast.walk(ast.parse(code))]
+        used: list[tuple[str, ast.Name | ast.Attribute]] = [
+            (node.id, node) for node in nodes if isinstance(node, ast.Name)
+        ]
+        used += [(node.attr, node) for node in nodes if isinstance(node, ast.Attribute)]
+        own = {name for name, node in used if isinstance(node.ctx, ast.Store)}
+        names = {*re.findall(r"\w+", path_of(edit.module).read_text()), *dir(builtins)}
+        known = {ast.Name: names | own, ast.Attribute: attributes | own}
+        unknown += [(which, name) for name, node in used if name not in known[type(node)]]
+    assert unknown == []
 
 
 def test_a_rule_whose_code_is_gone_says_what_to_do() -> None:

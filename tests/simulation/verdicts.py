@@ -55,7 +55,7 @@ class Verdicts:
         if before is None or now is None:
             return
         confirms = before.confirmed_generation not in (before.generation, now.confirmed_generation)
-        wished = before.wished if reply.verdict is Verdict.SYNCHRONIZED else now.wished
+        wished = before.desired_limits if reply.verdict is Verdict.SYNCHRONIZED else now.desired_limits
         if confirms and (told.actual is None or mismatches(wished, told.actual)):
             raise Violation("8 (confirmed by a look)", f"{told.id} shows {told.actual}, not {wished}")
         again = before.reconcile and now.reconcile and now.reconcile.failures > before.reconcile.failures
@@ -92,7 +92,7 @@ class Verdicts:
 def _by_what_is_in_force(told: StatusReply, row: ActionRow, record: WorkloadRecord) -> None:
     """After its lease an action ends by what the agent sees. In a busy container that may be other in a moment."""
     here = [one.actual for one in told.containers if one.workload_id == row.workload]
-    shown = any(actual is not None and not mismatches(record.wished, actual) for actual in here)
+    shown = any(actual is not None and not mismatches(record.desired_limits, actual) for actual in here)
     if row.verdict is Verdict.SYNCHRONIZED and not shown:
         raise Violation("8 (confirmed by a look)", f"{row.action_id}: {here}, not {record.desired}")
     busy = any(one.busy and one.runtime_id == row.runtime_id for one in told.containers)
@@ -103,5 +103,5 @@ def _by_what_is_in_force(told: StatusReply, row: ActionRow, record: WorkloadReco
 def _one_state_a_generation(before: WorkloadRecord, now: WorkloadRecord) -> None:
     """Within a generation limits are let go, but get no other value."""
     other = before.generation == now.generation and now.desired is not before.desired
-    if other and not now.wished.by_name.items() <= before.wished.by_name.items():
+    if other and not now.desired_limits.by_name.items() <= before.desired_limits.by_name.items():
         raise Violation("3 (generations increase)", f"{now.key}: {before.desired}, then {now.desired}")

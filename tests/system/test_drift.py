@@ -178,7 +178,7 @@ def test_a_container_created_anew_with_other_limits_keeps_what_its_owner_gave_it
 
     again = box(container.name, cpus=0.4, memory_mib=64)
 
-    state = bench.client.state(NODE, container.name, lambda b: "created anew" in b.get("message", ""), since=since)
+    state = bench.client.state(NODE, container.name, lambda b: "re-created" in b.get("message", ""), since=since)
     assert (state["sync_state"], state.get("desired")) == ("UNKNOWN", None)
     assert "cpu_limit 400" in state["message"]
     assert "cpu_limit 300" in state["message"]

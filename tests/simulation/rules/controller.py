@@ -36,7 +36,7 @@ RULES: Final = (
     rule(
         "reconcile-gives-way",
         "ActionController lets an action wait for a reconcile",
-        _CONTROLLER + "_let_by",
+        _CONTROLLER + "_preempt_reconcile",
         "task is None or not self._is_awaited(key)",
         "True",
     ),
@@ -129,14 +129,14 @@ RULES: Final = (
     rule(
         "ended-stays-ended",
         "an action that ended begins anew when it comes again",
-        _CONTROLLER + "_action",
+        _CONTROLLER + "_accept",
         "known is not None",
         "False",
     ),
     rule(
         "accepted-written-first",
         "an action is accepted though it could not be written down",
-        _CONTROLLER + "_action",
+        _CONTROLLER + "_accept",
         "self._journal.accept(action, now.epoch_ms)",
         "pass",
     ),

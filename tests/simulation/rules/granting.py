@@ -44,8 +44,8 @@ RULES: Final = (
     rule(
         "use-told-first",
         "after a restart, the use of unlimited containers is taken as it was",
-        _TURN + "unmeasured",
-        "() if self.agent(node).spoke else self.ledger.taken(node)[1]",
+        _ADMISSION + "unmeasured",
+        "() if turn.agent(node).has_reported else turn.ledger.taken(node)[1]",
         "()",
     ),
     rule(
@@ -127,14 +127,14 @@ RULES: Final = (
         "desired-merged",
         "a target replaces the whole desired state",
         _RECORDING + "_record_granted",
-        "record.wished.merged(request.target)",
+        "record.desired_limits.merged(request.target)",
         "request.target",
     ),
     rule(
         "lease-renewed-at-record",
         "a recorded action has what was left of its reservation's lease",
         _RECORDING + "_record_granted",
-        "turn.lease(row.action_id)",
+        "start_lease(turn, row.action_id)",
         "pass",
     ),
     rule(
@@ -162,7 +162,7 @@ RULES: Final = (
         "lease-asks",
         "a recorded action whose lease ended fails unasked",
         _ENDING + "_expire",
-        "not lease.asked",
+        "not lease.queried",
         "False",
     ),
     rule(
@@ -182,7 +182,7 @@ RULES: Final = (
     rule(
         "generations-stay",
         "a generation is forgotten with its container",
-        _LEDGER + "Ledger.keep",
+        _LEDGER + "Ledger.save",
         "record.generation > self.generations.get(record.key, 0)",
         "False",
     ),
@@ -204,10 +204,10 @@ RULES: Final = (
         "kept-before-said",
         "actions are answered before they are on disk",
         _LEDGER + "Ledger.commit",
-        "self._write(connection, news)",
+        "self._write(connection, changed)",
         "rows = self._active_rows\n"
         "kept, rows.before = rows.before, self.__dict__.pop('late', {})\n"
-        "self._write(connection, news)\n"
+        "self._write(connection, changed)\n"
         "self.late = rows.before = kept",
         decides="bool(self._active_rows.before)",
     ),
@@ -222,7 +222,7 @@ RULES: Final = (
         "states-said-at-connect",
         "ResourceManager does not say its states again",
         "components.resource_manager.manager:_publish_all",
-        "turn.say(record.view())",
+        "turn.send(record.view())",
         "pass",
     ),
     rule(
@@ -264,7 +264,7 @@ RULES: Final = (
         "lease-answer-compared",
         "after its lease an action ends well whatever is in force",
         _ENDING + "lease_answered",
-        "mismatches(record.wished, here.actual)",
+        "mismatches(record.desired_limits, here.actual)",
         "[]",
     ),
 )

@@ -39,7 +39,7 @@ RULES: Final = (
         "record = roll_back(turn, record, row, failure.reason, failure.message)\n"
         "if not record.wrong:\n"
         "    confirm(turn, record, record.stamp)",
-        decides="not mismatches(record.wished.merged(row.rollback), record.in_force)",
+        decides="not mismatches(record.desired_limits.merged(row.rollback), record.in_force)",
     ),
     rule(
         "refusal-said-by-agent",
@@ -179,7 +179,7 @@ RULES: Final = (
         "restored-is-let-go",
         "what nobody had asked for stays desired after it was taken back",
         _ENDING + "confirm",
-        "record = let_go(turn, record, record.restoring)",
+        "record = release_limits(turn, record, record.restoring)",
         "pass",
     ),
     rule(
@@ -208,8 +208,8 @@ RULES: Final = (
         "confirming-stamp-rises",
         "a late confirmation sets back the stamp from which drift is judged",
         _ENDING + "confirm",
-        "record = turn.keep(confirmed, SyncEvent.CONFIRMED)",
-        "record = turn.keep(replace(confirmed, stamp=stamp), SyncEvent.CONFIRMED)",
+        "record = turn.save(confirmed, SyncEvent.CONFIRMED)",
+        "record = turn.save(replace(confirmed, stamp=stamp), SyncEvent.CONFIRMED)",
         decides="stamp < record.stamp",
     ),
     rule(

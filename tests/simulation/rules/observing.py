@@ -6,8 +6,7 @@ from tests.simulation.rules.rule import Edit, rule
 
 _RETAINED: Final = "components.resource_manager.retained:"
 _MANAGER: Final = "components.resource_manager.manager:"
-_ABSENCE: Final = "components.resource_manager.absence:"
-_AGENTS: Final = "components.resource_manager.agents:"
+_PRESENCE: Final = "components.resource_manager.presence:"
 _CONTAINERS: Final = "components.resource_manager.containers:"
 _ENDING: Final = "components.resource_manager.ending:"
 
@@ -22,7 +21,7 @@ RULES: Final = (
     rule(
         "only-later-boots",
         "an agent's earlier boot is heard",
-        _AGENTS + "outdated",
+        _PRESENCE + "outdated",
         "boot_id >= node.boot_id",
         "True",
         Edit(_CONTAINERS + "_take_in_answer", "report.boot_id < node.boot_id", "False"),
@@ -30,7 +29,7 @@ RULES: Final = (
     rule(
         "reconcile-ends-at-restart",
         "a reconcile goes on when its agent restarts",
-        _AGENTS + "new_boot",
+        _PRESENCE + "new_boot",
         "record.reconcile is not None and record.reconcile.boot_id < boot_id",
         "False",
     ),
@@ -70,7 +69,7 @@ RULES: Final = (
     rule(
         "absence-takes-two",
         "what one snapshot lacks is gone, even if it was cut",
-        _ABSENCE + "missed",
+        _PRESENCE + "missed",
         "event or turn.live.missing[record.key] >= SNAPSHOTS_TO_VANISH",
         "True",
         Edit(_CONTAINERS + "snapshot", "not report.truncated", "True"),
@@ -78,7 +77,7 @@ RULES: Final = (
     rule(
         "held-while-absent",
         "the limits of an absent container are let go at once",
-        _ABSENCE + "check_holds",
+        _PRESENCE + "check_holds",
         "until <= turn.now.monotonic",
         "True",
     ),
@@ -92,14 +91,14 @@ RULES: Final = (
     rule(
         "away-is-not-gone",
         "containers are let go while their node is away",
-        _ABSENCE + "check_holds",
+        _PRESENCE + "check_holds",
         "not turn.agent(record.node).reachable",
         "False",
     ),
     rule(
         "let-go-clears",
         "the retained state of a container that was let go stays",
-        _ABSENCE + "_end_hold",
+        _PRESENCE + "_end_hold",
         "turn.clear(record.key)",
         "pass",
     ),
@@ -136,7 +135,7 @@ RULES: Final = (
     rule(
         "unlimited-recognized",
         "a limit that stands for unlimited counts whole",
-        _AGENTS + "recognize_unlimited",
+        _PRESENCE + "recognize_unlimited",
         "value is not None and (value > total or (value == total and share > 0))",
         "False",
     ),
@@ -176,9 +175,9 @@ RULES: Final = (
     rule(
         "unknown-while-away",
         "what an agent told is taken for true while it is away",
-        _AGENTS + "unobserved",
+        _PRESENCE + "unobserved",
         "unknown.managed and turn.ledger.open_row(unknown.key) is None",
         "False",
-        Edit(_AGENTS + "unobserved", "turn.keep(replace(record, actual_known=False))", "record"),
+        Edit(_PRESENCE + "unobserved", "turn.save(replace(record, actual_known=False))", "record"),
     ),
 )
