@@ -93,7 +93,9 @@ def test_a_container_whose_process_was_killed_for_want_of_memory_gets_more(
     script = "/bin/busybox sleep 3; /bin/busybox tail /dev/zero; /bin/busybox sleep 100"
     grows = box("grows-1", "sh", "-c", script, memory_mib=32)
     told = client.await_message("perf/degraded", lambda body: body["workload_id"] == grows.name)
-    assert told["strain"]["oom_kills"] >= 1
+    # Now and then a sample sees the memory fill up. The event then comes before the kill.
+    seen_filling = told["usage"]["memory"] > 0.8 * told["limits"]["memory_limit"]
+    assert told["strain"]["oom_kills"] >= 1 or seen_filling, told
     began = time.monotonic()
     while grows.memory < 64 * 2**20:
         assert time.monotonic() - began < WITHIN_S
