@@ -133,8 +133,8 @@ def _schemas(meanings: Mapping[str, str]) -> dict[str, Any]:
             schema["required"] = needed
     del schemas[Wire.__name__]
     for name, schema in schemas.items():
-        for field, told in schema.get("properties", {}).items():
-            told.setdefault("description", meanings.get(f"{name}.{field}", meanings.get(field, "")))
+        for field, entry in schema.get("properties", {}).items():
+            entry.setdefault("description", meanings.get(f"{name}.{field}", meanings.get(field, "")))
     return {name: _on_the_wire(schema) for name, schema in sorted(schemas.items())}
 
 
@@ -215,12 +215,12 @@ def _fields(schema: Mapping[str, Any], shown: Iterable[str] | None = None) -> It
 def _type(field: Mapping[str, Any]) -> str:
     """The type of a field in a few words, with its default if that is informative."""
     default = field.get("default")
-    told = f" (`{default}`)" if default and not isinstance(default, dict | list) else ""
+    suffix = f" (`{default}`)" if default and not isinstance(default, dict | list) else ""
     if "$ref" in field:
         name = field["$ref"].rsplit("/", 1)[-1]
         return f"[{name}](#{name.lower()})"
     if "allOf" in field:
-        return _type(field["allOf"][0]) + told
+        return _type(field["allOf"][0]) + suffix
     if "const" in field:
         return f"`{field['const']}`"
     if field["type"] == "array":
@@ -228,7 +228,7 @@ def _type(field: Mapping[str, Any]) -> str:
     if field["type"] == "object":
         inner = field.get("additionalProperties")
         return f"map of {_type(inner)}" if isinstance(inner, dict) else "map"
-    return f"{field['type']}{told}"
+    return f"{field['type']}{suffix}"
 
 
 def _roles(roles: AbstractSet[Role]) -> str:

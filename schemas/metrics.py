@@ -103,8 +103,8 @@ class AppMetrics(Message):
         return message
 
 
-def _loads_by_core(told: Any) -> dict[str, Any]:
+def _loads_by_core(data: Any) -> dict[str, Any]:
     """The load of each core, as cpu_load_0 and so on. Anything but a list of core loads is ignored."""
-    loads = told if isinstance(told, list) else []
+    loads = data if isinstance(data, list) else []
     cores = [load for load in loads if isinstance(load, dict) and isinstance(load.get("core_id"), int)]
     return {f"cpu_load_{load['core_id']}": load["load"] for load in cores[:VALUES_MAX] if "load" in load}

@@ -98,8 +98,8 @@ def proved(action: ScalingAction) -> ScalingAction | None:
     if action.action_id.startswith(OURS):
         return None  # any answer would end the component's own action
     cause = action.cause if action.cause.type in (CauseType.CLI, CauseType.EXTERNAL) else Cause()
-    said = {"cause": cause, "keeps_room": False, "source": action.asked_by or "unknown"}
-    return action.model_copy(update=said)
+    changes = {"cause": cause, "keeps_room": False, "source": action.asked_by or "unknown"}
+    return action.model_copy(update=changes)
 
 
 def signed(action: ScalingAction, identity: str) -> ScalingAction:

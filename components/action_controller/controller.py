@@ -128,7 +128,7 @@ class ActionController(Durable):
         return []
 
     def _retry_early(self, now: Instant) -> None:
-        """Retry at once when a restarted agent has announced itself. ResourceManager has heard that, too."""
+        """Retry at once when a restarted agent has announced itself. ResourceManager knows that, too."""
         for task in self._tasks.values():
             node = self._nodes.get(task.action.node) if task.waits_to_retry else None
             if node and node.boot_id > max(task.boot_id, task.met_boot):

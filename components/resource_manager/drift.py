@@ -215,7 +215,7 @@ def _contest(turn: Turn, record: WorkloadRecord, wrong: list[str], cause: Reconc
         if not again and record.reason is not Reason.CONTESTED:
             return None
         by_event = cause is ReconcileCause.CONTAINER_START
-        known = "told by an event of Podman" if by_event else "found in the cgroup only"
+        known = "reported by an event of Podman" if by_event else "found in the cgroup only"
         contest = replace(contest or Contest(record.start), seen=Limits(), changed_at=now, known=known)
     seen = record.in_force.only(set(record.desired_limits.by_name))
     if seen != contest.seen:
