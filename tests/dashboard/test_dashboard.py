@@ -43,7 +43,11 @@ def test_who_begins_to_watch_gets_the_whole_picture_and_then_only_what_changes()
     (first, picture), (second, change) = screen.events
     assert first == "picture"
     assert set(picture["put"]["workloads"]) == {f"{NODE}/nav", f"{NODE}/cam"}
-    assert picture["put"]["nodes"][NODE]["cpu"] == {"text": "2 of 8", "share": 0.625, "reserved": 0.125}
+    assert picture["put"]["nodes"][NODE]["rooms"]["cpu_limit"] == {
+        "text": "2 of 8",
+        "share": 0.625,
+        "reserved": 0.125,
+    }
     assert second == "change"
     assert set(change["put"]["workloads"]) == {f"{NODE}/cam"}
 

@@ -13,6 +13,7 @@ from rich.text import Text
 
 from components.tools.overview.events import LEVEL_OF_OUTCOME, LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
 from components.tools.overview.words import lasting
+from schemas.limits import ROOMS
 
 PIPE_WIDTH: Final = 200
 """Columns when the output is no terminal: tables are not squeezed for a script."""
@@ -21,6 +22,8 @@ BESIDE_MIN: Final = 3
 """Columns that stand beside each other on the narrowest terminal."""
 NAMES: Final = ("NODE", "WORKLOAD", "INSTANCE")
 """Heads of columns with names, which may be long and are never cut."""
+ROOM_HEADS: Final = tuple(kind.noun.upper() for kind in ROOMS.values())
+"""Heads of the columns of the kinds that take room: "CPU", "MEMORY"."""
 
 STYLE_OF_LEVEL: Final = {
     Level.GOOD: "green",

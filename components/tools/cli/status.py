@@ -16,13 +16,14 @@ from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK
 from components.tools.cli.journals import add_journals
 from components.tools.cli.options import Configured, Json, Needs, Scope
 from components.tools.cli.policies import show_policies
-from components.tools.cli.screen import STYLE_OF_LEVEL, ago, console, printable, show_table, styled
+from components.tools.cli.screen import ROOM_HEADS, STYLE_OF_LEVEL, ago, console, printable, show_table, styled
 from components.tools.overview.attention import Need, attention, grouped
 from components.tools.overview.conditions import presence_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.rows import node_rows, workload_row
 from components.tools.overview.words import in_order, joined
+from schemas.limits import ROOMS
 from schemas.metrics import ContainerMetrics
 from schemas.operations import DeadLetter
 from schemas.scaling import ScalingStatus, VehicleMode
@@ -109,21 +110,22 @@ def _nodes(seen: Overview, screen: Console, wanted: Wanted) -> None:
     rows: list[Sequence[str | Text]] = []
     for row in node_rows(seen):
         if wanted.has(row.node):
-            free = (part.text if part else "–" for part in (row.cpu, row.memory))
+            free = (row.rooms[name].text if row.rooms else "–" for name in ROOMS)
             rows.append((row.node, Text(row.agent, STYLE_OF_LEVEL[row.level]), *free, row.runtime))
-    show_table(screen, "nodes", ("NODE", "AGENT", "CPU FREE", "MEMORY FREE", "RUNTIME"), rows)
+    show_table(screen, "nodes", ("NODE", "AGENT", *(f"{head} FREE" for head in ROOM_HEADS), "RUNTIME"), rows)
     for node, capacity in seen.nodes.items():
         for held in capacity.reservations if wanted.has(node) else ():
             screen.print(f"  {node} keeps room for {printable(for_people(held))}")
 
 
 def _workloads(seen: Overview, screen: Console, keys: Sequence[Key]) -> None:
-    now, rows = now_ms(), []
+    now = now_ms()
+    rows: list[Sequence[str | Text]] = []
     for key in keys:
         row = workload_row(seen, key, now)
         state = Text(row.state, STYLE_OF_LEVEL[row.level])
-        rows.append((*key, state, ago(row.since, now), row.cpu.text, row.memory.text, row.note))
-    show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", "SINCE", "CPU", "MEMORY", "NOTE"), rows)
+        rows.append((*key, state, ago(row.since, now), *(part.text for part in row.rooms.values()), row.note))
+    show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", "SINCE", *ROOM_HEADS, "NOTE"), rows)
 
 
 def _actions(seen: Overview, screen: Console, wanted: Wanted) -> None:

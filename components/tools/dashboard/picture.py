@@ -14,7 +14,7 @@ from components.tools.overview.rows import node_rows, workload_row
 from components.tools.overview.timeline import Timeline, Timelines
 from components.tools.overview.words import dotted
 from schemas.enums import SyncState
-from schemas.limits import KINDS
+from schemas.limits import KINDS, ROOMS
 from schemas.wording import for_people, root_reason
 
 WORKLOADS_SHOWN_MAX: Final = 2_000
@@ -23,6 +23,15 @@ WORKLOADS_SHOWN_MAX: Final = 2_000
 EVENTS_SHOWN: Final = 40
 ATTENTION_SHOWN: Final = 50
 MEMBERS_SHOWN: Final = 100
+
+_FORM_FIELDS: Final = [
+    {"option": kind.option, "title": kind.title, "write": kind.write} for kind in KINDS.values()
+]
+_ROOMS: Final = [
+    {"name": name, "use": f"{kind.part}_use", "noun": kind.noun, "units": kind.chart_units}
+    for name, kind in ROOMS.items()
+]
+"""The page makes a bar, a column and a chart for each."""
 
 Row = Any
 """A JSON map, or an object whose fields are one."""
@@ -50,9 +59,8 @@ def sections_of(seen: Overview, timelines: Timelines, form_use: FormUse, now_ms:
         "about": {
             "page": {
                 "form": form_use,
-                "limits": [
-                    {"option": one.option, "title": one.title, "write": one.write} for one in KINDS.values()
-                ],
+                "limits": _FORM_FIELDS,
+                "rooms": _ROOMS,
                 "workloads": len(seen.workloads),
                 "needs": len(needs),
                 "lost": seen.lost_ms,

@@ -9,7 +9,7 @@ from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
 from components.tools.overview.words import describe_loans, describe_strain, dotted, natural, number
 from schemas.kinds import Kind
-from schemas.limits import CPU, MEMORY, Amount, Limits
+from schemas.limits import ROOMS, Amount, Limits
 from schemas.metrics import Strain
 from schemas.resources import NodeCapacity
 from schemas.topics import Role
@@ -36,9 +36,8 @@ class NodeRow:
     level: Level
     runtime: str
     simulated: bool
-    cpu: Part | None
-    """What is allocated; its text says what is free: "2.2 of 8". None: not known."""
-    memory: Part | None
+    rooms: dict[str, Part]
+    """For each kind in `ROOMS`: what is allocated. Its text says what is free: "2.2 of 8". Empty: not known."""
 
 
 @dataclass(frozen=True)
@@ -51,9 +50,8 @@ class WorkloadRow:
     level: Level
     since: int
     """Since when it is degraded, or else in its state; UTC epoch ms."""
-    cpu: Part
-    """What is used of the limit in force: "0.91 of 2"."""
-    memory: Part
+    rooms: dict[str, Part]
+    """For each kind in `ROOMS`: what is used of the limit in force, "0.91 of 2"."""
     latency: str
     """As its application measures it: "12 ms"; empty: it does not."""
     trouble: str
@@ -73,8 +71,8 @@ def node_rows(seen: Overview) -> Iterator[NodeRow]:
         if info is not None and not simulated:
             rootless = ", rootless" if info.rootless else ""
             runtime = f"Podman {info.podman_version}, cgroup v{info.cgroup_version}{rootless}"
-        cpu, memory = (_allocated(kind, capacity) if capacity else None for kind in (CPU, MEMORY))
-        yield NodeRow(node, agent.word, agent.level, runtime if info else "", simulated, cpu, memory)
+        rooms = {name: _allocated(kind, capacity) for name, kind in ROOMS.items()} if capacity else {}
+        yield NodeRow(node, agent.word, agent.level, runtime if info else "", simulated, rooms)
 
 
 def _allocated(kind: Kind, node: NodeCapacity) -> Part:
@@ -96,8 +94,7 @@ def workload_row(seen: Overview, key: Key, now_ms: int) -> WorkloadRow:
         condition.word,
         condition.level,
         seen.degraded[key].since if condition.word == DEGRADED else state.since,
-        _used(CPU, use.usage if use else None, limits.cpu_limit),
-        _used(MEMORY, use.usage if use else None, limits.memory_limit),
+        {name: _used(kind, use.usage if use else None, limits.number(name)) for name, kind in ROOMS.items()},
         f"{number(app.latency_ms)} ms" if app is not None and app.latency_ms is not None else "",
         condition.trouble,
         dotted(done, loans, strain, "paused" if seen.pause_of(key) else ""),

@@ -20,7 +20,7 @@ SHARED: Final = ("/usr", "/lib", "/lib64")
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """What the kernel says at the end of a request: the limits, and the CPU periods counted so far."""
 
     limits: Limits
@@ -39,13 +39,13 @@ class Application:
     """The lines of [node_agent] that lead the agent to it."""
     cpu_percent: int
     """CPU counts as short from this use on."""
-    ask: Callable[[Limits], Answer]
+    request: Callable[[Limits], Response]
     """One request. It gets the limits that piriscale reports. Raises OSError when there is no answer."""
 
 
-def _ask_simulated(reported: Limits) -> Answer:
+def _request_simulated(reported: Limits) -> Response:
     time.sleep(125 / (reported.cpu_limit or 1000))
-    return Answer(reported)
+    return Response(reported)
 
 
 SIMULATED: Final = Application(
@@ -53,7 +53,7 @@ SIMULATED: Final = Application(
     runtime="simulated: no container, no kernel",
     agent='runtime = "simulated"\nsimulated_containers = 1',
     cpu_percent=40,  # it uses half of its first limit, however much it gets
-    ask=_ask_simulated,
+    request=_request_simulated,
 )
 
 
@@ -72,14 +72,14 @@ def contained(folder: Path) -> Iterator[Application]:
             podman.run(name, *command, cpus=0.2, memory_mib=64, options=("--network=host", *mounts))
             runtime = f"podman {podman.command('version', '--format', '{{.Client.Version}}')}"
             try:
-                yield Application(name, runtime, f'podman_url = "{podman.url}"', 80, lambda _: _ask(port))
+                yield Application(name, runtime, f'podman_url = "{podman.url}"', 80, lambda _: _request(port))
             except CliError as error:
                 raise CliError(f"{error}\n{podman.command('logs', name)}".rstrip()) from error
     except PrivatePodmanError as error:
         raise CliError(str(error)) from error
 
 
-def _ask(port: int) -> Answer:
+def _request(port: int) -> Response:
     with socket.create_connection(("127.0.0.1", port), timeout=10) as connection:
         words = connection.recv(4096).decode().split()
     if not words:
@@ -87,7 +87,7 @@ def _ask(port: int) -> Answer:
     quota, period, memory = map(int, words[:3])
     stat = dict(zip(words[3::2], map(int, words[4::2]), strict=True))
     limits = Limits(cpu_limit=quota * 1000 // period, memory_limit=memory // 2**20)
-    return Answer(limits, stat["nr_periods"], stat["nr_throttled"])
+    return Response(limits, stat["nr_periods"], stat["nr_throttled"])
 
 
 @contextlib.contextmanager

@@ -1,7 +1,7 @@
 """`demo`: a service with too little CPU is slow. Its limit is raised while it runs, and it becomes fast.
 
-The demo does only what a user can do. It starts a container and `piriscale up`, publishes the latency over MQTT,
-and prints the messages that follow. The proof comes from the cgroup files, which the service reads itself.
+The demo starts a container and `piriscale up`. Then it is an ordinary MQTT client: it publishes the latency, and
+prints the messages that follow. The proof comes from the cgroup files, which the service reads itself.
 """
 
 import contextlib
@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from statistics import median
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final, NamedTuple, TypeVar
 
 import typer
 from rich.console import Console
@@ -24,8 +24,8 @@ from components.common.broker_settings import BrokerSettings
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.demo.applications import (
     SIMULATED,
-    Answer,
     Application,
+    Response,
     child,
     contained,
     free_port,
@@ -34,20 +34,17 @@ from components.tools.cli.demo.applications import (
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError
 from components.tools.cli.options import Json
 from components.tools.cli.screen import STYLE_OF_LEVEL, console, printable, show_table
-from components.tools.overview.steps import CHAIN, ChainMessage, Step, step_of
+from components.tools.overview.steps import CHAIN, ChainMessage, Step
+from components.tools.overview.timeline import Timelines
 from components.tools.overview.words import lasting
-from schemas.codec import Decoded
 from schemas.enums import ActionOutcome, SyncState
-from schemas.limits import KINDS, Limits, mismatches
-from schemas.message import Message
+from schemas.limits import CPU, ROOMS, Limits, mismatches
 from schemas.metrics import AppMetrics, ContainerMetrics
-from schemas.performance import PerfDegraded
 from schemas.resources import ResourceState
-from schemas.scaling import ScalingStatus
 
 NODE: Final = "demo-ecu"
 THRESHOLD_MS: Final = 180.0
-"""An answer costs 50 ms of CPU: it takes some 250 ms with 200m CPU, and some 120 ms with 400m."""
+"""An answer costs 50 ms of CPU: it takes about 250 ms with 200m CPU, and about 120 ms with 400m."""
 READY_WITHIN_S: Final = 30.0
 FAST_WITHIN_S: Final = 90.0
 PERIOD_S: Final = 0.2
@@ -60,7 +57,6 @@ BARS: Final = "▁▂▃▄▅▆▇█"
 BARS_MAX: Final = 64
 
 T = TypeVar("T")
-M = TypeVar("M", bound=Message)
 
 CONFIGURATION: Final = """\
 [broker]
@@ -124,21 +120,21 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
     program, log = "from components.tools.cli.main import main; main()", folder / "piriscale.log"
     command = [sys.executable, "-c", program, "up", "--temporary", "-c", str(file)]
     system = cleanup.enter_context(child(command, log))
-    broker, topics = BrokerSettings(port=port), subscriptions_to(*CHAIN, ContainerMetrics, AppMetrics)
+    broker, topics = BrokerSettings(port=port), subscriptions_to(*CHAIN, ContainerMetrics)
     try:
-        session = _awaited("the broker", system, lambda: cleanup.enter_context(Session(broker, topics)))
+        session = _wait_for("the broker", system, lambda: cleanup.enter_context(Session(broker, topics)))
         story = Story(screen, application, session)
-        reported = _awaited("piriscale", system, story.reported)
-        first = _awaited("the application", system, lambda: application.ask(reported))
+        _wait_for("piriscale", system, story.check_ready)
+        _wait_for("the application", system, story.sample)
         screen.print(f"• an ECU measures the latency and publishes it; threshold {THRESHOLD_MS:.0f} ms")
-        result = story.tell(first)
+        result = story.run()
     except CliError as error:
         raise CliError(f"{error}\n{last_lines(log)}") from error
-    _show_result(screen, result, story.latencies()[-BARS_MAX:])
+    _show_result(screen, result, [one.latency_ms for one in story.samples[-BARS_MAX:]])
     return result
 
 
-def _awaited(what: str, system: "subprocess.Popen[bytes]", attempt: Callable[[], T]) -> T:
+def _wait_for(what: str, system: "subprocess.Popen[bytes]", attempt: Callable[[], T]) -> T:
     """Try until it works. Raises CliError when the time is up, or `piriscale up` has ended."""
     give_up = time.monotonic() + READY_WITHIN_S
     while True:
@@ -150,117 +146,114 @@ def _awaited(what: str, system: "subprocess.Popen[bytes]", attempt: Callable[[],
             time.sleep(PAUSE_S)
 
 
+class Sample(NamedTuple):
+    """One request to the application."""
+
+    at_ms: int
+    latency_ms: float
+    response: Response
+
+
 class Story:
     """Sends requests to the application, publishes its latency, and prints each step of the chain."""
 
     def __init__(self, screen: Console, application: Application, session: Session) -> None:
         self._screen, self._application, self._session = screen, application, session
         self._began_ms = now_ms()
-        self._messages: list[Decoded] = []
-        self._events: set[str] = set()
-        self._shown: set[tuple[str, str, str]] = set()
-        """The steps since the last new `perf/degraded`, so that a repeated message is printed once."""
-        self._answers: list[tuple[int, Answer]] = []
-        """When each answer came, and what it said."""
+        self._timelines = Timelines()
+        self._shown: set[Step] = set()
+        self._state = ResourceState(node=NODE, workload_id=application.workload, sync_state=SyncState.UNKNOWN)
+        self._measured = False
+        self.samples: list[Sample] = []
 
-    def reported(self) -> Limits:
-        """The limits that piriscale reports. Raises CliError until it knows the application and measures it."""
+    def check_ready(self) -> None:
+        """Raises CliError until piriscale knows the application's limits and measures its use."""
         self._listen(PAUSE_S)
-        if not self._heard(ContainerMetrics) or not self._heard(ResourceState) or not self._state.actual:
+        if not self._measured or self._state.actual is None:
             raise CliError("the application is not known yet")
-        return self._state.actual
 
-    def tell(self, first: Answer) -> dict[str, Any]:
+    def sample(self) -> None:
+        """Send one request, and publish its latency as an ECU would. Raises OSError."""
+        began = time.perf_counter()
+        response = self._application.request(self._state.actual or Limits())
+        latency_ms = round((time.perf_counter() - began) * 1000, 2)
+        self.samples.append(Sample(now_ms(), latency_ms, response))
+        self._session.publish(AppMetrics(node=NODE, workload_id=self._application.workload, latency_ms=latency_ms))
+
+    def run(self) -> dict[str, Any]:
         """Go on until the application was slow and is fast again. Returns the result, as `--json` prints it."""
-        began_ms, give_up = now_ms(), time.monotonic() + FAST_WITHIN_S
-        self._answers.append((began_ms, first))
-        while not self._heard(PerfDegraded) and time.monotonic() < give_up:
-            self._ask()
-        before = self._side(first.limits, began_ms)
-        while not self._steady and time.monotonic() < give_up:
-            self._ask()
-        after = self._side(self._answers[-1][1].limits, now_ms() - STEADY_MS)
-        done = next((one for one in self._heard(ScalingStatus) if one.outcome is ActionOutcome.COMPLETED), None)
-        events = (one for one in self._heard(PerfDegraded) if done and one.event_id == done.cause.event_id)
+        give_up = time.monotonic() + FAST_WITHIN_S
+        self._sample_until(lambda: any(self._timelines), give_up)
+        before = _summary(self.samples, self.samples[0].response.limits)
+        self._sample_until(self._is_steady, give_up)
+        after = _summary(self._recent(), self.samples[-1].response.limits)
+        completed = [line for line in self._timelines if line.outcome == ActionOutcome.COMPLETED]
+        first = completed[-1] if completed else None
         return {
             "runtime": self._application.runtime,
             "simulated": self._application is SIMULATED,
             "before": before,
             "after": after,
             "sync_state": self._state.sync_state,
-            "event_to_verified_ms": done and next((_at_ms(done) - _at_ms(one) for one in events), None),
-            "action_id": done and done.action_id,
+            "event_to_verified_ms": first and first.took_ms,
+            "action_id": first and first.action_id,
             "threshold_ms": THRESHOLD_MS,
             "problems": list(self._problems(before, after)),
         }
 
-    def latencies(self, since_ms: int = 0) -> list[float]:
-        """How long each answer took, ms."""
-        return [one.latency_ms or 0.0 for one in self._heard(AppMetrics, since_ms)]
-
-    def _heard(self, kind: type[M], since_ms: int = 0) -> list[M]:
-        return [one for one in self._messages if isinstance(one, kind) and _at_ms(one) >= since_ms]
-
-    @property
-    def _state(self) -> ResourceState:
-        return self._heard(ResourceState)[-1]
-
-    def _ask(self) -> None:
-        """Send one request, and publish its latency as an ECU would."""
-        began = time.perf_counter()
-        with contextlib.suppress(OSError):
-            answer = self._application.ask(self._state.actual or Limits())
-            self._answers.append((now_ms(), answer))
-            latency_ms = round((time.perf_counter() - began) * 1000, 2)
-            name = self._application.workload
-            self._session.publish(AppMetrics(node=NODE, workload_id=name, latency_ms=latency_ms))
-        self._listen(max(PAUSE_S, began + PERIOD_S - time.perf_counter()))
+    def _sample_until(self, done: Callable[[], bool], give_up: float) -> None:
+        while not done() and (began := time.monotonic()) < give_up:
+            with contextlib.suppress(OSError):
+                self.sample()
+            self._listen(max(PAUSE_S, began + PERIOD_S - time.monotonic()))
 
     def _listen(self, seconds: float) -> None:
-        for heard in self._session.until(time.monotonic() + seconds):
-            self._messages.append(message := heard.decoded)
-            if isinstance(message, PerfDegraded) and message.event_id not in self._events:
-                self._events.add(message.event_id)
-                self._shown.clear()
-            if isinstance(message, ChainMessage) and self._heard(PerfDegraded):
-                self._show(step_of(message), _at_ms(message))
+        for delivery in self._session.until(time.monotonic() + seconds):
+            message = delivery.decoded
+            self._measured |= isinstance(message, ContainerMetrics)
+            if isinstance(message, ResourceState):
+                self._state = message
+            if isinstance(message, ChainMessage):
+                line = self._timelines.hear(message, message.ts or 0)  # all components have this machine's clock
+                if line and line.steps[-1] not in self._shown:
+                    self._show(line.steps[-1])
 
-    def _show(self, step: Step, at_ms: int) -> None:
-        if (step.topic, step.title, step.text) not in self._shown:
-            self._shown.add((step.topic, step.title, step.text))
-            text = Text(f"{(at_ms - self._began_ms) / 1000:7.3f} s  ", "dim")
-            text.append(f"{step.topic:<34} {step.title}", STYLE_OF_LEVEL[step.level])
-            self._screen.print(text.append(f": {printable(step.text)}" if step.text else "", "default"))
+    def _show(self, step: Step) -> None:
+        self._shown.add(step)
+        text = Text(f"{(step.at_ms - self._began_ms) / 1000:7.3f} s  ", "dim")
+        text.append(f"{step.topic:<34} {step.title}", STYLE_OF_LEVEL[step.level])
+        self._screen.print(text.append(f": {printable(step.text)}" if step.text else "", "default"))
 
-    @property
-    def _steady(self) -> bool:
+    def _recent(self) -> list[Sample]:
+        return [one for one in self.samples if one.at_ms >= now_ms() - STEADY_MS]
+
+    def _is_steady(self) -> bool:
         """Whether the limits are synchronized, and the application has been fast for a while since."""
-        since_ms = now_ms() - STEADY_MS
-        recent = self.latencies(since_ms)
-        agreed = self._state.sync_state is SyncState.SYNCHRONIZED and self._state.since < since_ms
-        return agreed and len(recent) >= 5 and median(recent) < THRESHOLD_MS
+        state, recent = self._state, self._recent()
+        settled = state.sync_state is SyncState.SYNCHRONIZED and state.since < now_ms() - STEADY_MS
+        return settled and len(recent) >= 5 and median(one.latency_ms for one in recent) < THRESHOLD_MS
 
-    def _side(self, limits: Limits, since_ms: int) -> dict[str, float | None]:
-        """One side of the comparison: from that moment until now."""
-        last = self._answers[-1][1]
-        first = next((answer for at_ms, answer in self._answers if at_ms >= since_ms), last)
-        throttled = (last.throttled - first.throttled) / (last.periods - first.periods or 1)
-        return {
-            "cpu_limit": limits.cpu_limit,
-            "memory_limit": limits.memory_limit,
-            "latency_ms_p50": round(median(self.latencies(since_ms) or [0.0]), 1),
-            "throttled_percent": round(100 * throttled, 1),
-        }
-
-    def _problems(self, before: dict[str, float | None], after: dict[str, float | None]) -> Iterator[str]:
+    def _problems(self, before: dict[str, Any], after: dict[str, Any]) -> Iterator[str]:
         """What is missing for a success."""
-        state, enforced = self._state, self._answers[-1][1].limits
+        state, enforced = self._state, self.samples[-1].response.limits
         if (after["cpu_limit"] or 0) <= (before["cpu_limit"] or 0):
-            yield f"the CPU limit did not rise: {before['cpu_limit']}m before, {after['cpu_limit']}m after"
+            old, new = CPU.show(before["cpu_limit"]), CPU.show(after["cpu_limit"])
+            yield f"the CPU limit did not rise: {old} before, {new} after"
         if state.sync_state is not SyncState.SYNCHRONIZED or mismatches(state.desired or Limits(), enforced):
             yield f"{enforced} is in force, and {state.desired or 'nothing'} is desired: {state.sync_state}"
-        if not 0 < (after["latency_ms_p50"] or 0) < THRESHOLD_MS:
+        if not 0 < after["latency_ms_p50"] < THRESHOLD_MS:
             yield f"an answer takes {after['latency_ms_p50']} ms, which is not under {THRESHOLD_MS:.0f} ms"
+
+
+def _summary(samples: Sequence[Sample], limits: Limits) -> dict[str, Any]:
+    """One row of the comparison."""
+    first, last = (samples[0].response, samples[-1].response) if samples else (Response(limits), Response(limits))
+    throttled = (last.throttled - first.throttled) / (last.periods - first.periods or 1)
+    return {
+        **{name: limits.number(name) for name in ROOMS},
+        "latency_ms_p50": round(median([one.latency_ms for one in samples] or [0.0]), 1),
+        "throttled_percent": round(100 * throttled, 1),
+    }
 
 
 def _show_result(screen: Console, result: dict[str, Any], latencies: Sequence[float]) -> None:
@@ -268,10 +261,10 @@ def _show_result(screen: Console, result: dict[str, Any], latencies: Sequence[fl
     rows = []
     for name in ("before", "after"):
         side = result[name]
-        limits = [KINDS[kind].words(side[kind]) for kind in ("cpu_limit", "memory_limit")]
-        told = "" if result["simulated"] else f"{side['throttled_percent']:.0f} %"
-        rows.append((name, *limits, f"{side['latency_ms_p50']:.0f} ms", told))
-    heads = ("", "CPU LIMIT", "MEMORY LIMIT", "LATENCY (MEDIAN)", "THROTTLED")
+        limits = [kind.words(side[limit]) for limit, kind in ROOMS.items()]
+        throttled = "" if result["simulated"] else f"{side['throttled_percent']:.0f} %"
+        rows.append((name, *limits, f"{side['latency_ms_p50']:.0f} ms", throttled))
+    heads = ("", *(kind.title.upper() for kind in ROOMS.values()), "LATENCY (MEDIAN)", "THROTTLED")
     show_table(screen, result["runtime"], heads, rows)
     top = max([*latencies, THRESHOLD_MS])
     line = Text("latency ", "bold")
@@ -284,8 +277,3 @@ def _show_result(screen: Console, result: dict[str, Any], latencies: Sequence[fl
         screen.print(f"✗ {problem}", style="bold red")
     if not result["problems"]:
         screen.print('What next: README, "Use it with a container of yours". It takes three minutes.')
-
-
-def _at_ms(message: Message) -> int:
-    """When it was published. All components have this machine's clock."""
-    return message.ts or 0

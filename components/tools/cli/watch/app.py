@@ -28,7 +28,7 @@ from components.tools.overview.newest import Key
 from components.tools.overview.rows import node_rows, workload_row
 from components.tools.overview.words import dotted, lasting, natural, number
 from schemas.enums import CauseType
-from schemas.limits import KINDS
+from schemas.limits import KINDS, ROOMS
 from schemas.scaling import ScalingControl
 
 TAKE_S: Final = 0.1
@@ -236,7 +236,7 @@ class Detail(View):
             f"{SIGN_OF_LEVEL[row.level]} {row.state} for {ago(row.since, now_ms())}\n", STYLE_OF_LEVEL[row.level]
         )
         facts.append(printable(row.trouble or row.note or "nothing needs attention") + "\n\n", "bold")
-        facts.append(f"CPU      {row.cpu.text}\nmemory   {row.memory.text}\n")
+        facts.append("".join(f"{ROOMS[name].noun:<8} {part.text}\n" for name, part in row.rooms.items()))
         facts.append(f"in force {row.in_force}\ndesired  {row.desired}\n")
         self.query_one("#facts", Static).update(facts)
         values = [value for value in series.measured.since()["latency_ms"] if value is not None]

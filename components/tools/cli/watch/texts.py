@@ -6,11 +6,12 @@ from typing import Final
 
 from rich.text import Text
 
-from components.tools.cli.screen import STYLE_OF_LEVEL, printable
+from components.tools.cli.screen import ROOM_HEADS, STYLE_OF_LEVEL, printable
 from components.tools.overview.attention import Need, grouped
 from components.tools.overview.events import Event, Level
 from components.tools.overview.rows import NodeRow, WorkloadRow
 from components.tools.overview.words import dotted
+from schemas.limits import ROOMS
 
 SIGN_OF_LEVEL: Final = {Level.BAD: "✗", Level.WARN: "▲", Level.BUSY: "◐", Level.GOOD: "●", Level.QUIET: "○"}
 """So that nobody needs to see colours; the gravest first."""
@@ -19,7 +20,9 @@ WIDE: Final = 120
 """On a terminal of this width or more, use and latency have columns of their own."""
 PROBLEMS_MAX: Final = 4
 NODES_MAX: Final = 24
-FREE: Final = "CPU free  "
+MAIN_ROOM: Final = next(iter(ROOMS))
+"""The kind that is shown where there is space for only one: CPU."""
+FREE: Final = f"{ROOMS[MAIN_ROOM].noun} free  "
 NAME_WIDE, NAME_NARROW = 32, 18
 
 
@@ -27,7 +30,8 @@ def columns(width: int) -> list[tuple[str, int]]:
     """Heads and widths of the list of workloads on a screen of this width; the last has what is left."""
     if width < WIDE:
         return [("  WORKLOAD", NAME_NARROW), ("NODE", 9), ("WHAT", width - NAME_NARROW - 11)]
-    fixed = [("  WORKLOAD", NAME_WIDE), ("NODE", 12), ("CPU", 13), ("MEMORY", 16), ("LATENCY", 9)]
+    rooms = [(head, len(head) + 10) for head in ROOM_HEADS]
+    fixed = [("  WORKLOAD", NAME_WIDE), ("NODE", 12), *rooms, ("LATENCY", 9)]
     return [*fixed, ("WHAT", width - sum(column for _, column in fixed) - 2)]
 
 
@@ -35,8 +39,8 @@ def cells(row: WorkloadRow, width: int) -> list[Text]:
     """A workload in these columns: what is wrong, else what was done or is measured."""
     style, widths = STYLE_OF_LEVEL[row.level], [size for _, size in columns(width)]
     name = Text(f"{SIGN_OF_LEVEL[row.level]} ", style).append(middle(row.workload, widths[0] - 3), "bold")
-    measures = (row.cpu.text, row.memory.text, row.latency) if width >= WIDE else ()
-    use = "" if measures else dotted(row.latency, f"CPU {row.cpu.text}")
+    measures = (*(part.text for part in row.rooms.values()), row.latency) if width >= WIDE else ()
+    use = "" if measures else dotted(row.latency, f"{ROOMS[MAIN_ROOM].noun} {row.rooms[MAIN_ROOM].text}")
     parts = (row.trouble or (row.state if row.in_force == "–" else dotted(use, row.note))).split(" · ")
     while len(parts) > 2 and len(dotted(*parts)) > widths[-1]:
         del parts[1]  # what is wrong comes first, and why last; Enter shows all
@@ -72,7 +76,7 @@ def node_list(rows: Iterable[NodeRow], width: int) -> Text:
     found = sorted(rows, key=lambda row: row.level is Level.GOOD)
     lines = [Text(FREE, "dim")]
     for row in found[:NODES_MAX]:
-        free = row.cpu.text.partition(" ")[0] if row.cpu and row.level is Level.GOOD else row.agent
+        free = row.rooms[MAIN_ROOM].text.partition(" ")[0] if row.rooms and row.level is Level.GOOD else row.agent
         part = Text(f"{SIGN_OF_LEVEL[row.level]} ", STYLE_OF_LEVEL[row.level])
         part.append(middle(row.node, 16), "dim").append(f" {free}  ", "bold")
         if lines[-1].cell_len + part.cell_len > width:

@@ -1,6 +1,7 @@
 // Latency, and below it the limit and its use, over the last minutes of one workload; uPlot draws them.
 
 import { byId, h, set } from './dom.js';
+import { rooms } from './live.js';
 import { clock } from './words.js';
 
 const POINTS_MAX = 600;
@@ -18,7 +19,7 @@ let timer = 0;
 let moment = null; // the point whose values are told; null: the latest
 
 export function startChart() {
-  for (const radio of document.querySelectorAll('input[name="resource"]')) radio.addEventListener('change', redraw);
+  byId('chart-rooms').addEventListener('change', redraw);
   matchMedia('(prefers-color-scheme: dark)').addEventListener('change', redraw);
   new ResizeObserver(() => plots.forEach((plot, at) => plot.setSize({ width: widthOf(), height: HEIGHTS[at] })))
     .observe(byId('chart'));
@@ -29,10 +30,15 @@ export function startChart() {
 /** Follow another workload. */
 export function follow(node, workload) {
   if (wanted?.node === node && wanted.workload === workload) return;
+  if (!wanted) byId('chart-rooms').append(...rooms().map(radio));
   wanted = { node, workload };
   data = null;
   redraw();
   ask();
+}
+
+function radio(room, number) {
+  return h('label', {}, h('input', { type: 'radio', name: 'resource', value: room.name, checked: number === 0 }), h('span', {}, room.title));
 }
 
 async function ask() {
@@ -62,7 +68,7 @@ function take(news) {
   draw();
 }
 
-const resource = () => document.querySelector('input[name="resource"]:checked').value;
+const resource = () => rooms().find((room) => room.name === byId('chart-rooms').querySelector(':checked')?.value);
 const widthOf = () => Math.max(200, byId('chart').clientWidth);
 const measureOf = () => MEASURES.find(([name]) => data?.measured[name]?.some((value) => value !== null)) ?? MEASURES[0];
 
@@ -88,7 +94,7 @@ function draw() {
     return tell();
   }
   const silent = !table[1].some(Number.isFinite);
-  const wantedPlot = `${silent} ${measure[0]} ${kind} ${wanted.node}/${wanted.workload}`;
+  const wantedPlot = `${silent} ${measure[0]} ${kind.name} ${wanted.node}/${wanted.workload}`;
   const parts = [[table[0], table[1], table[2]], [table[0], table[3], table[4]]];
   if (plotted !== wantedPlot) {
     clear();
@@ -101,14 +107,15 @@ function draw() {
   return tell();
 }
 
-/** One time axis for samples that came at different times. CPUs and GiB, as everywhere. */
+/** One time axis for samples that came at different times. Use and limit are in the kind's largest unit. */
 function columns(name, kind) {
   const seconds = (times) => times.map((ms) => ms / 1000);
   const { measured, used } = data;
-  const scaled = (values) => values.map((value) => (value === null ? null : value / (kind === 'cpu' ? 1000 : 1024)));
+  const [[, size]] = kind.units;
+  const scaled = (values) => values.map((value) => (value === null ? null : value / size));
   const [x, value, use, limit] = window.uPlot.join([
     measured.at.length ? [seconds(measured.at), measured[name]] : [[], []],
-    [seconds(used.at), scaled(used[`${kind}_use`]), scaled(used[`${kind}_limit`])],
+    [seconds(used.at), scaled(used[kind.use]), scaled(used[kind.name])],
   ]);
   const threshold = data.thresholds[name] ?? null;
   return [x, value, x.map(() => threshold), use, limit];
@@ -128,7 +135,7 @@ function options(at, [, label, unit], kind) {
     scales: { x: { time: true }, y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.3 : 1] } },
     axes: [
       { ...axis, space: 80, size: at ? 26 : 4, values: at ? '{HH}:{mm}:{ss}' : (_plot, times) => times.map(() => '') },
-      { ...axis, size: 60, values: (_plot, values) => values.map((one) => `${one}${at ? (kind === 'cpu' ? ' CPU' : ' GiB') : unit}`) },
+      { ...axis, size: 60, values: (_plot, values) => values.map((one) => `${one}${at ? ` ${kind.units[0][0]}` : unit}`) },
     ],
     series: at
       ? [{}, line('use', 'chart-use'), line('limit', 'chart-limit', { ...stepped, spanGaps: false })]
@@ -189,8 +196,10 @@ function tell() {
   const amount = (one) => {
     if (one === undefined) return '–';
     if (one === null) return 'none'; // only a limit can be that
-    if (resource() === 'memory' && one < 1) return `${Math.round(one * 1024)} MiB`;
-    return `${Number(one.toFixed(2))} ${resource() === 'cpu' ? 'CPU' : 'GiB'}`;
+    const { units } = resource();
+    const exact = one * units[0][1];
+    const [name, size] = units.find(([, least]) => exact >= least) ?? units.at(-1);
+    return `${Number((exact / size).toFixed(2))} ${name}`;
   };
   const measured = (one) => (one === undefined ? '–' : `${Number(one.toPrecision(4))}${unit}`);
   const items = [

@@ -17,6 +17,8 @@ let listener = () => {};
 
 export const rows = (section) => Object.values(sections[section]);
 export const about = () => sections.about.page ?? { form: 'nothing' };
+/** The kinds of limit that take room, such as CPU. Each gets a bar, a column and a chart. */
+export const rooms = () => (about().rooms ?? []).map((room) => ({ ...room, title: room.noun[0].toUpperCase() + room.noun.slice(1) }));
 
 /** Connect, and call `changed(names of sections)` after each change. */
 export function connect(changed) {

@@ -1,7 +1,7 @@
 // Nodes as strips: their agents, and how much is allocated, reserved and free.
 
 import { byId, h, keyed, say, set } from './dom.js';
-import { rows } from './live.js';
+import { rooms, rows } from './live.js';
 import { middle, natural } from './words.js';
 
 export function drawNodes() {
@@ -9,26 +9,26 @@ export function drawNodes() {
 }
 
 function make(row) {
-  const parts = { agent: h('span', { class: 'agent' }), cpu: bar('cpu'), memory: bar('memory') };
+  const parts = { agent: h('span', { class: 'agent' }), bars: rooms().map(bar) };
   const name = h('strong', { title: row.node }, middle(row.node, 16));
-  return { ...parts, element: h('li', { class: 'card' }, h('span', { class: 'name' }, name, parts.agent), parts.cpu.element, parts.memory.element) };
+  return { ...parts, element: h('li', { class: 'card' }, h('span', { class: 'name' }, name, parts.agent), ...parts.bars.map((one) => one.element)) };
 }
 
-function bar(resource) {
+function bar(room) {
   const made = { text: h('span'), taken: h('span', { class: 'part allocated' }), kept: h('span', { class: 'part reserved' }) };
   const track = h('span', { class: 'bar', role: 'img' }, made.taken, made.kept);
-  return { ...made, track, resource, element: h('span', { class: 'capacity' }, made.text, track) };
+  return { ...made, track, room, element: h('span', { class: 'capacity' }, made.text, track) };
 }
 
 function update(made, row) {
   set(made.element, 'data-level', row.level);
   set(made.element, 'title', [row.node, `agent ${row.agent}`, row.runtime].filter(Boolean).join(', '));
   say(made.agent, row.agent === 'ready' ? (row.simulated ? 'simulated' : '') : row.agent);
-  for (const { resource, text, taken, kept, track } of [made.cpu, made.memory]) {
-    const part = row[resource];
+  for (const { room, text, taken, kept, track } of made.bars) {
+    const part = row.rooms[room.name];
     say(text, part?.text ?? '–');
     taken.style.width = `${100 * Math.min(1, part?.share ?? 0)}%`;
     kept.style.width = `${100 * (part?.reserved ?? 0)}%`;
-    set(track, 'aria-label', `${resource === 'cpu' ? 'CPU' : 'Memory'} of ${row.node}: ${part?.text ?? 'unknown'} free`);
+    set(track, 'aria-label', `${room.title} of ${row.node}: ${part?.text ?? 'unknown'} free`);
   }
 }

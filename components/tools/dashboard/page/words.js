@@ -1,4 +1,4 @@
-// Durations, ages and long names in words. Quantities come from the server in words.
+// Durations, ages and long names in words. Limits come from the server as text, except in the chart.
 
 let offsetMs = 0;
 

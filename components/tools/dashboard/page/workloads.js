@@ -1,7 +1,7 @@
 // The table of workloads: who is in need first, with the reason; filtered, sorted, one of them chosen.
 
 import { byId, h, keyed, say, set, show } from './dom.js';
-import { about, rows, sections } from './live.js';
+import { about, rooms, rows, sections } from './live.js';
 import { middle, natural } from './words.js';
 
 const SHOWN_MAX = 200;
@@ -34,6 +34,8 @@ export function mark(key) {
 }
 
 export function drawWorkloads() {
+  const head = (title) => ({ element: h('th', { role: 'columnheader', scope: 'col' }, title) });
+  keyed(byId('workload-heads'), ['Workload', 'State', ...rooms().map((room) => room.title)], String, head, () => {});
   const words = byId('filter').value.toLowerCase().split(/\s+/).filter(Boolean);
   const found = rows('workloads').filter((row) => {
     const text = `${row.workload} ${row.node} ${row.state} ${row.trouble}`.toLowerCase();
@@ -82,7 +84,7 @@ function tellMissing(number, filtered) {
   show(note, text !== '');
 }
 
-const highest = (row) => Math.max(row.cpu.share, row.memory.share);
+const highest = (row) => Math.max(...Object.values(row.rooms).map((part) => part.share));
 
 function order(by) {
   const byName = (a, b) => natural(a.workload, b.workload) || natural(a.node, b.node);
@@ -98,8 +100,7 @@ function make(row) {
   const parts = {
     pill: h('span', { class: 'pill' }),
     why: h('span', { class: 'why' }),
-    cpu: meter(),
-    memory: meter(),
+    meters: rooms().map(meter),
     button: h('button', name, middle(row.workload, 20)),
   };
   const cell = (label, ...children) => h('td', { role: 'cell', 'data-label': label }, ...children);
@@ -107,15 +108,14 @@ function make(row) {
     'tr', { role: 'row' },
     cell('Workload', parts.button, h('span', { class: 'sub', title: row.node }, middle(row.node, 26))),
     cell('State', h('span', { class: 'state' }, parts.pill, ' ', parts.why)),
-    cell('CPU', parts.cpu.text, parts.cpu.bar),
-    cell('Memory', parts.memory.text, parts.memory.bar),
+    ...parts.meters.map(({ room, text, bar }) => cell(room.title, text, bar)),
   );
   return { ...parts, element };
 }
 
-function meter() {
+function meter(room) {
   const fill = h('span');
-  return { text: h('span'), fill, bar: h('span', { class: 'meter', 'aria-hidden': 'true' }, fill) };
+  return { room, text: h('span'), fill, bar: h('span', { class: 'meter', 'aria-hidden': 'true' }, fill) };
 }
 
 function update(made, row) {
@@ -126,10 +126,10 @@ function update(made, row) {
   say(made.why, row.trouble || [row.latency, row.note].filter(Boolean).join(' · '));
   set(made.why, 'title', row.trouble || row.note);
   set(made.why, 'data-quiet', !row.trouble);
-  for (const resource of ['cpu', 'memory']) {
-    const { text, fill, bar } = made[resource];
-    say(text, row[resource].text);
-    fill.style.width = `${100 * Math.min(1, row[resource].share)}%`;
-    set(bar, 'data-high', row[resource].share >= HIGH);
+  for (const { room, text, fill, bar } of made.meters) {
+    const part = row.rooms[room.name];
+    say(text, part.text);
+    fill.style.width = `${100 * Math.min(1, part.share)}%`;
+    set(bar, 'data-high', part.share >= HIGH);
   }
 }
