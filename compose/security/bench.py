@@ -90,7 +90,7 @@ class Bench:
         _ip(f"-n {namespace} link set node0 up")
         # Not `ip netns exec`: it mounts /sys anew, without the cgroups that an agent reads.
         self._inside[node] = ["nsenter", f"--net=/run/netns/{namespace}"]
-        say(f"node {node}: network namespace {namespace}, address {address}")
+        report(f"node {node}: network namespace {namespace}, address {address}")
 
     def _certify(self) -> None:
         identities = [f"node_agent/{node}" for node in NODES]
@@ -103,14 +103,14 @@ class Bench:
             shutil.copytree(self.certificates / name, self.folder / node / "certs" / name)
 
     def _do(self, *words: str) -> None:
-        say(f"piriscale {' '.join(words)}")
+        report(f"piriscale {' '.join(words)}")
         done = self.command(*words)
         if done.returncode != 0:
             raise BenchError(done.stderr)
 
     def _start_broker(self) -> None:
         configuration = self.folder / "broker" / "mosquitto.conf"
-        say(f"mosquitto -c {configuration}")
+        report(f"mosquitto -c {configuration}")
         self._start("mosquitto", [find_mosquitto(), "-c", str(configuration)])
 
     def _configure(self) -> None:
@@ -141,11 +141,11 @@ class Bench:
 
     def _runtime(self, node: str) -> dict[str, Any]:
         if self.simulated or node != NODES[0]:
-            say(f"{node} has simulated containers")
+            report(f"{node} has simulated containers")
             return {"runtime": "simulated", "simulated_containers": 2}
         podman = self._cleanup.enter_context(PrivatePodman(self.folder / "p"))
         podman.run(WORKLOAD, "sh", "-c", "while :; do :; done", cpus=0.25, memory_mib=64)
-        say(f"{node} has a real container, {WORKLOAD}, of a Podman of its own")
+        report(f"{node} has a real container, {WORKLOAD}, of a Podman of its own")
         return {"podman_url": podman.url}
 
     def _start_component(self, component: str, configuration: Path, node: str | None = None) -> None:
@@ -174,16 +174,16 @@ class Bench:
         done = self.command("status", "--json")
         if done.returncode != 0:
             return done.stderr
-        seen = json.loads(done.stdout)
-        ready = sum(one["state"] == "ready" for one in seen["components"])
-        nodes = {one["node"] for one in seen["workloads"]}
+        status = json.loads(done.stdout)
+        ready = sum(one["state"] == "ready" for one in status["components"])
+        nodes = {one["node"] for one in status["workloads"]}
         wanted = len(CONTROL_PLANE) + len(NODES)
         return None if ready >= wanted and nodes >= set(NODES) else f"{ready} of {wanted} are ready, {nodes} seen"
 
     def _start_prometheus(self) -> None:
         program = shutil.which("prometheus")
         if program is None:
-            say("prometheus is not installed (apt-get install prometheus), so it does not watch")
+            report("prometheus is not installed (apt-get install prometheus), so it does not watch")
             return
         place, port = self.folder / "prometheus", free_port()
         place.mkdir()
@@ -193,7 +193,7 @@ class Bench:
         (place / "prometheus.yml").write_text(text, encoding="utf-8")
         options = [f"--config.file={place}/prometheus.yml", f"--storage.tsdb.path={place}/data"]
         self._start("prometheus", [program, *options, f"--web.listen-address=127.0.0.1:{port}"])
-        say(f"Prometheus watches: http://127.0.0.1:{port}")
+        report(f"Prometheus watches: http://127.0.0.1:{port}")
 
     def describe(self) -> str:
         """What a person can do with it."""
@@ -231,7 +231,7 @@ def _value(value: Any) -> str:
     return f"[{', '.join(map(_value, value))}]" if isinstance(value, list) else json.dumps(value)
 
 
-def say(text: str) -> None:
+def report(text: str) -> None:
     """One step, for whoever watches."""
     print(f"* {text}", flush=True)
 

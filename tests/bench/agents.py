@@ -14,7 +14,7 @@ from components.common.shell.logs import start_logging
 from components.common.shell.run import Process
 from components.node_agent import build
 from components.tools.cli.identity import connector_for
-from components.tools.overview.happened import Happened
+from components.tools.cli.up import EventLog
 
 
 def node_name(number: int) -> str:
@@ -44,7 +44,7 @@ def main(url: str, first: str, nodes: str, containers: str, metrics_s: str, fold
         settings_of(url, int(first) + number, int(containers), float(metrics_s), Path(folder))
         for number in range(int(nodes))
     ]
-    process = Process(connector_for(every[0].broker), new_log=Happened)
+    process = Process(connector_for(every[0].broker), new_log=EventLog)
     for settings in every:
         process.add(partial(build, settings))
     signal.signal(signal.SIGTERM, lambda _number, _frame: process.end())

@@ -95,5 +95,5 @@ def well(*nodes: str) -> list[Message]:
 def picture(messages: Iterable[Message], at_ms: int = NOW_MS - 1_000) -> Overview:
     seen = Overview()
     for message in messages:
-        seen.hear(message, at_ms)
+        seen.update(message, at_ms)
     return seen

@@ -123,8 +123,8 @@ def heard(*messages: Message, thresholds: tuple[dict[str, object], ...] = (), no
     system = System(Settings.model_validate({"monitoring": {"thresholds": thresholds}}), "")
     for message in (*well(NODE), *messages):
         frame = encode(message)
-        system.hear(Delivery(frame.topic, frame.payload, retained=False), now_ms)
-    system.said[NODE] |= set(OF_AGENT)
+        system.update(Delivery(frame.topic, frame.payload, retained=False), now_ms)
+    system.received[NODE] |= set(OF_AGENT)
     return system
 
 
@@ -146,7 +146,7 @@ def test_what_needs_attention_is_told_as_in_status() -> None:
 
 def test_a_ready_agent_of_which_nothing_comes() -> None:
     system = heard()
-    system.said[NODE].remove(NodeMetrics)
+    system.received[NODE].remove(NodeMetrics)
     (found,) = judge(system)
     assert f"nothing comes of metrics/{NODE}/node" in found.text
 
@@ -187,8 +187,8 @@ def test_an_application_with_a_threshold_that_says_nothing_is_named() -> None:
 
 def test_a_full_broker_and_what_it_keeps_are_named() -> None:
     system = heard()
-    system.hear(Delivery(BROKER_MEMORY, b"%d" % (MEMORY_MAX - 1), retained=False), 1)
-    system.hear(Delivery("metrics/a/app/x", bytes(2**21), retained=True), 1)
+    system.update(Delivery(BROKER_MEMORY, b"%d" % (MEMORY_MAX - 1), retained=False), 1)
+    system.update(Delivery("metrics/a/app/x", bytes(2**21), retained=True), 1)
     full, strange = (one.text for one in judge(system))
 
     assert "256 of 256 MiB; most is retained below metrics/a 2.0 MiB" in full

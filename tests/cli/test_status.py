@@ -9,7 +9,7 @@ from rich.console import Console
 
 from components.common.settings import Settings
 from components.tools.cli.screen import console
-from components.tools.cli.status import Wanted, show
+from components.tools.cli.status import Selection, show
 from components.tools.overview.overview import Overview
 from schemas.enums import Phase, Reason, SyncState
 from schemas.labels import OwnPolicy
@@ -19,12 +19,15 @@ from tests.pullpiri.garage import NAVIGATION
 
 
 def printed(
-    seen: Overview, screen: Console | None = None, settings: Settings | None = None, wanted: Wanted | None = None
+    seen: Overview,
+    screen: Console | None = None,
+    settings: Settings | None = None,
+    selection: Selection | None = None,
 ) -> list[str]:
     stream = io.StringIO()
     screen = screen or console(stream)
     screen.file = stream
-    show(seen, screen, settings or Settings(), wanted or Wanted())
+    show(seen, screen, settings or Settings(), selection or Selection())
     return [line.rstrip() for line in stream.getvalue().splitlines()]
 
 
@@ -60,7 +63,7 @@ def test_a_storm_is_one_line_with_its_number_and_each_is_named_when_asked_for() 
         "  nav · hpc-1 · drifted from its desired limits",
         "  `piriscale status --needs` names them all",
     ]
-    lines = printed(seen, wanted=Wanted(needs=True))
+    lines = printed(seen, selection=Selection(needs=True))
     assert lines[2].startswith("  w-1 · hpc-1 · FAILED"), "sorted as people do"
     assert lines[51].startswith("  nav · hpc-1 · drifted"), "all of them"
     rows = lines[lines.index("workloads") + 2 :]
@@ -70,11 +73,12 @@ def test_a_storm_is_one_line_with_its_number_and_each_is_named_when_asked_for() 
 def test_one_node_or_one_workload_can_be_asked_for() -> None:
     seen = picture([*well("hpc-1", "hpc-2"), workload("cam", SyncState.FAILED), workload("cam", node="hpc-2")])
 
-    one = printed(seen, wanted=Wanted(node="hpc-2"))
+    one = printed(seen, selection=Selection(node="hpc-2"))
     assert one[0] == "✓ all is well"
     assert not any("hpc-1" in line for line in one)
     assert (
-        len([line for line in printed(seen, wanted=Wanted(workload="cam")) if line.split()[1:2] == ["cam"]]) == 2
+        len([line for line in printed(seen, selection=Selection(workload="cam")) if line.split()[1:2] == ["cam"]])
+        == 2
     )
 
 
@@ -175,7 +179,7 @@ def test_on_a_terminal_a_fleet_is_short_and_ends_with_the_verdict() -> None:
     assert any("240 workloads are left out" in line for line in lines)
     assert lines[-1].startswith("✗ 1 thing needs attention")
     assert len(printed(seen)) > 240, "a pipe gets all"
-    assert len(printed(seen, on_a_terminal(), wanted=Wanted(node="hpc-1"))) > 240
+    assert len(printed(seen, on_a_terminal(), selection=Selection(node="hpc-1"))) > 240
 
 
 def test_the_policies_shown_are_those_of_the_present_mode_and_of_the_models(tmp_path: Path) -> None:

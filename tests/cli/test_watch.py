@@ -15,8 +15,8 @@ from textual.geometry import Size
 from components.common.settings import load_settings
 from components.tools.cli.connection import Session, subscriptions_to
 from components.tools.cli.watch.app import Fleet, Table, WatchApp
-from components.tools.cli.watch.watching import Watching
-from components.tools.overview.overview import HEARD
+from components.tools.cli.watch.live import LiveOverview
+from components.tools.overview.overview import SUBSCRIBED
 from schemas.codec import encode
 from schemas.enums import SyncState
 from tests.cli.fleet import well, workload
@@ -193,8 +193,8 @@ def test_a_picture_between_a_new_width_and_its_event_has_the_new_columns(system:
             return counts
 
     settings = load_settings(system.path)
-    with Session(settings.broker, subscriptions_to(*HEARD)) as session:
-        assert asyncio.run(widen(WatchApp(Watching(session, settings)))) == [3, 6]
+    with Session(settings.broker, subscriptions_to(*SUBSCRIBED)) as session:
+        assert asyncio.run(widen(WatchApp(LiveOverview(session, settings)))) == [3, 6]
 
 
 def test_those_in_need_come_first_with_the_reason_in_their_row(

@@ -42,8 +42,8 @@ def test_a_difference_leads_from_any_picture_to_any_other_of_the_same_sections(
 def test_of_too_many_workloads_those_in_trouble_are_shown() -> None:
     seen = Overview()
     for number in range(shown.WORKLOADS_SHOWN_MAX + 50):
-        seen.hear(state(f"w-{number}"))
-    seen.hear(state("ill", sync_state=SyncState.FAILED, reason=Reason.RUNTIME_ERROR))
+        seen.update(state(f"w-{number}"))
+    seen.update(state("ill", sync_state=SyncState.FAILED, reason=Reason.RUNTIME_ERROR))
 
     sections = sections_of(seen, Timelines(), FormUse.SCALE, 0)
 

@@ -1,6 +1,6 @@
 """Actions under way: which work, which wait, since when, and what became of the last."""
 
-from components.tools.overview.actions import DOUBT_MS, ENDED_MAX, OPEN_MAX, Actions
+from components.tools.overview.actions import ENDED_MAX, OPEN_MAX, STALE_MS, Actions
 from schemas.enums import ActionOutcome, Phase, TaskState
 from schemas.limits import Limits
 from schemas.scaling import ScalingAction, ScalingStatus
@@ -27,17 +27,17 @@ def asked(action_id: str = "a") -> ScalingAction:
 
 def test_what_works_comes_before_what_waits_and_the_oldest_first() -> None:
     actions = Actions()
-    actions.hear(status(Phase.ACCEPTED, "turn"), 1)
-    actions.hear(status(Phase.WAITING, "room"), 2)
-    actions.hear(status(Phase.CONFIRMING, "works"), 3)
+    actions.update(status(Phase.ACCEPTED, "turn"), 1)
+    actions.update(status(Phase.WAITING, "room"), 2)
+    actions.update(status(Phase.CONFIRMING, "works"), 3)
 
     assert [seen.status.action_id for seen in actions.present()] == ["works", "turn", "room"]
 
 
 def test_who_comes_late_reckons_the_start_from_the_time_spent() -> None:
     actions = Actions()
-    actions.hear(status(Phase.UPDATING, spent_ms=400.0), 1_000)
-    actions.hear(status(Phase.CONFIRMING), 2_000)
+    actions.update(status(Phase.UPDATING, spent_ms=400.0), 1_000)
+    actions.update(status(Phase.CONFIRMING), 2_000)
 
     assert actions.present()[0].began_ms == 600
 
@@ -45,7 +45,7 @@ def test_who_comes_late_reckons_the_start_from_the_time_spent() -> None:
 def test_what_ended_is_not_under_way_whatever_comes_late() -> None:
     actions = Actions()
     for phase in (Phase.UPDATING, Phase.DONE, Phase.DONE, Phase.CONFIRMING):
-        actions.hear(status(phase), 5)
+        actions.update(status(phase), 5)
 
     assert len(actions) == 0
     assert actions.on(("n", "cam")) is None
@@ -53,23 +53,23 @@ def test_what_ended_is_not_under_way_whatever_comes_late() -> None:
 
 def test_after_a_lost_connection_what_is_not_heard_of_again_is_not_shown_for_ever() -> None:
     actions = Actions()
-    actions.hear(status(Phase.UPDATING, "silent"), 1)
-    actions.hear(status(Phase.UPDATING, "speaks"), 1)
-    actions.doubt(10)
-    actions.hear(status(Phase.CONFIRMING, "speaks"), 11)
+    actions.update(status(Phase.UPDATING, "silent"), 1)
+    actions.update(status(Phase.UPDATING, "speaks"), 1)
+    actions.mark_stale(10)
+    actions.update(status(Phase.CONFIRMING, "speaks"), 11)
 
-    assert len(actions.present(10 + DOUBT_MS)) == 2
-    assert [seen.status.action_id for seen in actions.present(11 + DOUBT_MS)] == ["speaks"]
+    assert len(actions.present(10 + STALE_MS)) == 2
+    assert [seen.status.action_id for seen in actions.present(11 + STALE_MS)] == ["speaks"]
 
 
 def test_on_a_flapping_line_an_action_has_its_minute_from_the_newest_connection_on() -> None:
     actions = Actions()
-    actions.hear(status(Phase.UPDATING, "silent"), 1)
-    actions.doubt(10)
-    actions.doubt(9 + DOUBT_MS)
+    actions.update(status(Phase.UPDATING, "silent"), 1)
+    actions.mark_stale(10)
+    actions.mark_stale(9 + STALE_MS)
 
-    assert len(actions.present(11 + DOUBT_MS)) == 1
-    assert len(actions.present(10 + 2 * DOUBT_MS)) == 0
+    assert len(actions.present(11 + STALE_MS)) == 1
+    assert len(actions.present(10 + 2 * STALE_MS)) == 0
 
 
 def test_what_a_journal_knows_is_shown_until_its_end_is_heard() -> None:
@@ -78,15 +78,15 @@ def test_what_a_journal_knows_is_shown_until_its_end_is_heard() -> None:
 
     (waits,) = actions.present()
     assert (waits.target, waits.began_ms) == (TARGET, 50)
-    actions.hear(status(Phase.DONE), 60)
+    actions.update(status(Phase.DONE), 60)
     assert len(actions) == 0
 
 
 def test_it_is_bounded() -> None:
     actions = Actions()
     for number in range(OPEN_MAX + 10):
-        actions.hear(status(Phase.UPDATING, str(number)), 0)
+        actions.update(status(Phase.UPDATING, str(number)), 0)
     assert len(actions) == OPEN_MAX
     for number in range(OPEN_MAX):
-        actions.hear(status(Phase.DONE, str(number)), 1)
+        actions.update(status(Phase.DONE, str(number)), 1)
     assert len(actions._ended) == ENDED_MAX

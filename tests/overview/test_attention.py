@@ -56,7 +56,7 @@ def seen(*more: Message | Cleared) -> Overview:
     overview = Overview()
     well = [*(component(role) for role in MAIN), component(Role.NODE_AGENT, "hpc-1"), capacity()]
     for message in (*well, state(SyncState.SYNCHRONIZED), *more):
-        overview.hear(message)
+        overview.update(message)
     return overview
 
 
@@ -105,7 +105,7 @@ def watchers(**by_name: str) -> list[str]:
     overview = seen(Cleared(ComponentStatus, {"component": Role.MONITORING_SERVER, "instance": "main"}))
     for name, now in by_name.items():
         for one in ("ready", now):
-            overview.hear(component(Role.MONITORING_SERVER, names[name], one))
+            overview.update(component(Role.MONITORING_SERVER, names[name], one))
     return [need.text for need in attention(overview)]
 
 
@@ -197,7 +197,7 @@ def test_a_word_about_everything_makes_the_pauses_known() -> None:
 def test_after_a_lost_connection_words_may_have_been_missed() -> None:
     overview = seen(ScalingControl(paused=False))
     overview.reconnected(0)
-    overview.hear(ScalingControl(paused=False, node="hpc-1"), retained=True)
+    overview.update(ScalingControl(paused=False, node="hpc-1"), retained=True)
 
     assert "an earlier pause" in str(attention(overview)[0])
 
@@ -217,7 +217,7 @@ def status(phase: Phase, outcome: ActionOutcome | None = None, action_id: str = 
 
 def test_an_action_that_waits_for_long_is_called_to_attention() -> None:
     overview = seen()
-    overview.hear(status(Phase.WAITING), 10_000)
+    overview.update(status(Phase.WAITING), 10_000)
 
     assert attention(overview, 11_000) == []
     (need,) = attention(overview, 19_000)
@@ -227,11 +227,11 @@ def test_an_action_that_waits_for_long_is_called_to_attention() -> None:
 
 def test_an_inconsistent_end_is_called_to_attention_until_the_workload_agrees_again() -> None:
     overview = seen(state(SyncState.APPLYING))
-    overview.hear(status(Phase.DONE, ActionOutcome.INCONSISTENT))
+    overview.update(status(Phase.DONE, ActionOutcome.INCONSISTENT))
 
     assert "cam · hpc-1 · its last action ended INCONSISTENT" in str(attention(overview)[0])
 
-    overview.hear(state(SyncState.SYNCHRONIZED))
+    overview.update(state(SyncState.SYNCHRONIZED))
     assert attention(overview) == []
 
 
@@ -249,8 +249,8 @@ def test_a_degraded_workload_is_called_to_attention_until_it_recovers() -> None:
 def test_dead_letters_are_called_to_attention_while_they_are_fresh() -> None:
     overview = seen()
     letter = DeadLetter(component="policy_manager", topic="perf/degraded", reason=RejectReason.UNDECODABLE)
-    overview.hear(letter, 1_000)
-    overview.hear(letter, 2_000)
+    overview.update(letter, 1_000)
+    overview.update(letter, 2_000)
 
     (need,) = attention(overview, 3_000)
     assert need.text == "policy_manager could not use 2 messages, the last on perf/degraded: undecodable"
@@ -268,14 +268,14 @@ def test_a_last_word_that_was_heard_already_means_that_none_was_missed() -> None
     resumed = ScalingControl(paused=False, node="hpc-1", id="w-2")
     overview = seen(ScalingControl(paused=True, id="w-1"), ScalingControl(paused=False, id="w-1b"), resumed)
     overview.reconnected(0)
-    overview.hear(resumed, retained=True)
+    overview.update(resumed, retained=True)
 
     assert attention(overview) == []
 
 
 def test_a_need_is_known_again_when_only_its_numbers_changed() -> None:
     overview = seen()
-    overview.hear(status(Phase.WAITING), 10_000)
+    overview.update(status(Phase.WAITING), 10_000)
 
     before, after = attention(overview, 20_000)[0], attention(overview, 30_000)[0]
 

@@ -49,7 +49,7 @@ def test_an_action_has_a_moment_to_make_them_equal() -> None:
 
     assert needs(overview, NOW_MS + UNEQUAL_LONG_MS) == []
     assert len(needs(overview, NOW_MS + UNEQUAL_LONG_MS + 1)) == 1
-    overview.hear(cam(SyncState.SYNCHRONIZED))
+    overview.update(cam(SyncState.SYNCHRONIZED))
     assert needs(overview, NOW_MS + 60_000) == []
 
 
@@ -111,7 +111,7 @@ def test_a_component_that_says_it_is_not_well_is_not_shown_as_ready(role: Role) 
     (need,) = needs(overview)
     assert need.endswith("is not well: the disk is full")
     assert presence_of(ill) == Condition("not well", Level.BAD, "the disk is full")
-    overview.hear(component(role, instance))
+    overview.update(component(role, instance))
     assert needs(overview) == []
 
 

@@ -37,8 +37,8 @@ def kept(history: History, workload: str) -> Series | None:
 
 def test_latency_and_limits_of_a_workload_that_measures_itself_are_kept() -> None:
     history = History()
-    history.hear(app(), 1_000)
-    history.hear(used("cam", "other"), 1_001)
+    history.update(app(), 1_000)
+    history.update(used("cam", "other"), 1_001)
 
     series = kept(history, "cam")
     assert series is not None
@@ -50,7 +50,7 @@ def test_latency_and_limits_of_a_workload_that_measures_itself_are_kept() -> Non
 def test_an_application_that_measures_itself_under_its_container_id_has_its_points_with_the_container() -> None:
     seen = Overview()
     for message in (snapshot("n", "f" * 64), app("f" * 64), used("cam")):
-        seen.hear(message, 1)
+        seen.update(message, 1)
 
     series = kept(seen.history, "cam")
     assert series is not None
@@ -60,13 +60,13 @@ def test_an_application_that_measures_itself_under_its_container_id_has_its_poin
 def test_nodes_that_went_away_during_an_outage_give_room_for_the_names_on_others() -> None:
     seen = Overview()
     for number in range(NODES_MAX):
-        seen.hear(NodeInfo(node=f"old-{number}", boot_id=1, total=Amount()), 1, retained=True)
-        seen.hear(snapshot(f"old-{number}", "e" * 64), 1, retained=True)
+        seen.update(NodeInfo(node=f"old-{number}", boot_id=1, total=Amount()), 1, retained=True)
+        seen.update(snapshot(f"old-{number}", "e" * 64), 1, retained=True)
     seen.reconnected(1_000)
-    seen.hear(used("cam"), 1_000 + SETTLE_MS)
+    seen.update(used("cam"), 1_000 + SETTLE_MS)
 
-    seen.hear(snapshot("n", "f" * 64), 10_000)
-    seen.hear(app("f" * 64), 10_001)
+    seen.update(snapshot("n", "f" * 64), 10_000)
+    seen.update(app("f" * 64), 10_001)
 
     assert kept(seen.history, "cam") is not None
 
@@ -74,8 +74,8 @@ def test_nodes_that_went_away_during_an_outage_give_room_for_the_names_on_others
 def test_what_degrades_is_followed_with_its_threshold() -> None:
     history = History()
     over = Indicator(metric="latency_ms", value=450, threshold=300)
-    history.hear(PerfDegraded(event_id="e", episode_id="p", node="n", workload_id="cam", indicators=(over,)), 1)
-    history.hear(used("cam"), 2)
+    history.update(PerfDegraded(event_id="e", episode_id="p", node="n", workload_id="cam", indicators=(over,)), 1)
+    history.update(used("cam"), 2)
 
     series = kept(history, "cam")
     assert series is not None
@@ -86,11 +86,11 @@ def test_what_degrades_is_followed_with_its_threshold() -> None:
 def test_what_is_scaled_or_followed_takes_the_place_of_what_nobody_cared_for_longest() -> None:
     history = History(workloads=2)
     for name in ("first", "second", "third"):
-        history.hear(app(name), 1)
+        history.update(app(name), 1)
     assert kept(history, "third") is None, "measuring itself takes no other's place"
 
     history.follow("n", "first")
-    history.hear(ScalingAction(action_id="a", node="n", workload_id="third", target=Limits(cpu_limit=1)), 2)
+    history.update(ScalingAction(action_id="a", node="n", workload_id="third", target=Limits(cpu_limit=1)), 2)
 
     assert kept(history, "second") is None
     assert kept(history, "first") is not None
@@ -101,11 +101,11 @@ def test_what_is_scaled_or_followed_takes_the_place_of_what_nobody_cared_for_lon
 def test_old_points_give_way_and_what_is_gone_is_forgotten() -> None:
     history = History()
     for number in range(POINTS_MAX + 5):
-        history.hear(app(), number)
+        history.update(app(), number)
     series = kept(history, "cam")
     assert series is not None
     assert (len(series.measured), series.measured.since()["at"][0]) == (POINTS_MAX, 5)
     assert series.measured.since(POINTS_MAX + 2)["at"] == [POINTS_MAX + 3, POINTS_MAX + 4]
 
-    history.hear(Cleared(ResourceState, {"node": "n", "workload_id": "cam"}), 1)
+    history.update(Cleared(ResourceState, {"node": "n", "workload_id": "cam"}), 1)
     assert kept(history, "cam") is None

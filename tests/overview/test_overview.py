@@ -6,7 +6,7 @@ from components.monitoring_server.fleet import SILENT_S
 from components.tools.overview import overview as module
 from components.tools.overview.events import Level
 from components.tools.overview.newest import SILENT_MS
-from components.tools.overview.overview import HEARD, RETAINED, Overview
+from components.tools.overview.overview import RETAINED, SUBSCRIBED, Overview
 from schemas.codec import Cleared
 from schemas.enums import (
     ActionOutcome,
@@ -70,7 +70,7 @@ def final(outcome: ActionOutcome = ActionOutcome.COMPLETED, reason: Reason | Non
 def told(*messages: Message, retained: bool = False) -> list[str]:
     """What is worth a line of all these."""
     seen = Overview()
-    events = [seen.hear(message, number, retained=retained) for number, message in enumerate(messages)]
+    events = [seen.update(message, number, retained=retained) for number, message in enumerate(messages)]
     return [event.text for event in events if event is not None]
 
 
@@ -80,7 +80,7 @@ def test_what_is_retained_is_enough_for_nodes_workloads_use_and_components() -> 
     seen = Overview()
     for message in (capacity(), info(), snapshot, state(SyncState.SYNCHRONIZED), agent()):
         assert type(message) in RETAINED
-        assert seen.hear(message, 7, retained=True) is None
+        assert seen.update(message, 7, retained=True) is None
 
     assert seen.nodes["hpc-1"] == capacity()
     assert seen.measures.uses[CAM].usage.cpu == 200
@@ -94,14 +94,14 @@ def test_what_is_retained_is_enough_for_nodes_workloads_use_and_components() -> 
 
 def test_retained_topics_are_those_that_the_registry_says_are_retained() -> None:
     assert {topic_of(message).retained for message in RETAINED} == {True}
-    assert {message for message in HEARD if topic_of(message).retained} == set(RETAINED)
+    assert {message for message in SUBSCRIBED if topic_of(message).retained} == set(RETAINED)
 
 
 def test_measures_that_come_are_the_use_shown_and_no_old_snapshot_replaces_them() -> None:
     seen = Overview()
-    seen.hear(use(300), 1)
+    seen.update(use(300), 1)
     report = ContainerReport(workload_id="cam", usage=Amount(cpu=5, memory=5))
-    seen.hear(NodeSnapshot(node="hpc-1", boot_id=1, seq=1, trigger="PERIODIC", containers=(report,)), 2)
+    seen.update(NodeSnapshot(node="hpc-1", boot_id=1, seq=1, trigger="PERIODIC", containers=(report,)), 2)
 
     assert seen.measures.uses[CAM].usage.cpu == 300
 
@@ -116,31 +116,31 @@ def containers(**ids: str) -> NodeSnapshot:
 
 def test_what_an_application_measures_under_its_container_id_is_shown_under_its_name() -> None:
     seen = Overview()
-    seen.hear(containers(cam=FULL_ID), retained=True)
-    seen.hear(AppMetrics(node="hpc-1", workload_id=FULL_ID, latency_ms=12))
+    seen.update(containers(cam=FULL_ID), retained=True)
+    seen.update(AppMetrics(node="hpc-1", workload_id=FULL_ID, latency_ms=12))
 
     assert set(seen.measures.apps) == {CAM}
-    seen.hear(Cleared(NodeInfo, {"node": "hpc-1"}))
-    seen.hear(AppMetrics(node="hpc-1", workload_id=FULL_ID, latency_ms=12))
+    seen.update(Cleared(NodeInfo, {"node": "hpc-1"}))
+    seen.update(AppMetrics(node="hpc-1", workload_id=FULL_ID, latency_ms=12))
     assert set(seen.measures.apps) == {CAM, ("hpc-1", FULL_ID)}, "nobody knows this node any more"
 
 
 def test_the_use_of_a_container_ends_with_it() -> None:
     overview = Overview()
-    overview.hear(use(250), 0)
+    overview.update(use(250), 0)
     cut = containers(nav="id-2").model_copy(update={"truncated": True})
-    overview.hear(cut, 1)
+    overview.update(cut, 1)
     assert ("hpc-1", "cam") in overview.measures.uses
-    overview.hear(containers(nav="id-2"), 1)
+    overview.update(containers(nav="id-2"), 1)
     assert ("hpc-1", "cam") not in overview.measures.uses
 
 
 def test_the_use_of_a_container_that_stopped_is_not_shown() -> None:
     overview = Overview()
-    overview.hear(use(250), 0)
+    overview.update(use(250), 0)
     (report,) = containers(cam="id-1").containers
     stopped = report.model_copy(update={"running": False})
-    overview.hear(containers().model_copy(update={"containers": (stopped,), "truncated": True}), 1)
+    overview.update(containers().model_copy(update={"containers": (stopped,), "truncated": True}), 1)
     assert ("hpc-1", "cam") not in overview.measures.uses
 
 
@@ -148,11 +148,11 @@ def test_measures_that_do_not_come_anew_are_not_shown_for_ever() -> None:
     """The application hangs, or its agent does; what else is measured stays."""
     seen = Overview()
     for message in (use(300), AppMetrics(node="hpc-1", workload_id="cam", latency_ms=12)):
-        seen.hear(message, 1_000)
-    seen.hear(use(300), SILENT_MS)
+        seen.update(message, 1_000)
+    seen.update(use(300), SILENT_MS)
     assert seen.measures.apps
 
-    seen.hear(use(300), SILENT_MS + 10_000)
+    seen.update(use(300), SILENT_MS + 10_000)
 
     assert not seen.measures.apps
     assert CAM in seen.measures.uses
@@ -225,10 +225,10 @@ def test_how_things_are_at_the_start_is_no_news() -> None:
 
 def test_what_changed_while_the_connection_was_lost_is_news() -> None:
     seen = Overview()
-    seen.hear(state(SyncState.SYNCHRONIZED), retained=True)
+    seen.update(state(SyncState.SYNCHRONIZED), retained=True)
     seen.reconnected(10)
 
-    event = seen.hear(state(SyncState.FAILED), 11, retained=True)
+    event = seen.update(state(SyncState.FAILED), 11, retained=True)
 
     assert event is not None
     assert (event.text, event.level) == ("FAILED", Level.BAD)
@@ -237,13 +237,13 @@ def test_what_changed_while_the_connection_was_lost_is_news() -> None:
 def test_what_was_deleted_while_the_connection_was_lost_is_forgotten() -> None:
     seen = Overview()
     for message in (state(SyncState.SYNCHRONIZED), state(SyncState.SYNCHRONIZED, "gone"), capacity(), agent()):
-        seen.hear(message, retained=True)
+        seen.update(message, retained=True)
     seen.reconnected(1_000)
     for message in (state(SyncState.SYNCHRONIZED), capacity()):
-        seen.hear(message, 1_001, retained=True)
+        seen.update(message, 1_001, retained=True)
     assert ("hpc-1", "gone") in seen.workloads, "it may still come"
 
-    seen.hear(use(1), 5_000)
+    seen.update(use(1), 5_000)
 
     assert list(seen.workloads) == [CAM]
     assert list(seen.nodes) == ["hpc-1"]
@@ -253,11 +253,11 @@ def test_what_was_deleted_while_the_connection_was_lost_is_forgotten() -> None:
 def test_what_is_cleared_is_forgotten_with_its_measures() -> None:
     seen = Overview()
     for message in (state(SyncState.SYNCHRONIZED), use(1), info(), capacity(), agent()):
-        seen.hear(message)
-    seen.hear(Cleared(ResourceState, {"node": "hpc-1", "workload_id": "cam"}))
-    seen.hear(Cleared(NodeInfo, {"node": "hpc-1"}))
-    seen.hear(Cleared(NodeCapacity, {"node": "hpc-1"}))
-    seen.hear(Cleared(ComponentStatus, {"component": "node_agent", "instance": "hpc-1"}))
+        seen.update(message)
+    seen.update(Cleared(ResourceState, {"node": "hpc-1", "workload_id": "cam"}))
+    seen.update(Cleared(NodeInfo, {"node": "hpc-1"}))
+    seen.update(Cleared(NodeCapacity, {"node": "hpc-1"}))
+    seen.update(Cleared(ComponentStatus, {"component": "node_agent", "instance": "hpc-1"}))
 
     assert not (seen.workloads or seen.measures.uses or seen.infos or seen.nodes or seen.components)
 
@@ -267,8 +267,8 @@ def test_a_dead_letter_is_counted_and_told() -> None:
         component="policy_manager", topic="perf/degraded", reason=RejectReason.INVALID, message="no id"
     )
     seen = Overview()
-    seen.hear(letter, 1)
-    seen.hear(letter, 2)
+    seen.update(letter, 1)
+    seen.update(letter, 2)
 
     assert seen.dead_letters["policy_manager"].count == 2
     assert seen.events[-1].text == "policy_manager could not use perf/degraded: invalid no id"
@@ -276,8 +276,8 @@ def test_a_dead_letter_is_counted_and_told() -> None:
 
 def test_pauses_are_told_for_a_workload() -> None:
     seen = Overview()
-    seen.hear(ScalingControl(paused=True))
-    seen.hear(ScalingControl(paused=False, workload="cam"))
+    seen.update(ScalingControl(paused=True))
+    seen.update(ScalingControl(paused=False, workload="cam"))
 
     assert seen.pause_of(CAM) is None
     assert str(seen.pause_of(("hpc-1", "nav"))) == "everywhere"
@@ -287,7 +287,7 @@ def test_what_there_is_no_room_for_is_left_out_and_counted(monkeypatch: pytest.M
     monkeypatch.setattr(module, "WORKLOADS_MAX", 2)
     seen = Overview()
     for name in ("a", "b", "c", "d", "a"):
-        seen.hear(state(SyncState.UNKNOWN, name))
+        seen.update(state(SyncState.UNKNOWN, name))
 
     assert sorted(name for _, name in seen.workloads) == ["a", "b"]
     assert seen.left_out == 2
@@ -296,7 +296,7 @@ def test_what_there_is_no_room_for_is_left_out_and_counted(monkeypatch: pytest.M
 def test_events_and_marks_of_repeats_are_bounded() -> None:
     seen = Overview()
     for number in range(20_000):
-        seen.hear(PerfRecovered(event_id=str(number), episode_id="p", node="n", workload_id="w"), number)
+        seen.update(PerfRecovered(event_id=str(number), episode_id="p", node="n", workload_id="w"), number)
 
     assert len(seen.events) == module.EVENTS_MAX
     assert seen.events[-1].at_ms == 19_999

@@ -45,7 +45,7 @@ def shortage(*, helped: bool = True) -> list[Message]:
 def folded(messages: list[Message]) -> Timelines:
     lines = Timelines()
     for message in messages:
-        lines.hear(message, NOW_MS)
+        lines.update(message, NOW_MS)
     return lines
 
 

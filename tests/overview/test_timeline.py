@@ -115,7 +115,7 @@ def folded(messages: Sequence[Message], every_ms: float = 10.0) -> Timelines:
     """The messages, one every 10 ms."""
     lines = Timelines()
     for number, message in enumerate(messages):
-        lines.hear(message, number * every_ms)
+        lines.update(message, number * every_ms)
     return lines
 
 
@@ -255,7 +255,7 @@ def test_answers_and_states_that_belong_to_nothing_known_are_left_out() -> None:
 def test_retained_states_at_the_start_are_no_steps() -> None:
     lines = folded(CHAIN[:11])
     before = len(the_one(lines).steps)
-    lines.hear(state(SyncState.DRIFT_DETECTED), 999.0, retained=True)
+    lines.update(state(SyncState.DRIFT_DETECTED), 999.0, retained=True)
 
     assert len(the_one(lines).steps) == before
 
@@ -263,14 +263,14 @@ def test_retained_states_at_the_start_are_no_steps() -> None:
 @pytest.mark.parametrize("count", [3, 50])
 def test_only_the_latest_lines_are_kept_and_what_runs_stays_longest(count: int) -> None:
     lines = Timelines(most=2)
-    lines.hear(degraded("open"), 0)
+    lines.update(degraded("open"), 0)
     for number in range(count):
         event = degraded(f"e-{number}")
         ended = PerfOutcome(
             event_id=event.event_id, node="n", workload_id="cam", outcome=EventOutcome.NOT_REQUIRED
         )
-        lines.hear(event, number)
-        lines.hear(ended, number)
+        lines.update(event, number)
+        lines.update(ended, number)
 
     assert [line.key for line in lines] == [f"e-{count - 1}", "open"]
     assert lines.get("e-0") is None
@@ -279,23 +279,23 @@ def test_only_the_latest_lines_are_kept_and_what_runs_stays_longest(count: int) 
 
 def test_an_event_that_is_named_like_a_foreign_action_takes_its_place_and_breaks_nothing_later() -> None:
     lines = Timelines(most=2)
-    lines.hear(action(event_id=None, action_id="same", kind=CauseType.EXTERNAL), 1.0)
-    lines.hear(degraded("same"), 2.0)
+    lines.update(action(event_id=None, action_id="same", kind=CauseType.EXTERNAL), 1.0)
+    lines.update(degraded("same"), 2.0)
     for number in range(3):
-        lines.hear(degraded(f"later-{number}"), 3.0)
+        lines.update(degraded(f"later-{number}"), 3.0)
 
     assert lines.get("same") is None
-    assert lines.hear(action(event_id=None, action_id="same", kind=CauseType.EXTERNAL), 4.0) is not None
+    assert lines.update(action(event_id=None, action_id="same", kind=CauseType.EXTERNAL), 4.0) is not None
     assert lines.get("same") is not None
 
 
 def test_a_flood_under_one_id_is_cut_but_its_end_is_kept() -> None:
     lines = Timelines()
-    lines.hear(action(), 0)
+    lines.update(action(), 0)
     for number in range(5_000):
-        lines.hear(ValidateRequest(id=f"v-{number}", **ABOUT), number)
-        lines.hear(status(Phase.WAITING if number % 2 else Phase.VALIDATING), number)
-    lines.hear(status(Phase.DONE, ActionOutcome.COMPLETED), 6_000)
+        lines.update(ValidateRequest(id=f"v-{number}", **ABOUT), number)
+        lines.update(status(Phase.WAITING if number % 2 else Phase.VALIDATING), number)
+    lines.update(status(Phase.DONE, ActionOutcome.COMPLETED), 6_000)
 
     line = the_one(lines)
     assert STEPS_MAX <= len(line.steps) <= STEPS_MAX + 10

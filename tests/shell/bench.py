@@ -4,7 +4,7 @@ from broker.bus import Identity, Subscription
 from components.common.component import Call, Instant
 from components.common.shell.dispatch import RETRY_AFTER_S, Dispatcher
 from components.common.shell.status import OwnStatus
-from components.tools.overview.happened import Happened
+from components.tools.cli.up import EventLog
 from schemas.limits import Amount
 from schemas.message import Wire
 from schemas.resources import NodeCapacity
@@ -35,7 +35,7 @@ class Bench:
             self.status,
             self.calls.append,
             wire=wire,
-            log=Happened(),
+            log=EventLog(),
             now=lambda: self.time,
             retry_after_s=(0.0,) * len(RETRY_AFTER_S),
         )

@@ -113,7 +113,7 @@ class Checker:
     def _hear(self, topic: str, payload: bytes, retained: bool) -> None:
         message = decode(topic, payload)
         with self._lock:
-            self._seen.hear(message, _now_ms(), retained=retained)
+            self._seen.update(message, _now_ms(), retained=retained)
             if isinstance(message, NodeSnapshot):
                 self._ids |= {(message.node, one.workload_id): one.runtime_id for one in message.containers}
 

@@ -41,8 +41,8 @@ def certs(
     names = identity or []
     if not 1 <= days <= DAYS_MAX:
         raise UsageError(f"--days {days}: write 1 to {DAYS_MAX}")
-    asked = [each for each in dict.fromkeys(names) if each != BROKER]
-    principals = [_principal(each) for each in asked]
+    named = [each for each in dict.fromkeys(names) if each != BROKER]
+    principals = [_principal(each) for each in named]
     if force and not names:
         raise UsageError("--force makes certificates anew: say of whom, for example `broker` or node_agent/hpc-1")
     if host and BROKER not in names and (directory / BROKER / "cert.pem").exists():

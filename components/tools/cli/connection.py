@@ -103,7 +103,7 @@ class Session:
             message = signed(message, person())
         self._bus.publish(encode(message, self._wire, stamp))
 
-    def ask(self, action: ScalingAction, for_s: float) -> None:
+    def submit(self, action: ScalingAction, for_s: float) -> None:
         """Publish an action. `receive` repeats it until its final status comes, for `for_s` at most."""
         self.publish(self._actions.send(action, self._clock(), for_s))
 
@@ -135,8 +135,8 @@ class Session:
     def until(self, deadline: float) -> Iterator[Delivery]:
         """Messages as they come, until a moment of its clock."""
         while (left_s := deadline - self._clock()) > 0:
-            if heard := self.receive(left_s):
-                yield heard
+            if delivery := self.receive(left_s):
+                yield delivery
 
     def retained(self, *, whole: bool = True) -> Iterator[Delivery]:
         """All retained messages of the subscriptions, and what else comes meanwhile; ends when it is quiet.
@@ -147,10 +147,10 @@ class Session:
         quiet_from = self._clock() + self._quiet_s
         while (left_s := min(quiet_from, deadline) - self._clock()) > 0:
             before = self.connected
-            heard = self.receive(left_s)
-            if heard is not None:
-                yield heard
-            if (self.connected and not before) or (heard is not None and heard.retained):
+            delivery = self.receive(left_s)
+            if delivery is not None:
+                yield delivery
+            if (self.connected and not before) or (delivery is not None and delivery.retained):
                 quiet_from = self._clock() + self._quiet_s  # what the caller took is not counted as quiet
         if not whole:
             return
@@ -162,10 +162,10 @@ class Session:
 
     def overview(self) -> Overview:
         """The picture that all retained messages of the subscriptions give. Raises CliError as `retained`."""
-        seen = Overview()
-        for heard in self.retained():
-            seen.hear(heard.decoded, now_ms(), retained=heard.retained)
-        return seen
+        overview = Overview()
+        for delivery in self.retained():
+            overview.update(delivery.decoded, now_ms(), retained=delivery.retained)
+        return overview
 
     def _refusal(self) -> str:
         topic, reason = next(iter(self._bus.counts.refused.items()))
@@ -213,27 +213,27 @@ def subscriptions_to(*messages: type[Message], qos: int = 1) -> tuple[Subscripti
     return tuple(Subscription(topic_of(message).filter(), qos) for message in messages)
 
 
-def node_of(seen: Overview, named: str | None) -> str:
+def node_of(overview: Overview, named: str | None) -> str:
     """The named node, else the only one that is known. Raises UsageError when there is none, or a choice."""
     if named is not None:
         return named
-    known = seen.nodes.keys() | seen.infos.keys()
+    known = overview.nodes.keys() | overview.infos.keys()
     if len(known) == 1:
         return known.pop()
     if known:
         raise UsageError(f"which node? --node is one of {', '.join(sorted(known))}")
-    for (component, node), status in seen.components.items():
+    for (component, node), status in overview.components.items():
         if component == Role.NODE_AGENT and not away(status):
             why = status.problem or "it has just started; try again"
             raise UsageError(f"the agent of {node} is there, but does not tell what the node has: {why}")
     raise UsageError("no node is known on this broker: start its node_agent, or name it with --node")
 
 
-def state_of(seen: Overview, named_node: str | None, workload: str) -> ResourceState:
+def state_of(overview: Overview, named_node: str | None, workload: str) -> ResourceState:
     """The state of a workload, named as `scale` takes it. Raises CliError."""
-    node = node_of(seen, named_node)
-    name = workload if (node, workload) in seen.workloads else seen.measures.name_of(node, workload)
-    state = seen.workloads.get((node, name))
+    node = node_of(overview, named_node)
+    name = workload if (node, workload) in overview.workloads else overview.measures.name_of(node, workload)
+    state = overview.workloads.get((node, name))
     if state is None:
         raise CliError(
             f"{workload} is neither a workload on {node} nor the full id of a container there; a workload whose "

@@ -28,7 +28,7 @@ ECHO_WITHIN_S: Final = 5.0
 REFUSAL_WITHIN_S: Final = 0.5
 ANSWER_WITHIN_S: Final = 10.0
 AGAIN_S: Final = 0.5
-ANEW_WITHIN_S: Final = 1.0
+REPUBLISH_WITHIN_S: Final = 1.0
 """Within this time a running component publishes again what was deleted."""
 
 
@@ -60,17 +60,17 @@ def _control(settings: Settings, node: str | None, workload: str | None, *, paus
 
 def _await_echo(session: Session, wanted: ScalingControl) -> Delivery:
     """The broker sends an accepted message back to us, as to every subscriber."""
-    for heard in session.until(time.monotonic() + ECHO_WITHIN_S):
-        message = heard.decoded
+    for delivery in session.until(time.monotonic() + ECHO_WITHIN_S):
+        message = delivery.decoded
         if isinstance(message, ScalingControl) and message.id == wanted.id:
-            return heard
+            return delivery
     raise CliError("the broker did not take it; this user may not be allowed to write control/scaling")
 
 
 def _await_refusal(session: Session, echo: Delivery) -> None:
     """Raises CliError if PolicyManager refuses it. It does so at once, with a dead letter."""
-    for heard in session.until(time.monotonic() + REFUSAL_WITHIN_S):
-        letter = heard.decoded
+    for delivery in session.until(time.monotonic() + REFUSAL_WITHIN_S):
+        letter = delivery.decoded
         if isinstance(letter, DeadLetter) and letter.head == echo.payload[:HEAD_BYTES].hex():
             raise CliError(f"nothing has changed: {letter.message}")
 
@@ -88,15 +88,15 @@ def release(settings: Configured, workload: Workload, node: Node = None) -> None
         if state.desired is None:
             print(f"{workload} on {node} has no desired limits; nothing to release")
             return
-        said = _answer(session, Cleared(ResourceState, {"node": node, "workload_id": workload}))
+        answer = _answer(session, Cleared(ResourceState, {"node": node, "workload_id": workload}))
         problem = session.no_connection
-    if said is None:
+    if answer is None:
         why = problem or "is it running?"
         raise CliError(f"resource_manager did not answer: it lets go when it hears of it; {why}")
-    if said.desired is not None:
-        wish = f"{workload} on {node} is still to have {describe(said.desired)}"
-        raise CliError(f"{wish}: an action is under way, or a correction")
-    print(f"{workload} on {node} is released; in force stays {describe_actual(said.actual)}")
+    if answer.desired is not None:
+        text = f"{workload} on {node} is still to have {describe(answer.desired)}"
+        raise CliError(f"{text}: an action is under way, or a correction")
+    print(f"{workload} on {node} is released; in force stays {describe_actual(answer.actual)}")
 
 
 def _answer(session: Session, cleared: Cleared) -> ResourceState | None:
@@ -105,23 +105,23 @@ def _answer(session: Session, cleared: Cleared) -> ResourceState | None:
     Tries again while an action is under way. Raises CliError when the broker did not take the deletion.
     """
     session.clear(cleared)
-    taken, said = False, None
+    taken, answer = False, None
     ends = time.monotonic() + ANSWER_WITHIN_S
-    for heard in session.until(ends):
-        message = heard.decoded
-        if heard.topic != cleared.address:
+    for delivery in session.until(ends):
+        message = delivery.decoded
+        if delivery.topic != cleared.address:
             continue
         if isinstance(message, Cleared):
-            taken, said = True, None
+            taken, answer = True, None
         elif isinstance(message, ResourceState) and (taken or message.desired is None):
-            said = message
+            answer = message
             if message.desired is None or time.monotonic() + 2 * AGAIN_S > ends:
                 break
             time.sleep(AGAIN_S)  # a correction or an action is under way
             session.clear(cleared)
-    if not taken and said is None:
+    if not taken and answer is None:
         raise CliError(_not_deleted(session, [cleared.address]))
-    return said
+    return answer
 
 
 def forget_node(
@@ -133,8 +133,8 @@ def forget_node(
     _must_be_name(node)
     kinds = (NodeInfo, NodeSnapshot, NodeCapacity, ResourceState, ComponentStatus)
     with Session(settings.broker, subscriptions_to(*kinds)) as session:
-        said = (heard.decoded for heard in session.retained())
-        kept = [one for one in said if isinstance(one, kinds) and _is_of(one, node)]
+        messages = (delivery.decoded for delivery in session.retained())
+        kept = [one for one in messages if isinstance(one, kinds) and _is_of(one, node)]
         if any(isinstance(one, ComponentStatus) and not away(one) for one in kept) and not force:
             raise CliError(f"the agent of {node} runs; stop it first, or say --force")
         if not kept:
@@ -160,24 +160,24 @@ def _delete(session: Session, node: str, gone: Sequence[Cleared]) -> list[str]:
     missing, left = {cleared.address for cleared in gone}, set[str]()
     deadline = time.monotonic() + ANSWER_WITHIN_S
     while (left_s := deadline - time.monotonic()) > 0:
-        heard = session.receive(left_s)
-        if heard is None:
+        delivery = session.receive(left_s)
+        if delivery is None:
             continue
-        if _is_of(heard.decoded, node):
-            left.add(heard.topic)
-        elif isinstance(heard.decoded, Cleared):
-            left.discard(heard.topic)
-            if heard.topic in missing:
-                missing.discard(heard.topic)
-                deadline = deadline if missing else time.monotonic() + ANEW_WITHIN_S
+        if _is_of(delivery.decoded, node):
+            left.add(delivery.topic)
+        elif isinstance(delivery.decoded, Cleared):
+            left.discard(delivery.topic)
+            if delivery.topic in missing:
+                missing.discard(delivery.topic)
+                deadline = deadline if missing else time.monotonic() + REPUBLISH_WITHIN_S
     if missing:
         raise CliError(_not_deleted(session, missing))
     return sorted(left)
 
 
 def _not_deleted(session: Session, topics: Iterable[str]) -> str:
-    said = f"not known to be deleted after {ANSWER_WITHIN_S:g} s: {', '.join(sorted(topics))}"
-    return listed(said, session.no_connection)
+    text = f"not known to be deleted after {ANSWER_WITHIN_S:g} s: {', '.join(sorted(topics))}"
+    return listed(text, session.no_connection)
 
 
 def _is_of(message: Decoded, node: str) -> bool:

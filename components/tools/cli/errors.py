@@ -10,7 +10,7 @@ EXIT_REJECTED: Final = 3
 EXIT_NOT_DONE: Final = 4
 EXIT_TIMED_OUT: Final = 5
 EXIT_INTERRUPTED: Final = 130
-BEGIN_ANEW: Final = -1
+RESTART: Final = -1
 """Not an exit code: the command restarts in the same process, so that systemd sees no exit."""
 
 

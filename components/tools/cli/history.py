@@ -42,7 +42,7 @@ LIMIT_MAX: Final = 10_000
 
 
 @dataclass(frozen=True, kw_only=True)
-class Wanted:
+class Selection:
     """What to show."""
 
     limit: int
@@ -56,7 +56,7 @@ class Wanted:
         """How many to look at."""
         return LIMIT_MAX if self.needs else self.limit
 
-    def some_of(self, found: list["Entry"]) -> list["Entry"]:
+    def apply(self, found: list["Entry"]) -> list["Entry"]:
         """Those that are wanted."""
         return [one for one in found if one.needs or not self.needs][: self.limit]
 
@@ -106,12 +106,12 @@ def history(
 
     It covers the last day. It reads the components' databases, so run it on their machine.
     """
-    wanted = Wanted(limit=limit, node=node, workload=workload, needs=needs)
+    selection = Selection(limit=limit, node=node, workload=workload, needs=needs)
     settings = as_kept(settings)
     controller, manager = database_of(Role.ACTION_CONTROLLER, settings), database_of(Role.POLICY_MANAGER, settings)
     effects = _read(manager, lambda: _effects(manager))
-    scalings = _read(controller, lambda: _scalings(controller, wanted, manager, effects))
-    decisions = _read(manager, lambda: _decisions(manager, wanted))
+    scalings = _read(controller, lambda: _scalings(controller, selection, manager, effects))
+    decisions = _read(manager, lambda: _decisions(manager, selection))
     if scalings is None and decisions is None:
         raise CliError(
             f"neither action_controller nor policy_manager keeps its journal here ({controller}, {manager}); "
@@ -153,21 +153,23 @@ def _effects(manager: Path) -> dict[str, PerfEffect]:
     return {effect.action_id: effect for effect in rows}
 
 
-def _decisions(manager: Path, wanted: Wanted) -> list[Entry]:
+def _decisions(manager: Path, selection: Selection) -> list[Entry]:
     """What became of the latest performance events."""
-    names = (wanted.node, wanted.node, wanted.workload, wanted.workload)
+    names = (selection.node, selection.node, selection.workload, selection.workload)
     found = []
-    for decided_ms, outcome, effect in read_rows(manager, _DECISIONS, *names, wanted.rows):
+    for decided_ms, outcome, effect in read_rows(manager, _DECISIONS, *names, selection.rows):
         helped = PerfEffect.model_validate_json(str(effect)) if effect else None
         found.append(Entry(int(str(decided_ms)), PerfOutcome.model_validate_json(str(outcome)), helped))
-    return wanted.some_of(found)
+    return selection.apply(found)
 
 
-def _scalings(path: Path, wanted: Wanted, manager: Path, effects: Mapping[str, PerfEffect] | None) -> list[Entry]:
+def _scalings(
+    path: Path, selection: Selection, manager: Path, effects: Mapping[str, PerfEffect] | None
+) -> list[Entry]:
     """The latest endings. If an action does not name the limits before it, the previous ending does."""
     latest: dict[tuple[str, str], Limits] = {}
     found = []
-    for ending in reversed(read_endings(path, wanted.rows, wanted.node, wanted.workload)):
+    for ending in reversed(read_endings(path, selection.rows, selection.node, selection.workload)):
         final, action = ending.final, ending.action
         before = action.current or latest.get((final.node, final.workload_id)) or Limits()
         before = before.only(action.target.by_name)
@@ -177,15 +179,15 @@ def _scalings(path: Path, wanted: Wanted, manager: Path, effects: Mapping[str, P
             stays = f"stays {describe(final.actual.only(action.target.by_name))}"
             limits = changed(before, final.actual, action.target) or stays
         more: dict[str, Any] = {} if before.empty else {"before": _plain(before)}
-        event_id, doubt = final.cause.event_id, None
+        event_id, warning = final.cause.event_id, None
         if event_id is not None and final.cause.type is CauseType.PERF and effects is not None:
             ours = final.action_id.startswith(action_id_of(event_id))
             more["event_known"] = ours and bool(read_rows(manager, _EVENT, event_id))
-            doubt = None if more["event_known"] else f"not PolicyManager's, though it names event {event_id}"
-        asked = listed(joined(final.cause.type, final.asked_by), doubt)
+            warning = None if more["event_known"] else f"not PolicyManager's, though it names event {event_id}"
+        asked_by = listed(joined(final.cause.type, final.asked_by), warning)
         effect = effects.get(final.action_id) if effects else None
-        found.append(Entry(ending.at_ms, final, effect, limits, asked, more))
-    return wanted.some_of(found[::-1])
+        found.append(Entry(ending.at_ms, final, effect, limits, asked_by, more))
+    return selection.apply(found[::-1])
 
 
 def _plain(message: BaseModel) -> dict[str, Any]:

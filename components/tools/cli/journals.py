@@ -44,7 +44,7 @@ def _is_ours(folder: Path) -> bool:
     return S_ISDIR(found.st_mode) and found.st_uid == os.geteuid()
 
 
-def add_journals(seen: Overview, settings: Settings) -> None:
+def add_journals(overview: Overview, settings: Settings) -> None:
     """Complete the picture from the journals on this machine, if they belong to this broker.
 
     A journal belongs to it if its path is configured, or if the broker is on this machine. An unreadable journal
@@ -59,10 +59,10 @@ def add_journals(seen: Overview, settings: Settings) -> None:
         ours = getattr(settings, role).database is not None or settings.broker.addresses[0][0] in _HERE
         with suppress(StorageError, ValueError, PermissionError):  # `history` says why
             if ours and (path := database_of(role, settings)).exists():
-                add(seen, path)
+                add(overview, path)
 
 
-def _add_open_actions(seen: Overview, path: Path) -> None:
+def _add_open_actions(overview: Overview, path: Path) -> None:
     for accepted_ms, body in read_rows(path, _OPEN, _OPEN_MAX):
         action = read_action(str(body))
         status = ScalingStatus(
@@ -76,17 +76,17 @@ def _add_open_actions(seen: Overview, path: Path) -> None:
             cause=action.cause,
             asked_by=action.asked_by,
         )
-        seen.actions.accepted(action, int(str(accepted_ms)), status)
+        overview.actions.accepted(action, int(str(accepted_ms)), status)
 
 
-def _add_endings(seen: Overview, path: Path) -> None:
+def _add_endings(overview: Overview, path: Path) -> None:
     """The scalings of each degraded workload since its episode began."""
-    for ending in reversed(read_endings(path, _OPEN_MAX, None, None) if seen.degraded else []):
-        episode = seen.degraded.get((ending.final.node, ending.final.workload_id))
+    for ending in reversed(read_endings(path, _OPEN_MAX, None, None) if overview.degraded else []):
+        episode = overview.degraded.get((ending.final.node, ending.final.workload_id))
         if episode is not None and ending.at_ms >= episode.since:
-            seen.recall(episode, ending.action, ending.final)
+            overview.recall(episode, ending.action, ending.final)
 
 
-def _add_pauses(seen: Overview, path: Path) -> None:
+def _add_pauses(overview: Overview, path: Path) -> None:
     rows: Sequence[Any] = read_rows(path, _PAUSES)
-    seen.pauses_are(tuple(Pause(bool(paused), node, workload) for paused, node, workload in rows))
+    overview.pauses_are(tuple(Pause(bool(paused), node, workload) for paused, node, workload in rows))

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, NoReturn
 import typer
 from typer.core import TyperGroup
 
-from components.tools.cli.errors import BEGIN_ANEW, EXIT_FAILURE, EXIT_INTERRUPTED, EXIT_OK, CliError, discard
+from components.tools.cli.errors import EXIT_FAILURE, EXIT_INTERRUPTED, EXIT_OK, RESTART, CliError, discard
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
@@ -81,7 +81,7 @@ class _Commands(TyperGroup):
             print(f"piriscale: the output cannot be written: {error.strerror}", file=sys.stderr)
             discard(sys.stdout)
             code = EXIT_FAILURE
-        if code == BEGIN_ANEW:
+        if code == RESTART:
             os.execv(sys.executable, sys.orig_argv)  # noqa: S606 - the same program with the same arguments
         raise typer.Exit(code)
 

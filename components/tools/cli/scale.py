@@ -35,7 +35,7 @@ from schemas.topics import Role
 from schemas.wording import describe, describe_actual
 
 OWN_WITHIN_S: Final = 60.0
-LEFT_FOR_THE_ANSWER_S: Final = 2.0
+ANSWER_MARGIN_S: Final = 2.0
 """An action that waits for room gives up this much earlier than the command, so that the command sees its end."""
 
 _DURATION: Final = re.compile(r"(?P<number>\d+(?:\.\d+)?)\s*(?P<unit>ms|s|m|h|)")
@@ -98,10 +98,10 @@ def scale(
     how = {"workload": workload, "dry_run": dry_run, "on_shortage": on_shortage, "priority": priority}
 
     def action(on_node: str) -> ScalingAction:
-        patience_s = max(wait_s - LEFT_FOR_THE_ANSWER_S, wait_s * 0.8)
-        asked = {**written, **how, "node": on_node, "wait_s": patience_s}
+        patience_s = max(wait_s - ANSWER_MARGIN_S, wait_s * 0.8)
+        fields = {**written, **how, "node": on_node, "wait_s": patience_s}
         try:
-            return action_of(asked, f"cli-{uuid.uuid4().hex}", CauseType.CLI)
+            return action_of(fields, f"cli-{uuid.uuid4().hex}", CauseType.CLI)
         except ValueError as error:
             raise UsageError(str(error)) from error
 
@@ -138,15 +138,15 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
     last, controller = None, "was never seen"
 
     def show(text: str, style: str = "") -> None:
-        with _reader_may_go():
+        with _ignore_broken_pipe():
             screen.print(text, style=style)
 
     screen.quiet = as_json
     show(f"{action.workload_id} on {action.node}: {describe(action.target)}")
     try:
-        session.ask(action, wait_s)
-        for heard in session.until(began + wait_s):
-            status, elapsed_ms = heard.decoded, round((time.monotonic() - began) * 1000)
+        session.submit(action, wait_s)
+        for delivery in session.until(began + wait_s):
+            status, elapsed_ms = delivery.decoded, round((time.monotonic() - began) * 1000)
             if isinstance(status, ComponentStatus) and status.component == Role.ACTION_CONTROLLER:
                 controller = f"says {status.state}"
             if not isinstance(status, ScalingStatus) or status.action_id != action.action_id:
@@ -154,7 +154,7 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
             if status.final:
                 show(joined(status.outcome, status.reason, status.message), styled(str(status.outcome)))
                 if as_json:
-                    with _reader_may_go():
+                    with _ignore_broken_pipe():
                         print(status.model_dump_json(exclude_none=True), flush=True)
                 elif status.actual is not None and not status.dry_run:
                     show(f"  in force: {describe_actual(status.actual, action.target)}, after {elapsed_ms} ms")
@@ -165,11 +165,11 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
     except KeyboardInterrupt:
         print(f"piriscale: the action {action.action_id} goes on; see `piriscale status`", file=sys.stderr)
         raise
-    raise CliError(_why_no_end(session, action, wait_s, last[0] if last else None, controller), EXIT_TIMED_OUT)
+    raise CliError(_timeout_text(session, action, wait_s, last[0] if last else None, controller), EXIT_TIMED_OUT)
 
 
 @contextlib.contextmanager
-def _reader_may_go() -> Iterator[None]:
+def _ignore_broken_pipe() -> Iterator[None]:
     """If the reader closes the pipe, go on without output: the exit code still counts."""
     try:
         yield
@@ -177,7 +177,7 @@ def _reader_may_go() -> Iterator[None]:
         discard(sys.stdout)
 
 
-def _why_no_end(
+def _timeout_text(
     session: Session, action: ScalingAction, wait_s: float, phase: Phase | None, controller: str
 ) -> str:
     after, it = f"after {wait_s:g} s", f"action {action.action_id}"

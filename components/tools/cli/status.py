@@ -37,7 +37,7 @@ MEASURED_WITHIN_S: Final = 1.2
 
 
 @dataclass(frozen=True, kw_only=True)
-class Wanted:
+class Selection:
     """What to show of it."""
 
     node: str | None = None
@@ -59,40 +59,42 @@ def status(
     """
     topics = subscriptions_to(*RETAINED, VehicleMode, ScalingStatus, DeadLetter)
     with Session(settings.broker, (*topics, *subscriptions_to(ContainerMetrics, qos=0))) as session:
-        seen = session.overview()
+        overview = session.overview()
         measures = session.until(time.monotonic() + MEASURED_WITHIN_S)
-        while seen.measures.unmeasured and (measured := next(measures, None)) is not None:
-            seen.hear(measured.decoded, now_ms())
-    add_journals(seen, settings)
+        while overview.measures.unmeasured and (measured := next(measures, None)) is not None:
+            overview.update(measured.decoded, now_ms())
+    add_journals(overview, settings)
     if as_json:
-        print(json.dumps(seen.document()), flush=True)
+        print(json.dumps(overview.document()), flush=True)
         return EXIT_OK
-    wanted = Wanted(node=node, workload=workload, needs=needs)
-    return EXIT_OK if show(seen, console(), settings, wanted) else EXIT_FAILURE
+    selection = Selection(node=node, workload=workload, needs=needs)
+    return EXIT_OK if show(overview, console(), settings, selection) else EXIT_FAILURE
 
 
-def show(seen: Overview, screen: Console, settings: Settings, wanted: Wanted) -> bool:
+def show(overview: Overview, screen: Console, settings: Settings, selection: Selection) -> bool:
     """Print what needs attention first, then everything in tables. Whether all that is wanted is well."""
-    wrong = [need for need in attention(seen, now_ms()) if wanted.has(need.node, need.workload)]
+    wrong = [need for need in attention(overview, now_ms()) if selection.has(need.node, need.workload)]
     verdict = f"✗ {len(wrong)} {'things need' if len(wrong) > 1 else 'thing needs'} attention"
     screen.print(verdict if wrong else "✓ all is well", style="bold red" if wrong else "bold green")
-    _needs(wrong if wanted.needs else grouped(wrong)[:ATTENTION_MAX], len(wrong), screen)
-    brief = screen.is_terminal and wanted == Wanted() and len(seen.workloads) > WORKLOADS_MAX
-    listed = {(need.node, need.workload) for need in wrong} if wanted.needs or brief else seen.workloads
-    keys = in_order(key for key in seen.workloads if wanted.has(*key) and key in listed)
-    if not wanted.needs and wanted.workload is None:
-        _nodes(seen, screen, wanted)
+    _needs(wrong if selection.needs else grouped(wrong)[:ATTENTION_MAX], len(wrong), screen)
+    brief = screen.is_terminal and selection == Selection() and len(overview.workloads) > WORKLOADS_MAX
+    listed = {(need.node, need.workload) for need in wrong} if selection.needs or brief else overview.workloads
+    keys = in_order(key for key in overview.workloads if selection.has(*key) and key in listed)
+    if not selection.needs and selection.workload is None:
+        _nodes(overview, screen, selection)
     if keys or not brief:
-        _workloads(seen, screen, keys)
+        _workloads(overview, screen, keys)
     if brief:
-        screen.print(f"{len(seen.workloads) - len(keys)} workloads are left out; --node lists them", style="dim")
-    elif not wanted.needs:
-        show_policies({key: seen.workloads[key] for key in keys}, settings.in_mode(seen.mode), screen)
-    if not wanted.needs:
-        _actions(seen, screen, wanted)
-    if wanted == Wanted() and not brief:
-        _components(seen, screen)
-    if wrong and screen.is_terminal and not wanted.needs:  # the first lines may have scrolled away
+        screen.print(
+            f"{len(overview.workloads) - len(keys)} workloads are left out; --node lists them", style="dim"
+        )
+    elif not selection.needs:
+        show_policies({key: overview.workloads[key] for key in keys}, settings.in_mode(overview.mode), screen)
+    if not selection.needs:
+        _actions(overview, screen, selection)
+    if selection == Selection() and not brief:
+        _components(overview, screen)
+    if wrong and screen.is_terminal and not selection.needs:  # the first lines may have scrolled away
         screen.print(f"{verdict}: see above, or `piriscale status --needs`", style="bold red")
     return not wrong
 
@@ -106,34 +108,34 @@ def _needs(needs: Sequence[Need], count: int, screen: Console) -> None:
         screen.print("  `piriscale status --needs` names them all", style="dim")
 
 
-def _nodes(seen: Overview, screen: Console, wanted: Wanted) -> None:
+def _nodes(overview: Overview, screen: Console, selection: Selection) -> None:
     rows: list[Sequence[str | Text]] = []
-    for row in node_rows(seen):
-        if wanted.has(row.node):
+    for row in node_rows(overview):
+        if selection.has(row.node):
             free = (row.rooms[name].text if row.rooms else "–" for name in ROOMS)
             rows.append((row.node, Text(row.agent, STYLE_OF_LEVEL[row.level]), *free, row.runtime))
     show_table(screen, "nodes", ("NODE", "AGENT", *(f"{head} FREE" for head in ROOM_HEADS), "RUNTIME"), rows)
-    for node, capacity in seen.nodes.items():
-        for held in capacity.reservations if wanted.has(node) else ():
+    for node, capacity in overview.nodes.items():
+        for held in capacity.reservations if selection.has(node) else ():
             screen.print(f"  {node} keeps room for {printable(for_people(held))}")
 
 
-def _workloads(seen: Overview, screen: Console, keys: Sequence[Key]) -> None:
+def _workloads(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
     now = now_ms()
     rows: list[Sequence[str | Text]] = []
     for key in keys:
-        row = workload_row(seen, key, now)
+        row = workload_row(overview, key, now)
         state = Text(row.state, STYLE_OF_LEVEL[row.level])
         rows.append((*key, state, ago(row.since, now), *(part.text for part in row.rooms.values()), row.note))
     show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", "SINCE", *ROOM_HEADS, "NOTE"), rows)
 
 
-def _actions(seen: Overview, screen: Console, wanted: Wanted) -> None:
+def _actions(overview: Overview, screen: Console, selection: Selection) -> None:
     now = now_ms()
     rows = []
-    for action in seen.actions.present(now):
+    for action in overview.actions.present(now):
         status = action.status
-        if wanted.has(status.node, status.workload_id):
+        if selection.has(status.node, status.workload_id):
             state = Text(status.phase, styled(status.state))
             why = for_people(joined(status.reason, status.message))
             rows.append(
@@ -143,10 +145,10 @@ def _actions(seen: Overview, screen: Console, wanted: Wanted) -> None:
     show_table(screen, "actions", heads, rows, none="no action is under way; see `piriscale history`")
 
 
-def _components(seen: Overview, screen: Console) -> None:
+def _components(overview: Overview, screen: Console) -> None:
     rows = []
-    for component, instance in in_order(seen.components):
-        status = seen.components[component, instance]
+    for component, instance in in_order(overview.components):
+        status = overview.components[component, instance]
         condition = presence_of(status)
         rows.append((component, instance, Text(condition.word, STYLE_OF_LEVEL[condition.level]), status.version))
     show_table(screen, "components", ("COMPONENT", "INSTANCE", "STATE", "VERSION"), rows)

@@ -54,17 +54,20 @@ def _follow(session: Session, pattern: str, *, as_json: bool) -> None:
     wants_debug = pattern.startswith(DEBUG_PREFIX)
     screen, connected = console(), True
     while True:
-        heard = session.receive(WAIT_S)
+        delivery = session.receive(WAIT_S)
         if session.connected != connected:
             connected = session.connected
             print(f"piriscale: {'connected again' if connected else session.problem}", file=sys.stderr)
-        if heard is None or (heard.topic.startswith(DEBUG_PREFIX) and not wants_debug):
+        if delivery is None or (delivery.topic.startswith(DEBUG_PREFIX) and not wants_debug):
             continue
         if as_json:
-            message = body_of(heard.payload) if heard.payload else None
-            print(json.dumps({"topic": heard.topic, "retained": heard.retained, "message": message}), flush=True)
+            message = body_of(delivery.payload) if delivery.payload else None
+            print(
+                json.dumps({"topic": delivery.topic, "retained": delivery.retained, "message": message}),
+                flush=True,
+            )
         else:
-            screen.print(_line(heard), soft_wrap=True)
+            screen.print(_line(delivery), soft_wrap=True)
 
 
 def _check(pattern: str) -> None:
@@ -76,16 +79,16 @@ def _check(pattern: str) -> None:
         )
 
 
-def _line(heard: Delivery) -> Text:
+def _line(delivery: Delivery) -> Text:
     now = datetime.now(UTC)
     line = Text()
     line.append(f"{now:%H:%M:%S}.{now.microsecond // 1000:03} ", "dim")
-    line.append(printable(heard.topic), _FAMILY_STYLES.get(heard.topic.split("/", maxsplit=1)[0], ""))
-    if heard.retained:
+    line.append(printable(delivery.topic), _FAMILY_STYLES.get(delivery.topic.split("/", maxsplit=1)[0], ""))
+    if delivery.retained:
         line.append(" (retained)", "dim")
-    if not heard.payload:
+    if not delivery.payload:
         return line.append(" deleted", "red")
-    for name, value in body_of(heard.payload).items():
+    for name, value in body_of(delivery.payload).items():
         if name not in _COMMON:
             text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
             line.append(f" {printable(name)}=", "dim").append(printable(text), STYLE_OF.get(text, ""))

@@ -4,6 +4,7 @@ import contextlib
 import logging
 import os
 import signal
+from collections import OrderedDict
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -23,10 +24,14 @@ from components.common.shell.logs import start_logging
 from components.common.shell.run import Process
 from components.common.shell.status import client_id_of, version
 from components.tools.cli.assembly import OPTIONAL, ROLES, builder_of, place_of, role_of, roles_of, temporary_name
-from components.tools.cli.errors import BEGIN_ANEW, EXIT_FAILURE, EXIT_OK, CliError, UsageError
+from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, RESTART, CliError, UsageError
 from components.tools.cli.identity import connector_for, options_of
 from components.tools.cli.options import Configured, load
-from components.tools.overview.happened import Happened
+from components.tools.overview.events import Event, Level
+from components.tools.overview.steps import event_of
+from schemas.message import Message
+from schemas.operations import DeadLetter
+from schemas.resources import ResourceState
 from schemas.topics import Role
 
 if TYPE_CHECKING:
@@ -38,6 +43,11 @@ _log = logging.getLogger(__name__)
 
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 _RELOAD: Final = "asked to begin anew with the configuration as it is now"
+SUBJECTS_MAX: Final = 1000
+"""The newest line is remembered for this many workloads, nodes and components, to detect repeats."""
+_LOGGED_FIELDS: Final = ("action_id", "event_id", "node", "workload_id", "phase", "outcome", "verdict", "reason")
+"""Fields that tell a reader of the log what a message is about, and how it went."""
+_TROUBLE: Final = (Level.WARN, Level.BAD)
 
 LogLevel = Annotated[str, typer.Option(help="debug, info, warning or error.")]
 LogJson = Annotated[bool, typer.Option("--log-json", help="Log JSON, one object a line.")]
@@ -64,9 +74,7 @@ def up(
         if settings.broker.url is None:
             managed = _managed_broker(settings)
             cleanup.callback(managed.stop)
-        return _serve(
-            context, settings, roles_of(settings), settings.metrics.port, managed, announces=not log_json
-        )
+        return _serve(context, settings, roles_of(settings), settings.metrics.port, managed, announce=not log_json)
 
 
 def run(
@@ -85,7 +93,7 @@ def run(
     """Run one component on the configured broker."""
     role = role_of(component)
     _start_logging(log_level, log_json)
-    return _serve(context, settings, [role], metrics_port, None, announces=not log_json)
+    return _serve(context, settings, [role], metrics_port, None, announce=not log_json)
 
 
 def _start_logging(level: str, as_json: bool) -> None:
@@ -114,7 +122,7 @@ def _serve(
     metrics_port: int | None,
     managed: "ManagedBroker | None",
     *,
-    announces: bool,
+    announce: bool,
 ) -> int:
     """Build the components, start them, wait for the end, and stop them. Returns the exit code."""
     options = options_of(settings.broker, component_identity(roles[0], settings.node_agent.node))
@@ -129,7 +137,7 @@ def _serve(
             metrics_host=settings.metrics.host,
             collectors=(CertificateCollector(certificates), *((statistics,) if statistics else ())),
             configuration=settings.fingerprint,
-            new_log=Happened,
+            new_log=EventLog,
             also=lambda: f"broker: {managed.problem}" if managed and managed.problem else None,
         )
     except PortTakenError as error:
@@ -137,17 +145,48 @@ def _serve(
     for role in roles:
         _add(process, role, settings, optional=role in OPTIONAL and len(roles) > 1)
     with _signals_handled(process, context), statistics or contextlib.nullcontext():
-        if announces:
+        if announce:
             _announce(process, settings, options, managed)
         process.start()
         why = process.wait()
         _log.info("ending: %s", why or "asked to")
         clean = process.stop()
     if why == _RELOAD:
-        return BEGIN_ANEW
+        return RESTART
     if why is not None:
         raise CliError(why)
     return EXIT_OK if clean else EXIT_FAILURE
+
+
+class EventLog:
+    """Logs each event in a component's messages once, even if repeated. The rest is logged at debug level."""
+
+    def __init__(self) -> None:
+        self._newest: OrderedDict[tuple[str, str | None, str | None], tuple[str, str | None]] = OrderedDict()
+
+    def __call__(self, message: Message, topic: str) -> None:
+        """Log a message that was sent."""
+        fields = vars(message)
+        event = self._new_event(message, fields.get("action_id") or fields.get("event_id"))
+        level = logging.DEBUG
+        if event is not None:
+            level = logging.WARNING if event.level in _TROUBLE else logging.INFO
+        if _log.isEnabledFor(level):
+            logged = {name: fields[name] for name in _LOGGED_FIELDS if fields.get(name) is not None}
+            _log.log(level, "%s", event.text if event else "sent", extra={"topic": topic, **logged})
+
+    def _new_event(self, message: Message, cause: str | None) -> Event | None:
+        event = None if isinstance(message, DeadLetter) else event_of(message, 0)
+        if event is None:
+            return None  # the dispatcher logs dead letters itself
+        subject = (event.kind, event.node, event.workload)
+        line = (event.text, cause)
+        repeated = self._newest.pop(subject, None) == line
+        self._newest[subject] = line
+        if len(self._newest) > SUBJECTS_MAX:
+            self._newest.popitem(last=False)
+        in_progress = isinstance(message, ResourceState) and event.level not in _TROUBLE
+        return None if repeated or in_progress else event
 
 
 def _statistics(settings: Settings) -> BrokerStatistics:
@@ -185,7 +224,7 @@ def _signals_handled(process: Process, context: typer.Context) -> Iterator[None]
         signal.signal(number, signal.SIG_DFL)
         process.end()
 
-    def begin_anew(number: int, frame: FrameType | None) -> None:
+    def restart(number: int, frame: FrameType | None) -> None:
         if terminal and not os.isatty(0):
             return end(number, frame)
         try:
@@ -196,7 +235,7 @@ def _signals_handled(process: Process, context: typer.Context) -> Iterator[None]
             process.end(_RELOAD)
 
     before = {number: signal.signal(number, end) for number in _SIGNALS}
-    before[signal.SIGHUP] = signal.signal(signal.SIGHUP, begin_anew)
+    before[signal.SIGHUP] = signal.signal(signal.SIGHUP, restart)
     try:
         yield
     finally:

@@ -15,8 +15,8 @@ from components.common.http_settings import FormUse
 from components.common.metrics import counter, from_zero
 from components.tools.dashboard.items import Document, Query, QueryError, Viewer
 from components.tools.dashboard.picture import Sections, difference, sections_of, timeline_row
-from components.tools.dashboard.requested import Requested
-from components.tools.overview.overview import HEARD, Overview
+from components.tools.dashboard.requested import FormActions
+from components.tools.overview.overview import SUBSCRIBED, Overview
 from components.tools.overview.steps import CHAIN
 from components.tools.overview.timeline import Timelines
 from schemas.codec import Decoded, decode_once
@@ -38,7 +38,7 @@ MARKS_MAX: Final = 20
 CLOCK_SET_MS: Final = 1000
 """A difference of this size means that the machine's clock was set."""
 
-_WANTED: Final = frozenset((*HEARD, *CHAIN))
+_SUBSCRIBED: Final = frozenset((*SUBSCRIBED, *CHAIN))
 
 
 class FineClock:
@@ -81,20 +81,22 @@ class Dashboard(Component):
         self, server: Server, new_id: Callable[[], str], *, form_use: FormUse, signs: bool = False
     ) -> None:
         """With `signs` it publishes actions below its own name, as a locked broker demands."""
-        self.handlers = {Delivery: self._hear, Viewer: self._watch, Query: self._answer}
-        self._asked = counter("piriscale_dashboard_actions", "Actions that were asked for on the web page", "kind")
+        self.handlers = {Delivery: self._on_delivery, Viewer: self._on_viewer, Query: self._on_query}
+        self._actions_total = counter(
+            "piriscale_dashboard_actions", "Actions that were asked for on the web page", "kind"
+        )
         self._server = server
         self._new_id = new_id
         self._form_use = form_use
         self._signs = signs
-        self._seen = Overview()
+        self._overview = Overview()
         self._timelines = Timelines()
-        self._requested = Requested()
+        self._requested = FormActions()
         self._shown: Sections = {}
         self._viewers: set[Callable[[bytes], None]] = set()
         self._connections = 0
         self._clock = FineClock()
-        self._heard_ms = 0
+        self._received_ms = 0
         self._show_at = self._beat_at = 0.0
 
     @property
@@ -104,7 +106,7 @@ class Dashboard(Component):
 
     def subscriptions(self) -> Sequence[Subscription]:
         """Every topic that the picture or a time line is made of."""
-        return [Subscription(topic.filter(), topic.qos) for topic in TOPICS if topic.message in _WANTED]
+        return [Subscription(topic.filter(), topic.qos) for topic in TOPICS if topic.message in _SUBSCRIBED]
 
     def start(self, now: Instant) -> list[Output]:
         """Open the page."""
@@ -114,7 +116,7 @@ class Dashboard(Component):
     def connected(self, now: Instant) -> list[Output]:
         """Repeat the open actions. After a lost connection, messages may have been missed."""
         if self._connections:
-            self._seen.reconnected(now.epoch_ms)
+            self._overview.reconnected(now.epoch_ms)
         self._connections += 1
         self._show_at = now.monotonic
         return list(self._requested.again(now.monotonic))
@@ -122,7 +124,7 @@ class Dashboard(Component):
     def disconnected(self, now: Instant) -> None:
         """Mark the picture as outdated. The next tick shows that."""
         if self._connections:
-            self._seen.disconnected(now.epoch_ms)
+            self._overview.disconnected(now.epoch_ms)
             self._show_at = now.monotonic
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
@@ -146,23 +148,23 @@ class Dashboard(Component):
         yield GaugeMetricFamily(
             "piriscale_dashboard_watching", "Browsers that watch the web page now", len(self._viewers)
         )
-        yield from from_zero(self._asked, (["dry_run"], ["scaling"]))
+        yield from from_zero(self._actions_total, (["dry_run"], ["scaling"]))
 
-    def _hear(self, delivery: Delivery, now: Instant) -> list[Output]:
+    def _on_delivery(self, delivery: Delivery, now: Instant) -> list[Output]:
         message: Decoded | None = decode_once(delivery.topic, delivery.payload)
         if self._signs and isinstance(message, ScalingAction):
             message = proved(message)
         if message is None:
             return []
         retained = delivery.retained
-        self._seen.hear(message, now.epoch_ms, retained=retained)
-        self._timelines.hear(message, self._clock.epoch_ms(now), retained=retained)
+        self._overview.update(message, now.epoch_ms, retained=retained)
+        self._timelines.update(message, self._clock.epoch_ms(now), retained=retained)
         if isinstance(message, ScalingStatus):
-            self._requested.hear(message)
-        self._heard_ms = now.epoch_ms
+            self._requested.update(message)
+        self._received_ms = now.epoch_ms
         return []
 
-    def _watch(self, viewer: Viewer, now: Instant) -> list[Output]:
+    def _on_viewer(self, viewer: Viewer, now: Instant) -> list[Output]:
         if viewer.watches:
             self._show(now)  # so that all browsers have the picture with which the new one begins
             self._viewers.add(viewer.send)
@@ -172,8 +174,8 @@ class Dashboard(Component):
         return []
 
     def _show(self, now: Instant) -> None:
-        self._show_at = now.monotonic + SHOW_EVERY_S * max(1, len(self._seen.workloads) / LARGE)
-        sections = sections_of(self._seen, self._timelines, self._form_use, now.epoch_ms)
+        self._show_at = now.monotonic + SHOW_EVERY_S * max(1, len(self._overview.workloads) / LARGE)
+        sections = sections_of(self._overview, self._timelines, self._form_use, now.epoch_ms)
         sections["requested"] = self._requested.rows()
         change = difference(self._shown, sections)
         self._shown = sections
@@ -184,11 +186,11 @@ class Dashboard(Component):
                 send(frame)
 
     def _frame(self, event: str, body: Document, now: Instant) -> bytes:
-        body = {"now": now.epoch_ms, "heard": self._heard_ms, **body}
+        body = {"now": now.epoch_ms, "received": self._received_ms, **body}
         text = json.dumps(body, ensure_ascii=False, separators=(",", ":"), default=vars)
         return f"event: {event}\ndata: {text}\n\n".encode(errors="replace")
 
-    def _answer(self, query: Query, now: Instant) -> list[Output]:
+    def _on_query(self, query: Query, now: Instant) -> list[Output]:
         if query.answer.done():  # nobody waits any more
             return []
         try:
@@ -203,10 +205,10 @@ class Dashboard(Component):
         return []
 
     def _series(self, node: str, workload: str, after_ms: int) -> Document:
-        if (node, workload) not in self._seen.workloads:
+        if (node, workload) not in self._overview.workloads:
             raise QueryError(f"{workload} on {node} is not known", 404)
         marks = map(timeline_row, self._timelines.of(node, workload))
-        series = self._seen.history.follow(node, workload)
+        series = self._overview.history.follow(node, workload)
         return {
             "measured": series.measured.since(after_ms),
             "used": series.used.since(after_ms),
@@ -239,5 +241,5 @@ class Dashboard(Component):
         if self._signs:
             action = signed(action, f"{self.role}/{self.instance}")
         self._requested.send(action, now)
-        self._asked.labels("dry_run" if action.dry_run else "scaling").inc()
+        self._actions_total.labels("dry_run" if action.dry_run else "scaling").inc()
         return action

@@ -51,9 +51,9 @@ def difference(before: Sections, after: Sections) -> dict[str, Any]:
     return {"put": put, "gone": gone}
 
 
-def sections_of(seen: Overview, timelines: Timelines, form_use: FormUse, now_ms: int) -> Sections:
+def sections_of(overview: Overview, timelines: Timelines, form_use: FormUse, now_ms: int) -> Sections:
     """The whole picture of this moment."""
-    needs = attention(seen, now_ms)
+    needs = attention(overview, now_ms)
     groups = grouped(needs)[:ATTENTION_SHOWN]
     return {
         "about": {
@@ -61,41 +61,42 @@ def sections_of(seen: Overview, timelines: Timelines, form_use: FormUse, now_ms:
                 "form": form_use,
                 "limits": _FORM_FIELDS,
                 "rooms": _ROOMS,
-                "workloads": len(seen.workloads),
+                "workloads": len(overview.workloads),
                 "needs": len(needs),
-                "lost": seen.lost_ms,
-                "simulated": any(info.simulated for info in seen.infos.values()),
+                "lost": overview.lost_ms,
+                "simulated": any(info.simulated for info in overview.infos.values()),
             }
         },
         "attention": {"all": {"items": [replace(one, members=one.members[:MEMBERS_SHOWN]) for one in groups]}},
-        "nodes": {row.node: row for row in node_rows(seen)},
-        "workloads": {"/".join(key): workload_row(seen, key, now_ms) for key in _shown(seen)},
+        "nodes": {row.node: row for row in node_rows(overview)},
+        "workloads": {"/".join(key): workload_row(overview, key, now_ms) for key in _shown(overview)},
         "timelines": {line.key: timeline_row(line) for line in timelines},
-        "events": {"latest": {"items": list(seen.events)[-EVENTS_SHOWN:]}},
+        "events": {"latest": {"items": list(overview.events)[-EVENTS_SHOWN:]}},
         "components": {
             f"{component}/{instance}": {
                 "name": component if instance == "main" else f"{component} {instance}",
                 "condition": presence_of(status),
                 "version": status.version,
             }
-            for (component, instance), status in sorted(seen.components.items())
+            for (component, instance), status in sorted(overview.components.items())
         },
     }
 
 
-def _shown(seen: Overview) -> Iterable[Key]:
-    if len(seen.workloads) <= WORKLOADS_SHOWN_MAX:
-        return seen.workloads
+def _shown(overview: Overview) -> Iterable[Key]:
+    if len(overview.workloads) <= WORKLOADS_SHOWN_MAX:
+        return overview.workloads
     well = (SyncState.SYNCHRONIZED, SyncState.UNKNOWN)
     ranked = sorted(
-        seen.workloads, key=lambda key: seen.workloads[key].sync_state in well and key not in seen.degraded
+        overview.workloads,
+        key=lambda key: overview.workloads[key].sync_state in well and key not in overview.degraded,
     )
     return ranked[:WORKLOADS_SHOWN_MAX]
 
 
 def timeline_row(line: Timeline) -> dict[str, Any]:
     """One scaling at a glance: what was changed and whether it helped, or why not. Its steps are asked for."""
-    done, asked = changed(line.before, line.actual, line.target), changed(line.before, line.target, line.target)
+    done, target = changed(line.before, line.actual, line.target), changed(line.before, line.target, line.target)
     reason = root_reason(line.reason, line.message)
     return {
         "key": line.key,
@@ -112,6 +113,6 @@ def timeline_row(line: Timeline) -> dict[str, Any]:
         "dry_run": line.dry_run,
         "scaled": line.action_id is not None and not line.dry_run,
         "change": done,
-        "text": dotted(done or (asked and f"asked {asked}"), result_of(line.effect)),
+        "text": dotted(done or (target and f"asked {target}"), result_of(line.effect)),
         "steps": len(line.steps),
     }

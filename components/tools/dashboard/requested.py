@@ -32,7 +32,7 @@ _GIVEN_UP: Final = {
 }
 
 
-class Requested:
+class FormActions:
     """Actions of the form, and what became of them."""
 
     def __init__(self) -> None:
@@ -46,7 +46,7 @@ class Requested:
         self._rows[action.action_id] = _SENT
         return self._open.send(action, now.monotonic, action.wait_s + PATIENCE_S)
 
-    def hear(self, status: ScalingStatus) -> None:
+    def update(self, status: ScalingStatus) -> None:
         """Note an answer; the final one ends the repeating."""
         if self._open.hear(status):
             self._rows[status.action_id] = _row(status)

@@ -112,11 +112,11 @@ class Application:
         after = query.get("after", "0")
         if not re.fullmatch("[0-9]{1,16}", after) or int(after) > LARGEST_MS:
             return _refused(HTTPStatus.BAD_REQUEST, "after: UTC epoch ms")
-        return await self._ask(Query("series", (query.get("node", ""), query.get("workload", ""), int(after))))
+        return await self._query(Query("series", (query.get("node", ""), query.get("workload", ""), int(after))))
 
     async def _timeline(self, request: Request) -> Response:
         """One scaling, step by step."""
-        return await self._ask(Query("timeline", (request.query_params.get("key", "")[:KEY_LENGTH_MAX],)))
+        return await self._query(Query("timeline", (request.query_params.get("key", "")[:KEY_LENGTH_MAX],)))
 
     async def _scale(self, request: Request) -> Response:
         """A dry run or a scaling. The answer is the id of its action."""
@@ -135,9 +135,9 @@ class Application:
             return _refused(HTTPStatus.REQUEST_TIMEOUT, f"the body did not come within {BODY_WITHIN_S:g} s")
         if not isinstance(form, dict):
             return _refused(HTTPStatus.UNPROCESSABLE_ENTITY, "the body is no form")
-        return await self._ask(Query("scale", (form,)), HTTPStatus.ACCEPTED)
+        return await self._query(Query("scale", (form,)), HTTPStatus.ACCEPTED)
 
-    async def _ask(self, query: Query, status: HTTPStatus = HTTPStatus.OK) -> Response:
+    async def _query(self, query: Query, status: HTTPStatus = HTTPStatus.OK) -> Response:
         self._post(query)
         try:
             return JSONResponse(await asyncio.wait_for(asyncio.wrap_future(query.answer), ANSWER_WITHIN_S), status)

@@ -34,7 +34,7 @@ class DebugTap(Component):
     onlooker = True
 
     def __init__(self) -> None:
-        self.handlers = {Delivery: self._hear}
+        self.handlers = {Delivery: self._on_delivery}
         self._seconds: dict[str, _Second] = {}
         self._withheld: dict[str, bytes] = {}
         """The newest payloads of retained topics, to be shown when their second is over."""
@@ -59,7 +59,7 @@ class DebugTap(Component):
         """How many messages were not repeated."""
         return self._limited.collect()
 
-    def _hear(self, delivery: Delivery, now: Instant) -> list[Output]:
+    def _on_delivery(self, delivery: Delivery, now: Instant) -> list[Output]:
         """Repeat a delivery, unless its topic had its share of this second."""
         topic = delivery.topic
         if topic.startswith(DEBUG_PREFIX):

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 from typing import Final
 
-from components.tools.overview.newest import Key, Recent
+from components.tools.overview.newest import Key, RecentIds
 from schemas.enums import Phase
 from schemas.limits import Limits
 from schemas.scaling import ScalingAction, ScalingStatus
@@ -12,7 +12,7 @@ OPEN_MAX: Final = 10_000
 """As many as ActionController takes."""
 
 ENDED_MAX: Final = 200
-DOUBT_MS: Final = 60_000
+STALE_MS: Final = 60_000
 """After a lost connection, an action without news is shown for this long."""
 
 _WAITING: Final = (Phase.ACCEPTED, Phase.WAITING)
@@ -25,7 +25,7 @@ class OpenAction:
     status: ScalingStatus
     began_ms: int
     target: Limits | None = None
-    doubted_ms: int | None = None
+    stale_ms: int | None = None
     """When the connection came back, if there was no news of the action since."""
 
     @property
@@ -40,9 +40,9 @@ class Actions:
     def __init__(self) -> None:
         self._open: dict[str, OpenAction] = {}
         self._on: dict[Key, str] = {}
-        self._ended: Recent[str] = Recent(ENDED_MAX)
+        self._ended: RecentIds[str] = RecentIds(ENDED_MAX)
 
-    def hear(self, status: ScalingStatus, now_ms: int) -> None:
+    def update(self, status: ScalingStatus, now_ms: int) -> None:
         """Take in how far an action is."""
         known = self._open.get(status.action_id)
         if status.final:
@@ -57,10 +57,10 @@ class Actions:
         if action.action_id not in self._open and len(self._open) < OPEN_MAX:
             self._put(OpenAction(status, at_ms, action.target))
 
-    def doubt(self, now_ms: int) -> None:
+    def mark_stale(self, now_ms: int) -> None:
         """Final statuses may have been missed. Actions without news are dropped after a while."""
-        for action_id, seen in self._open.items():
-            self._open[action_id] = replace(seen, doubted_ms=now_ms)
+        for action_id, action in self._open.items():
+            self._open[action_id] = replace(action, stale_ms=now_ms)
 
     def on(self, key: Key) -> OpenAction | None:
         """The open action of a workload. Of several, the one with the latest status."""
@@ -68,17 +68,17 @@ class Actions:
 
     def present(self, now_ms: int = 0) -> list[OpenAction]:
         """The running actions, then the waiting ones; the oldest first."""
-        for seen in list(self._open.values()):
-            if seen.doubted_ms is not None and now_ms - seen.doubted_ms > DOUBT_MS:
-                self._forget(seen.status)
-        return sorted(self._open.values(), key=lambda seen: (seen.waiting, seen.began_ms))
+        for action in list(self._open.values()):
+            if action.stale_ms is not None and now_ms - action.stale_ms > STALE_MS:
+                self._forget(action.status)
+        return sorted(self._open.values(), key=lambda action: (action.waiting, action.began_ms))
 
     def __len__(self) -> int:
         return len(self._open)
 
-    def _put(self, seen: OpenAction) -> None:
-        status = seen.status
-        self._open[status.action_id] = seen
+    def _put(self, action: OpenAction) -> None:
+        status = action.status
+        self._open[status.action_id] = action
         self._on[status.node, status.workload_id] = status.action_id
 
     def _forget(self, status: ScalingStatus) -> None:

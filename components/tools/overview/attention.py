@@ -44,20 +44,20 @@ class Need:
     """The needs of a group."""
 
 
-def attention(seen: Overview, now_ms: int = 0) -> list[Need]:
+def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
     """What needs attention, the gravest first; empty: all is well.
 
-    `now_ms` is the listener's clock, as given to `Overview.hear`.
+    `now_ms` is the listener's clock, as given to `Overview.update`.
     """
     found = [
-        *_gaps(seen),
-        *_components(seen),
-        *_agents(seen),
-        *_unwell(seen),
-        *_workloads(seen, now_ms),
-        *_nodes(seen),
-        *_paused(seen),
-        *_dead_letters(seen, now_ms),
+        *_gaps(overview),
+        *_components(overview),
+        *_agents(overview),
+        *_unhealthy(overview),
+        *_workloads(overview, now_ms),
+        *_nodes(overview),
+        *_paused(overview),
+        *_dead_letters(overview, now_ms),
     ]
     return sorted(found, key=lambda need: need.level is not Level.BAD)
 
@@ -80,22 +80,22 @@ def grouped(needs: Iterable[Need]) -> list[Need]:
     return found
 
 
-def _components(seen: Overview) -> Iterable[Need]:
+def _components(overview: Overview) -> Iterable[Need]:
     for role in CONTROL_PLANE:
-        states = [status.state for status in seen.instances(role).values()]
+        states = [status.state for status in overview.instances(role).values()]
         if not states:
             text = f"{role} was never seen: start it with `piriscale run {role}`, or all with `piriscale up`"
             yield Need(text, Level.BAD, f"component {role}")
         elif ConnectionState.READY not in states:
             yield Need(f"{role} is {states[0]}", LEVEL_OF_PRESENCE[states[0]], f"component {role}")
         elif role is Role.MONITORING_SERVER:
-            yield from _unwatched(seen)
+            yield from _unwatched(overview)
 
 
-def _unwatched(seen: Overview) -> Iterable[Need]:
+def _unwatched(overview: Overview) -> Iterable[Need]:
     """Parts of the nodes that nobody watches. If one partition is complete, other instances do not count."""
     role = Role.MONITORING_SERVER
-    states = {name: status.state for name, status in seen.instances(role).items()}
+    states = {name: status.state for name, status in overview.instances(role).items()}
     present: defaultdict[int, set[int]] = defaultdict(set)
     for name, state in states.items():
         if state is ConnectionState.READY:
@@ -114,9 +114,9 @@ def _unwatched(seen: Overview) -> Iterable[Need]:
             yield Need(text, level, f"component {role} {name}")
 
 
-def _agents(seen: Overview) -> Iterable[Need]:
-    agents = seen.instances(Role.NODE_AGENT)
-    for node in sorted({*agents, *seen.nodes}, key=natural):
+def _agents(overview: Overview) -> Iterable[Need]:
+    agents = overview.instances(Role.NODE_AGENT)
+    for node in sorted({*agents, *overview.nodes}, key=natural):
         status = agents.get(node)
         if status is None or status.state is not ConnectionState.READY:
             text = (
@@ -129,9 +129,9 @@ def _agents(seen: Overview) -> Iterable[Need]:
         yield Need(text, Level.BAD, "agent")
 
 
-def _unwell(seen: Overview) -> Iterable[Need]:
+def _unhealthy(overview: Overview) -> Iterable[Need]:
     """Components that run, and report a problem or a flood."""
-    for (component, instance), status in sorted(seen.components.items()):
+    for (component, instance), status in sorted(overview.components.items()):
         if trouble := presence_of(status).trouble:
             who = f"the agent of {instance}" if component == Role.NODE_AGENT else component
             node = instance if component == Role.NODE_AGENT else None
@@ -140,14 +140,14 @@ def _unwell(seen: Overview) -> Iterable[Need]:
             yield Need(f"{component}: {status.noisy}", Level.WARN, f"flood {component} {instance}")
         if status.misread is not None:
             yield Need(status.misread, Level.WARN, f"misread {component} {instance}")
-    if differing := at_odds(seen.components.values()):
+    if differing := at_odds(overview.components.values()):
         yield Need(f"{differing}; see `piriscale reload`", Level.WARN, "configurations")
 
 
-def _workloads(seen: Overview, now_ms: int) -> Iterable[Need]:
+def _workloads(overview: Overview, now_ms: int) -> Iterable[Need]:
     """One line for each workload that is not well, and one for each label that cannot be read."""
-    for node, name in in_order(seen.workloads):
-        state, one = seen.workloads[node, name], condition_of(seen, (node, name), now_ms)
+    for node, name in in_order(overview.workloads):
+        state, one = overview.workloads[node, name], condition_of(overview, (node, name), now_ms)
         if one.trouble:
             key = f"{one.word.lower()} {node}/{name}"
             yield Need(dotted(name, node, one.trouble), one.level, key, node, name, one.why)
@@ -156,8 +156,8 @@ def _workloads(seen: Overview, now_ms: int) -> Iterable[Need]:
             yield Need(text, Level.WARN, f"label {label} {node}/{name}", node, name)
 
 
-def _nodes(seen: Overview) -> Iterable[Need]:
-    for node, capacity in sorted(seen.nodes.items(), key=lambda entry: natural(entry[0])):
+def _nodes(overview: Overview) -> Iterable[Need]:
+    for node, capacity in sorted(overview.nodes.items(), key=lambda entry: natural(entry[0])):
         for kind in ROOMS.values():
             total, used, kept = map(kind.room, (capacity.total, capacity.allocated, capacity.reserved))
             if used + kept > total:
@@ -168,18 +168,18 @@ def _nodes(seen: Overview) -> Iterable[Need]:
                 yield Need(text, Level.WARN, f"overcommitted {kind.noun} {node}", node, why="overcommitted")
 
 
-def _paused(seen: Overview) -> Iterable[Need]:
-    for number, pause in enumerate(seen.pauses):
+def _paused(overview: Overview) -> Iterable[Need]:
+    for number, pause in enumerate(overview.pauses):
         if not pause.paused:
             continue
-        later = seen.pauses[number + 1 :]
+        later = overview.pauses[number + 1 :]
         resumed = [str(other) for other in later if not other.paused and other.meets(pause)]
         text = (
             f"automatic scaling is paused {pause}{', except ' + ', '.join(resumed) if resumed else ''}: "
             f"`piriscale resume{_options(pause.node, pause.workload)}` ends that"
         )
         yield Need(text, Level.WARN, f"paused {pause}", pause.node, pause.workload)
-    if not seen.pauses_known:
+    if not overview.pauses_known:
         text = (
             "an earlier pause of automatic scaling may still hold elsewhere (the broker keeps only the last word, "
             "and that was about a part): `piriscale resume` ends all"
@@ -191,8 +191,8 @@ def _options(node: str | None, workload: str | None) -> str:
     return "".join(f" --{name} {value}" for name, value in (("node", node), ("workload", workload)) if value)
 
 
-def _dead_letters(seen: Overview, now_ms: int) -> Iterable[Need]:
-    for component, letters in sorted(seen.dead_letters.items()):
+def _dead_letters(overview: Overview, now_ms: int) -> Iterable[Need]:
+    for component, letters in sorted(overview.dead_letters.items()):
         if now_ms - letters.at_ms <= LETTERS_FRESH_MS:
             last = letters.last
             count = f"{letters.count} messages" if letters.count > 1 else "a message"
@@ -201,11 +201,11 @@ def _dead_letters(seen: Overview, now_ms: int) -> Iterable[Need]:
             yield Need(text, Level.WARN, f"dead_letters {component}")
 
 
-def _gaps(seen: Overview) -> Iterable[Need]:
+def _gaps(overview: Overview) -> Iterable[Need]:
     """What the picture itself lacks."""
-    if seen.lost_ms is not None:
+    if overview.lost_ms is not None:
         text = "there is no connection to the broker: what is shown was so before it was lost"
         yield Need(text, Level.BAD, CONNECTION)
-    if seen.left_out:
+    if overview.left_out:
         text = "there is more on the bus than this picture holds: what came last is left out of it"
         yield Need(text, Level.WARN, "left_out")

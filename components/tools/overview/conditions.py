@@ -51,34 +51,36 @@ def presence_of(status: ComponentStatus | None) -> Condition:
     return Condition(status.state, LEVEL_OF_PRESENCE[status.state])
 
 
-def condition_of(seen: Overview, key: Key, now_ms: int) -> Condition:
+def condition_of(overview: Overview, key: Key, now_ms: int) -> Condition:
     """The condition of a known workload."""
-    state = seen.workloads[key]
+    state = overview.workloads[key]
     managed = state.desired is not None or state.generation > 0
-    agent = seen.components.get((Role.NODE_AGENT, key[0]))
+    agent = overview.components.get((Role.NODE_AGENT, key[0]))
     if agent is None or away(agent):
         return Condition("node lost", Level.WARN if managed else Level.QUIET, in_force=False)
-    if absence := seen.measures.absence_of(key) or (ABSENCES.get(state.reason) if state.actual is None else ""):
+    if absence := overview.measures.absence_of(key) or (
+        ABSENCES.get(state.reason) if state.actual is None else ""
+    ):
         if state.desired is None:
             return Condition(absence, Level.QUIET, in_force=False)
         return Condition(absence, Level.WARN, state.message or absence, in_force=False)
     found = _of_state(state, now_ms) if managed else Condition("not managed", Level.QUIET)
-    if key in seen.degraded:
-        return _degraded(seen, key, found, now_ms)
+    if key in overview.degraded:
+        return _degraded(overview, key, found, now_ms)
     if found.trouble:
         return found
-    action = seen.actions.on(key)
+    action = overview.actions.on(key)
     if action is not None and action.waiting and now_ms - action.began_ms >= WAITS_LONG_MS:
         return Condition("waiting", Level.WARN, _waits(action, now_ms), "waiting")
-    last = seen.reliefs.get(key)
+    last = overview.reliefs.get(key)
     if last is not None and last.outcome is ActionOutcome.INCONSISTENT and found.level is not Level.GOOD:
         return Condition(last.outcome, Level.BAD, f"its last action ended {last.outcome}", last.outcome)
     return found
 
 
-def _degraded(seen: Overview, key: Key, found: Condition, now_ms: int) -> Condition:
+def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Condition:
     """What is slow or short, what was done, whether it helped, and why no more is done."""
-    episode, relief, action = seen.degraded[key], seen.reliefs.get(key, Relief()), seen.actions.on(key)
+    episode, relief, action = overview.degraded[key], overview.reliefs.get(key, Relief()), overview.actions.on(key)
     if relief.episode_id not in (None, episode.episode_id):
         relief = Relief()
     common, reason = "", root_reason(episode.last_reason, episode.message)

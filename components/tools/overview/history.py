@@ -75,7 +75,7 @@ class History:
             self._series.popitem(last=False)
         return series
 
-    def hear(self, message: Decoded, now_ms: int) -> None:
+    def update(self, message: Decoded, now_ms: int) -> None:
         """Take one message in; what has no points is ignored."""
         match message:
             case AppMetrics():

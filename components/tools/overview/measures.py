@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from components.common.aliases import Aliases
-from components.tools.overview.newest import NODES_MAX, Key, Newest
+from components.tools.overview.newest import NODES_MAX, ExpiringMap, Key
 from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse
 from schemas.node import ContainerReport, NodeSnapshot
 
@@ -12,14 +12,14 @@ class Measures:
     """The newest measures by node, and by node and workload."""
 
     def __init__(self) -> None:
-        self.uses: Newest[Key, ContainerUse | ContainerReport] = Newest()
+        self.uses: ExpiringMap[Key, ContainerUse | ContainerReport] = ExpiringMap()
         """What containers use. Until the first sample comes, the snapshot tells it."""
-        self.apps: Newest[Key, AppMetrics] = Newest()
+        self.apps: ExpiringMap[Key, AppMetrics] = ExpiringMap()
         """What applications measure of themselves."""
         self._nodes: dict[str, tuple[Aliases, dict[str, bool] | None]] = {}
         """From each node's last snapshot: aliases, and whether each container runs. None: the snapshot was cut."""
 
-    def hear(self, message: NodeSnapshot | ContainerMetrics | AppMetrics, now_ms: int) -> bool:
+    def update(self, message: NodeSnapshot | ContainerMetrics | AppMetrics, now_ms: int) -> bool:
         """Take one message in. Whether there was room for all of it."""
         match message:
             case AppMetrics():

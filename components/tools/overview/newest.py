@@ -16,26 +16,26 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 
-class Newest(dict[K, V]):
+class ExpiringMap(dict[K, V]):
     """The newest value of each workload, until it expires. Add values with `put`."""
 
     def __init__(self) -> None:
-        self._heard_ms: dict[K, int] = {}
+        self._received_ms: dict[K, int] = {}
 
     def put(self, key: K, value: V, now_ms: int) -> bool:
         """Keep a value. Returns whether there was room."""
         if room := key in self or len(self) < WORKLOADS_MAX:
-            self[key], self._heard_ms[key] = value, now_ms
+            self[key], self._received_ms[key] = value, now_ms
         return room
 
     def expire(self, now_ms: int) -> None:
         """Forget the values that are too old."""
-        self._heard_ms = {key: at_ms for key in self if now_ms - (at_ms := self._heard_ms[key]) <= SILENT_MS}
-        for key in self.keys() - self._heard_ms.keys():
+        self._received_ms = {key: at_ms for key in self if now_ms - (at_ms := self._received_ms[key]) <= SILENT_MS}
+        for key in self.keys() - self._received_ms.keys():
             del self[key]
 
 
-class Recent(OrderedDict[K, None]):
+class RecentIds(OrderedDict[K, None]):
     """The latest ids, to recognise repeated messages."""
 
     def __init__(self, most: int) -> None:

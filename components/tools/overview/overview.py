@@ -13,7 +13,7 @@ from components.tools.overview.actions import Actions
 from components.tools.overview.events import Event
 from components.tools.overview.history import History
 from components.tools.overview.measures import Measures
-from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key, Recent
+from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key, RecentIds
 from components.tools.overview.relief import Relief, relieved
 from components.tools.overview.steps import event_of
 from schemas.codec import Cleared, Decoded
@@ -38,7 +38,7 @@ RETAINED: Final[tuple[type[Message], ...]] = (
 )
 """The broker sends these at once. They give the picture of this moment."""
 
-PASSING: Final[tuple[type[Message], ...]] = (
+TRANSIENT: Final[tuple[type[Message], ...]] = (
     ScalingAction,
     SignedAction,
     ScalingStatus,
@@ -52,7 +52,7 @@ PASSING: Final[tuple[type[Message], ...]] = (
 )
 """These are not retained. They keep the picture live."""
 
-HEARD: Final = RETAINED + PASSING
+SUBSCRIBED: Final = RETAINED + TRANSIENT
 
 COMPONENTS_MAX: Final = 2_000
 EVENTS_MAX: Final = 500
@@ -114,7 +114,7 @@ class Overview:
         self.left_out = 0
         """How many messages were left out because a bound was reached."""
         self._swept_ms = 0
-        self._ids: Recent[tuple[type, str]] = Recent(_IDS_MAX)
+        self._ids: RecentIds[tuple[type, str]] = RecentIds(_IDS_MAX)
         self.lost_ms: int | None = None
         """Since when there is no connection to the broker; None: there is one."""
         self._controls_missed = True
@@ -132,7 +132,7 @@ class Overview:
         """States from before a lost connection that have not come again."""
         self._settles_ms = 0
 
-    def hear(self, message: Decoded, now_ms: int = 0, *, retained: bool = False) -> Event | None:
+    def update(self, message: Decoded, now_ms: int = 0, *, retained: bool = False) -> Event | None:
         """Take one message in. Other types are ignored. Returns an event, if the message is worth a line.
 
         A `retained` message tells how things are, not that something happened now.
@@ -148,7 +148,7 @@ class Overview:
         self._take(message, now_ms)
         while self._unconfirmed and now_ms >= self._settles_ms:
             self._forget(*self._unconfirmed.pop())
-        self.history.hear(message, now_ms)
+        self.history.update(message, now_ms)
         if event is not None:
             self.events.append(event)
         return event
@@ -163,7 +163,7 @@ class Overview:
         Retained messages come again. A state that does not come within 3 s was deleted, and is forgotten.
         """
         self.lost_ms = None
-        self.actions.doubt(now_ms)
+        self.actions.mark_stale(now_ms)
         self._controls_missed = True
         self._settles_ms = now_ms + SETTLE_MS
         self._unconfirmed = {(kind, key) for kind, (kept, _) in self._states.items() for key in kept}
@@ -204,11 +204,11 @@ class Overview:
     def _take(self, message: Decoded, now_ms: int) -> None:
         match message:
             case ContainerMetrics() | AppMetrics() | NodeSnapshot():
-                self.left_out += not self.measures.hear(message, now_ms)
+                self.left_out += not self.measures.update(message, now_ms)
             case PerfDegraded() | PerfEffect() | ScalingAction():
                 self._take_relief(message)
             case ScalingStatus():
-                self.actions.hear(message, now_ms)
+                self.actions.update(message, now_ms)
                 self._take_relief(message)
             case ScalingControl():
                 self._take_control(message)

@@ -19,7 +19,7 @@ class Relief:
     """The last of them."""
     before: Limits | None = None
     """What was in force before the first."""
-    asked: Limits | None = None
+    target: Limits | None = None
     after: Limits | None = None
     """The limits after the last completed one; None: none was completed."""
     outcome: ActionOutcome | None = None
@@ -31,7 +31,7 @@ class Relief:
     @property
     def change(self) -> str:
         """What was changed; empty: nothing."""
-        return changed(self.before, self.after, self.asked)
+        return changed(self.before, self.after, self.target)
 
     @property
     def result(self) -> str:
@@ -46,10 +46,10 @@ def result_of(effect: PerfEffect | None) -> str:
     return f"{describe_effect(effect)}: {compared(effect.metric, effect.before, '→', effect.after)}"
 
 
-def changed(before: Limits | None, after: Limits | None, asked: Limits | None) -> str:
+def changed(before: Limits | None, after: Limits | None, target: Limits | None) -> str:
     """What became of what was asked for: "CPU 0.5 → 1", "CPU 1 → 1.8 of 2 asked"; empty: nothing was changed."""
     parts = []
-    for limit, wanted in (asked.by_name if asked else {}).items():
+    for limit, wanted in (target.by_name if target else {}).items():
         then, now = getattr(before, limit, None), getattr(after, limit, None)
         if now is None or then == now:
             continue
@@ -69,12 +69,12 @@ def relieved(
         case ScalingAction(dry_run=False) if message.action_id != known.action_id:
             if message.cause.type is not CauseType.PERF:
                 known = Relief(known.episode_id)
-            asked = _most(known.asked, message.target)
+            target = _most(known.target, message.target)
             before = known.before or message.current or in_force
-            return replace(known, action_id=message.action_id, before=before, asked=asked, outcome=None)
+            return replace(known, action_id=message.action_id, before=before, target=target, outcome=None)
         case ScalingStatus(dry_run=False) if message.final and message.cause.type is not CauseType.RECONCILE:
             if message.action_id != known.action_id:  # it began before we listened
-                known = Relief(known.episode_id, message.action_id, asked=message.desired)
+                known = Relief(known.episode_id, message.action_id, target=message.desired)
             after = message.actual if message.outcome is ActionOutcome.COMPLETED else known.after
             return replace(
                 known, after=after, outcome=message.outcome, reason=root_reason(message.reason, message.message)
@@ -84,6 +84,6 @@ def relieved(
     return known
 
 
-def _most(earlier: Limits | None, asked: Limits) -> Limits:
+def _most(earlier: Limits | None, target: Limits) -> Limits:
     """The highest target of each limit. After a refusal, PolicyManager asks for a part of the first one."""
-    return asked if earlier is None else earlier.merged(asked.at_least(earlier))
+    return target if earlier is None else earlier.merged(target.at_least(earlier))

@@ -62,11 +62,11 @@ class WorkloadRow:
     in_force: str
 
 
-def node_rows(seen: Overview) -> Iterator[NodeRow]:
+def node_rows(overview: Overview) -> Iterator[NodeRow]:
     """All known nodes, in natural order."""
-    agents = seen.instances(Role.NODE_AGENT)
-    for node in sorted({*agents, *seen.nodes, *seen.infos}, key=natural):
-        agent, info, capacity = presence_of(agents.get(node)), seen.infos.get(node), seen.nodes.get(node)
+    agents = overview.instances(Role.NODE_AGENT)
+    for node in sorted({*agents, *overview.nodes, *overview.infos}, key=natural):
+        agent, info, capacity = presence_of(agents.get(node)), overview.infos.get(node), overview.nodes.get(node)
         simulated, runtime = info is not None and info.simulated, "simulated"
         if info is not None and not simulated:
             rootless = ", rootless" if info.rootless else ""
@@ -80,24 +80,28 @@ def _allocated(kind: Kind, node: NodeCapacity) -> Part:
     return Part(kind.portion(free, total), taken / (total or 1), kept / (total or 1))
 
 
-def workload_row(seen: Overview, key: Key, now_ms: int) -> WorkloadRow:
+def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
     """One workload that is known."""
-    state, condition, relief = seen.workloads[key], condition_of(seen, key, now_ms), seen.reliefs.get(key)
-    use, app = seen.measures.uses.get(key), seen.measures.apps.get(key)
+    state, condition, relief = (
+        overview.workloads[key],
+        condition_of(overview, key, now_ms),
+        overview.reliefs.get(key),
+    )
+    use, app = overview.measures.uses.get(key), overview.measures.apps.get(key)
     actual = state.actual if condition.in_force else None
     limits = actual or Limits()
     done = dotted(relief.change, relief.result) if relief is not None and not condition.trouble else ""
-    loans = describe_loans(seen.loans.get(key[0]), key[1])
+    loans = describe_loans(overview.loans.get(key[0]), key[1])
     strain = describe_strain(use) if isinstance(use, Strain) else ""
     return WorkloadRow(
         *key,
         condition.word,
         condition.level,
-        seen.degraded[key].since if condition.word == DEGRADED else state.since,
+        overview.degraded[key].since if condition.word == DEGRADED else state.since,
         {name: _used(kind, use.usage if use else None, limits.number(name)) for name, kind in ROOMS.items()},
         f"{number(app.latency_ms)} ms" if app is not None and app.latency_ms is not None else "",
         condition.trouble,
-        dotted(done, loans, strain, "paused" if seen.pause_of(key) else ""),
+        dotted(done, loans, strain, "paused" if overview.pause_of(key) else ""),
         describe(state.desired),
         describe_actual(actual, state.desired),
     )

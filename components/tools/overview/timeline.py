@@ -106,7 +106,7 @@ class Timelines:
         """Those of one workload, the latest first."""
         return [line for line in self if (line.node, line.workload) == (node, workload)]
 
-    def hear(self, message: Decoded, now_ms: float, *, retained: bool = False) -> Timeline | None:
+    def update(self, message: Decoded, now_ms: float, *, retained: bool = False) -> Timeline | None:
         """Take one message in. Returns its time line, if it has one.
 
         `now_ms`: when it came, UTC epoch ms, best with fractions. Retained messages tell no step.
@@ -193,8 +193,8 @@ class Timelines:
             line.actual = status.actual
             self._end(line, str(status.outcome), status, now_ms)
 
-    def _end(self, line: Timeline, outcome: str, said: ScalingStatus | PerfOutcome, now_ms: float) -> None:
-        line.outcome, line.reason, line.message, line.ended_ms = outcome, said.reason, said.message, now_ms
+    def _end(self, line: Timeline, outcome: str, final: ScalingStatus | PerfOutcome, now_ms: float) -> None:
+        line.outcome, line.reason, line.message, line.ended_ms = outcome, final.reason, final.message, now_ms
         if self._running.get((line.node, line.workload)) is line:
             del self._running[line.node, line.workload]
 

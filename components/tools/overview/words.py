@@ -24,14 +24,14 @@ _MEASURE: Final = {
 
 def describe_loans(loans: NodeLoans | None, workload: str) -> str | None:
     """Who lends room to a workload, and to whom it lends: "lends 900m CPU to navigation"; None: nobody."""
-    said = []
+    parts = []
     for loan in loans.loans if loans else ():
         lent = ", ".join(kind.words(value) for kind in ROOMS.values() if (value := kind.room(loan.lent)))
         if loan.lender == workload:
-            said.append(f"lends {lent} to {loan.borrower}")
+            parts.append(f"lends {lent} to {loan.borrower}")
         elif loan.borrower == workload:
-            said.append(f"has {lent} lent by {loan.lender}")
-    return listed(*said) or None
+            parts.append(f"has {lent} lent by {loan.lender}")
+    return listed(*parts) or None
 
 
 def describe_effect(effect: PerfEffect) -> str:

@@ -214,7 +214,7 @@ class Story:
             if isinstance(message, ResourceState):
                 self._state = message
             if isinstance(message, ChainMessage):
-                line = self._timelines.hear(message, message.ts or 0)  # all components have this machine's clock
+                line = self._timelines.update(message, message.ts or 0)  # all components have this machine's clock
                 if line and line.steps[-1] not in self._shown:
                     self._show(line.steps[-1])
 

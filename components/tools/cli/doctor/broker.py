@@ -132,4 +132,4 @@ def check_cluster(settings: BrokerSettings) -> list[Finding]:
 
 def _retained(settings: BrokerSettings, member: BrokerOptions) -> set[str]:
     with Session(settings, subscriptions_to(ComponentStatus, qos=0), partial(MqttBus, member)) as session:
-        return {heard.topic for heard in session.retained() if heard.retained}
+        return {delivery.topic for delivery in session.retained() if delivery.retained}

@@ -44,12 +44,12 @@ class Account:
     def __str__(self) -> str:
         return f"user {self.name}" if self.name else "an anonymous client"
 
-    def says(self, principal: Principal) -> list[str]:
+    def publish_topics(self, principal: Principal) -> list[str]:
         """A topic for each right to publish."""
-        said = rights_of(principal).publish
+        allowed = rights_of(principal).publish
         if principal.kind is Role.CLI:  # people may ask only known nodes, and the probe's node is not one
-            said = tuple(one for one in said if not one.startswith("node/"))
-        topics = [re.sub("[+#]", "piriscale-doctor", one) for one in said]
+            allowed = tuple(one for one in allowed if not one.startswith("node/"))
+        topics = [re.sub("[+#]", "piriscale-doctor", one) for one in allowed]
         return [one for one in topics if self.signs or not one.startswith("scaling/action/")]
 
 
@@ -118,13 +118,17 @@ def accounts_of(settings: Settings, roles: Sequence[Role] = ()) -> tuple[list[Ac
 
 def judge(account: Account, topic_prefix: str) -> list[Finding]:
     """Ask the broker. Returns a finding for each identity that lacks rights, else one `ok`. Raises OSError."""
-    topics = list(dict.fromkeys(topic for one in account.needs for topic in account.says(one)))
+    topics = list(dict.fromkeys(topic for one in account.needs for topic in account.publish_topics(one)))
     filters = list(dict.fromkeys(topic for one in account.needs for topic in rights_of(one).subscribe))
     with Probe(account.options, client_id(), ANSWER_WITHIN_S) as probe:
-        heard = probe.may_subscribe(filters)
-    said = ask_to_publish(account.options, client_id(), topics, PROBE_BODY, ANSWER_WITHIN_S)
-    found = [one for each in account.needs for one in _judge(account, each, topic_prefix, said, heard)]
-    if not said and topics:
+        subscribe_codes = probe.may_subscribe(filters)
+    publish_codes = ask_to_publish(account.options, client_id(), topics, PROBE_BODY, ANSWER_WITHIN_S)
+    found = [
+        one
+        for each in account.needs
+        for one in _judge(account, each, topic_prefix, publish_codes, subscribe_codes)
+    ]
+    if not publish_codes and topics:
         text = "what may be said cannot be asked without an effect: the broker has no QoS 2"
         found.append(note(text, "see the broker's log for refused messages"))
     everybody = len(account.needs) > len(ROLES)
@@ -135,10 +139,14 @@ def judge(account: Account, topic_prefix: str) -> list[Finding]:
 
 
 def _judge(
-    account: Account, principal: Principal, topic_prefix: str, said: Mapping[str, int], heard: Mapping[str, int]
+    account: Account,
+    principal: Principal,
+    topic_prefix: str,
+    publish_codes: Mapping[str, int],
+    subscribe_codes: Mapping[str, int],
 ) -> Iterator[Finding]:
-    no_write = [one for one in account.says(principal) if said.get(one, 0) >= REFUSED_FROM]
-    no_read = [one for one in rights_of(principal).subscribe if heard[one] >= REFUSED_FROM]
+    no_write = [one for one in account.publish_topics(principal) if publish_codes.get(one, 0) >= REFUSED_FROM]
+    no_read = [one for one in rights_of(principal).subscribe if subscribe_codes[one] >= REFUSED_FROM]
     lacking = [f"publish {_list(no_write)}"] if no_write else []
     lacking += [f"subscribe to {_list(no_read)}"] if no_read else []
     if lacking:

@@ -44,11 +44,11 @@ class System:
     def __init__(self, settings: Settings, name: str) -> None:
         """`name` is our identity at the broker. It decides which messages we may receive."""
         self.settings = settings
-        self.seen = Overview()
+        self.overview = Overview()
         self._filters = {
             one for each in needed_by(name, settings.node_agent.node) for one in rights_of(each).subscribe
         }
-        self.said: defaultdict[str, set[type[Message]]] = defaultdict(set)
+        self.received: defaultdict[str, set[type[Message]]] = defaultdict(set)
         """What kinds of message came from the agent of each node."""
         self.offsets_ms: defaultdict[str, list[int]] = defaultdict(list)
         """By sender: how far its clock was ahead of ours, at each message."""
@@ -56,33 +56,37 @@ class System:
         """By topic: who published a workload's state in the place of ResourceManager."""
         self.retained: Counter[str] = Counter()
         """Bytes by the first two levels of topics."""
-        self.strange: Counter[str] = Counter()
+        self.unexpected: Counter[str] = Counter()
         """Bytes of what nobody should retain, by topic."""
         self.memory = 0
         """Bytes that the broker uses; 0: it does not tell."""
 
-    def hears(self, kind: type[Message]) -> bool:
+    def may_receive(self, kind: type[Message]) -> bool:
         """Whether our identity may receive all messages of a kind."""
         return topic_of(kind).filter() in self._filters
 
-    def hear(self, heard: Delivery, now_ms: int) -> None:
+    def update(self, delivery: Delivery, now_ms: int) -> None:
         """Take in one message."""
-        if heard.topic == BROKER_MEMORY:
-            self.memory = int(heard.payload)
+        if delivery.topic == BROKER_MEMORY:
+            self.memory = int(delivery.payload)
             return
-        if heard.retained:
-            self.retained["/".join(heard.topic.split("/")[:2])] += len(heard.payload)
-            if not may_be_retained(heard.topic):
-                self.strange[heard.topic] += len(heard.payload)
-        message = heard.decoded
-        self.seen.hear(message, now_ms, retained=heard.retained)
+        if delivery.retained:
+            self.retained["/".join(delivery.topic.split("/")[:2])] += len(delivery.payload)
+            if not may_be_retained(delivery.topic):
+                self.unexpected[delivery.topic] += len(delivery.payload)
+        message = delivery.decoded
+        self.overview.update(message, now_ms, retained=delivery.retained)
         if isinstance(message, OF_AGENT):
-            self.said[message.node].add(type(message))
+            self.received[message.node].add(type(message))
         if isinstance(message, ResourceState) and not (message.source or "").startswith(Role.RESOURCE_MANAGER):
-            self.forged[heard.topic] = message.source or "somebody who does not say who it is"
-        if isinstance(message, ResourceState | NodeCapacity | NodeMetrics) and message.ts and not heard.retained:
-            who = f"node {message.node}" if isinstance(message, NodeMetrics) else Role.RESOURCE_MANAGER
-            self.offsets_ms[who].append(message.ts - now_ms)
+            self.forged[delivery.topic] = message.source or "somebody who does not say who it is"
+        if (
+            isinstance(message, ResourceState | NodeCapacity | NodeMetrics)
+            and message.ts
+            and not delivery.retained
+        ):
+            sender = f"node {message.node}" if isinstance(message, NodeMetrics) else Role.RESOURCE_MANAGER
+            self.offsets_ms[sender].append(message.ts - now_ms)
 
 
 def check_system(settings: Settings, ours: BrokerSettings, listen_s: float = LISTEN_S) -> list[Finding]:
@@ -90,9 +94,9 @@ def check_system(settings: Settings, ours: BrokerSettings, listen_s: float = LIS
     system, until = System(settings, identity_of(ours)), time.monotonic() + listen_s
     try:
         with Session(ours, (Subscription("#", 0), Subscription(BROKER_MEMORY, 0))) as session:
-            for heard in session.until(until):
-                if not heard.topic.startswith(DEBUG_PREFIX):
-                    system.hear(heard, now_ms())
+            for delivery in session.until(until):
+                if not delivery.topic.startswith(DEBUG_PREFIX):
+                    system.update(delivery, now_ms())
     except CliError as error:
         return [note(f"the running system cannot be looked at: {error}", "see the findings on the broker")]
     return judge(system)
@@ -102,41 +106,41 @@ def judge(system: System) -> list[Finding]:
     """What is wrong with the system, else one `ok`."""
     judges = (_judge_picture, _judge_silence, _judge_clocks, _judge_broker)
     found = [one for check in judges for one in check(system)]
-    return found or [ok(f"agents of {', '.join(sorted(system.said))}: all that is to be heard is heard")]
+    return found or [ok(f"agents of {', '.join(sorted(system.received))}: all that is to be heard is heard")]
 
 
 def _judge_picture(system: System) -> Iterator[Finding]:
     """What `status` says needs attention, except what is about single workloads."""
-    if not system.hears(ComponentStatus):
+    if not system.may_receive(ComponentStatus):
         return
-    if not system.seen.components:
+    if not system.overview.components:
         yield note("no component has spoken on this broker", "piriscale up starts all of them")
         return
-    for one in attention(system.seen, now_ms()):
+    for one in attention(system.overview, now_ms()):
         if one.workload is None or one.key.startswith("label"):
             yield Finding(Level.WRONG if one.level is events.Level.BAD else Level.NOTE, one.text)
-    for topic, who in sorted(system.forged.items()):
+    for topic, sender in sorted(system.forged.items()):
         remedy = "stop that client; certificates keep it out: `piriscale broker-config`"
-        yield wrong(f"{topic} was said by {who}, not by resource_manager, which says it again", remedy)
+        yield wrong(f"{topic} was said by {sender}, not by resource_manager, which says it again", remedy)
 
 
 def _judge_silence(system: System) -> Iterator[Finding]:
     """Agents and applications that should publish, and are silent."""
-    seen = system.seen
-    for (component, node), status in sorted(seen.components.items()):
+    overview = system.overview
+    for (component, node), status in sorted(overview.components.items()):
         if component == Role.NODE_AGENT and status.state is ConnectionState.READY:
-            missing = [kind for kind in OF_AGENT if kind not in system.said[node] and system.hears(kind)]
+            missing = [kind for kind in OF_AGENT if kind not in system.received[node] and system.may_receive(kind)]
             if missing:
                 topics = ", ".join(topic_of(kind).filter(node=node) for kind in missing)
                 text = f"the agent of {node} is ready, but nothing comes of {topics}"
                 yield note(
                     text, "see its log: it hangs; or this user may not read that, which Mosquitto does not say"
                 )
-    if not system.hears(AppMetrics):
+    if not system.may_receive(AppMetrics):
         return
-    for node, name in sorted(seen.measures.uses.keys() - seen.measures.apps.keys())[:SILENT_MAX]:
-        state = seen.workloads.get((node, name))
-        threshold = thresholds_for(system.settings.in_mode(seen.mode), name, state.policy if state else None)
+    for node, name in sorted(overview.measures.uses.keys() - overview.measures.apps.keys())[:SILENT_MAX]:
+        state = overview.workloads.get((node, name))
+        threshold = thresholds_for(system.settings.in_mode(overview.mode), name, state.policy if state else None)
         if threshold and (threshold.latency_ms or threshold.throughput_min):
             remedy = f"let its application publish on metrics/{node}/app/{name}"
             yield note(f"{name} on {node} has a threshold, and nothing that it measures comes", remedy)
@@ -144,11 +148,11 @@ def _judge_silence(system: System) -> Iterator[Finding]:
 
 def _judge_clocks(system: System) -> Iterator[Finding]:
     """Scaling does not depend on clocks. But ages, histories and certificates do."""
-    for who, offsets in sorted(system.offsets_ms.items()):
+    for sender, offsets in sorted(system.offsets_ms.items()):
         off_s = statistics.median(offsets) / 1000
         if abs(off_s) > OFF_S_MAX:
             direction = "ahead of" if off_s > 0 else "behind"
-            text = f"the clock of {who} is {abs(off_s):.0f} s {direction} this machine's"
+            text = f"the clock of {sender} is {abs(off_s):.0f} s {direction} this machine's"
             yield wrong(text, "timedatectl set-ntp true on whichever is wrong (or start chrony there)")
 
 
@@ -161,7 +165,9 @@ def _judge_broker(system: System) -> Iterator[Finding]:
             f"the broker uses {used}; most is retained below {most}",
             "delete what should not be there, as admin/NAME; see who sends it",
         )
-    if system.strange:
-        topic, size = system.strange.most_common(1)[0]
-        text = f"{len(system.strange)} retained messages are none that should be, such as {topic} of {size} bytes"
+    if system.unexpected:
+        topic, size = system.unexpected.most_common(1)[0]
+        text = (
+            f"{len(system.unexpected)} retained messages are none that should be, such as {topic} of {size} bytes"
+        )
         yield note(text, "delete them as admin/NAME: publish nothing to the topic, retained")

@@ -11,10 +11,10 @@ from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.errors import EXIT_OK
 from components.tools.cli.options import Configured, Json
 from components.tools.cli.screen import printable
-from components.tools.cli.watch.watching import Watching
+from components.tools.cli.watch.live import LiveOverview
 from components.tools.overview.attention import CONNECTION, Need, attention
 from components.tools.overview.events import Event, Level
-from components.tools.overview.overview import HEARD
+from components.tools.overview.overview import SUBSCRIBED
 
 JUDGE_EVERY_S: Final = 1.0
 """Attention is judged so often, even if nothing happens."""
@@ -26,29 +26,32 @@ def watch(settings: Configured, as_json: Json = False) -> int:
     Workloads in need come first. The last line shows the keys. Without a terminal, or with --json, it prints one
     line for each change.
     """
-    with Session(settings.broker, subscriptions_to(*HEARD)) as session, contextlib.suppress(KeyboardInterrupt):
-        watching = Watching(session, settings)
+    with (
+        Session(settings.broker, subscriptions_to(*SUBSCRIBED)) as session,
+        contextlib.suppress(KeyboardInterrupt),
+    ):
+        live = LiveOverview(session, settings)
         if as_json or not (sys.stdin.isatty() and sys.stdout.isatty()):
-            follow_lines(watching, as_json=as_json)
+            follow_lines(live, as_json=as_json)
         from components.tools.cli.watch.app import WatchApp  # takes half a second
 
         for name in ("COLUMNS", "LINES"):  # exported by some shells; they would hide the window's real size
             os.environ.pop(name, None)
-        app = WatchApp(watching)
+        app = WatchApp(live)
         if failure := app.run():
             raise failure
         return app.return_code or EXIT_OK
     return EXIT_OK
 
 
-def follow_lines(watching: Watching, *, as_json: bool) -> NoReturn:
+def follow_lines(live: LiveOverview, *, as_json: bool) -> NoReturn:
     """Print what needs attention, and then each change, until interrupted."""
     lines = Lines(as_json=as_json)
-    lines.begin(attention(watching.seen, now_ms()), now_ms())
+    lines.begin(attention(live.overview, now_ms()), now_ms())
     while True:
-        for event in watching.take(JUDGE_EVERY_S):
+        for event in live.take(JUDGE_EVERY_S):
             lines.event(event)
-        lines.needs(attention(watching.seen, now_ms()), now_ms())
+        lines.needs(attention(live.overview, now_ms()), now_ms())
 
 
 class Lines:

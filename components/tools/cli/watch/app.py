@@ -21,8 +21,8 @@ from components.common.by_hand import action_of
 from components.tools.cli.connection import now_ms
 from components.tools.cli.errors import CliError
 from components.tools.cli.screen import STYLE_OF_LEVEL, ago, printable
+from components.tools.cli.watch.live import LiveOverview
 from components.tools.cli.watch.texts import SIGN_OF_LEVEL, cells, clock, columns, event_line, node_list, problems
-from components.tools.cli.watch.watching import Watching
 from components.tools.overview.attention import attention
 from components.tools.overview.newest import Key
 from components.tools.overview.rows import node_rows, workload_row
@@ -53,10 +53,10 @@ class View(Screen[None]):
         Binding("q", "app.quit", "quit"),
     ]
 
-    def __init__(self, watching: Watching) -> None:
-        """`watching` keeps the picture up to date."""
+    def __init__(self, live: LiveOverview) -> None:
+        """`live` keeps the picture up to date."""
         super().__init__()
-        self.watching = watching
+        self.live = live
 
     @property
     def chosen(self) -> Key | None:
@@ -73,7 +73,7 @@ class View(Screen[None]):
 
     def head(self, text: str) -> Text:
         """The first line: whether the picture is live, what it is of, and the time with its zone."""
-        session, lost_ms = self.watching.session, self.watching.seen.lost_ms
+        session, lost_ms = self.live.session, self.live.overview.lost_ms
         if lost_ms is not None:
             gone = lasting(now_ms() - lost_ms)
             line = Text(f"✗ no connection for {gone}, trying again: {printable(session.problem)}", "bold red")
@@ -87,14 +87,14 @@ class View(Screen[None]):
     def action_scale(self) -> None:
         """Ask for limits."""
         if self.chosen is not None:
-            self.app.push_screen(ScaleForm(self.watching, self.chosen))
+            self.app.push_screen(ScaleForm(self.live, self.chosen))
 
     def action_pause(self) -> None:
         """Pause automatic scaling of the workload, or end that."""
         if self.chosen is not None:
             node, workload = self.chosen
-            paused = self.watching.seen.pause_of(self.chosen) is None
-            self.watching.session.publish(ScalingControl(paused=paused, node=node, workload=workload))
+            paused = self.live.overview.pause_of(self.chosen) is None
+            self.live.session.publish(ScalingControl(paused=paused, node=node, workload=workload))
             self.notify(f"automatic scaling of {workload} on {node} is {'paused' if paused else 'resumed'}")
 
 
@@ -113,9 +113,9 @@ class Fleet(View):
         Binding("escape", "all", "all", show=False),
     ]
 
-    def __init__(self, watching: Watching) -> None:
+    def __init__(self, live: LiveOverview) -> None:
         """All of it."""
-        super().__init__(watching)
+        super().__init__(live)
         self._only_needs = False
         self._keys: list[Key] = []
         self._width = 0
@@ -144,16 +144,18 @@ class Fleet(View):
 
     def draw(self) -> None:
         """The cursor stays on its workload. In the first row it stays with the greatest need."""
-        seen, width, text = self.watching.seen, self.size.width, self._find.value.lower()
-        needs = attention(seen, now_ms())
-        rows = [workload_row(seen, key, now_ms()) for key in seen.workloads if text in " ".join(key).lower()]
+        overview, width, text = self.live.overview, self.size.width, self._find.value.lower()
+        needs = attention(overview, now_ms())
+        rows = [
+            workload_row(overview, key, now_ms()) for key in overview.workloads if text in " ".join(key).lower()
+        ]
         rows = [row for row in rows if row.trouble or not self._only_needs]
         rows.sort(key=lambda row: (GRAVEST_FIRST.index(row.level), natural(row.workload), natural(row.node)))
-        shown = "" if len(rows) == len(seen.workloads) else f"{len(rows)} of "
+        shown = "" if len(rows) == len(overview.workloads) else f"{len(rows)} of "
         state = f"{len(needs)} need{'s' * (len(needs) == 1)} attention" if needs else "✓ all is well"
-        self.query_one("#head", Static).update(self.head(f"{state} · {shown}{len(seen.workloads)} workloads"))
+        self.query_one("#head", Static).update(self.head(f"{state} · {shown}{len(overview.workloads)} workloads"))
         self.query_one("#problems", Static).update(problems(needs))
-        self.query_one("#nodes", Static).update(node_list(node_rows(seen), width))
+        self.query_one("#nodes", Static).update(node_list(node_rows(overview), width))
         del rows[ROWS_MAX:]
         keys, chosen = [(row.node, row.workload) for row in rows], self.chosen if self._table.cursor_row else None
         if (keys, width) == (self._keys, self._width):  # the width changes before `on_resize` is called
@@ -173,7 +175,7 @@ class Fleet(View):
     def on_data_table_row_selected(self) -> None:
         """Enter."""
         if self.chosen is not None:
-            self.app.push_screen(Detail(self.watching, self.chosen))
+            self.app.push_screen(Detail(self.live, self.chosen))
 
     def action_find(self) -> None:
         """Type a part of a name."""
@@ -205,9 +207,9 @@ class Detail(View):
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding("escape,backspace", "app.pop_screen", "back")]
 
-    def __init__(self, watching: Watching, key: Key) -> None:
+    def __init__(self, live: LiveOverview, key: Key) -> None:
         """`key`: node and workload."""
-        super().__init__(watching)
+        super().__init__(live)
         self._key = key
         self._line = Sparkline(summary_function=max)
 
@@ -226,12 +228,12 @@ class Detail(View):
 
     def draw(self) -> None:
         """What is known of it now."""
-        seen, (node, workload) = self.watching.seen, self._key
+        overview, (node, workload) = self.live.overview, self._key
         self.query_one("#head", Static).update(self.head(f"{workload} · {node}"))
-        if self._key not in seen.workloads:
+        if self._key not in overview.workloads:
             self.query_one("#facts", Static).update("it is gone")
             return
-        row, series = workload_row(seen, self._key, now_ms()), seen.history.follow(*self._key)
+        row, series = workload_row(overview, self._key, now_ms()), overview.history.follow(*self._key)
         facts = Text(
             f"{SIGN_OF_LEVEL[row.level]} {row.state} for {ago(row.since, now_ms())}\n", STYLE_OF_LEVEL[row.level]
         )
@@ -247,7 +249,7 @@ class Detail(View):
         )
         self.query_one("#latency", Static).update(Text(dotted(f"latency {row.latency}".strip(), spread, limit)))
         self._line.data, self._line.display = values, bool(values)
-        about = [event for event in reversed(seen.events) if (event.node, event.workload) == self._key]
+        about = [event for event in reversed(overview.events) if (event.node, event.workload) == self._key]
         lines = [event_line(event) for event in about[:EVENTS_SHOWN]]
         self.query_one("#events", Static).update(Text("\n").join(lines or [Text("nothing happened yet", "dim")]))
 
@@ -257,10 +259,10 @@ class ScaleForm(ModalScreen[None]):
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "app.pop_screen", "cancel")]
 
-    def __init__(self, watching: Watching, key: Key) -> None:
+    def __init__(self, live: LiveOverview, key: Key) -> None:
         """`key`: node and workload."""
         super().__init__()
-        self._watching = watching
+        self._live = live
         self._key = key
 
     def compose(self) -> ComposeResult:
@@ -279,7 +281,7 @@ class ScaleForm(ModalScreen[None]):
         except ValueError as error:
             self.query_one(Label).update(Text(printable(str(error)), "bold red"))
             return
-        self._watching.session.ask(action, action.wait_s + PATIENCE_S)
+        self._live.session.submit(action, action.wait_s + PATIENCE_S)
         self.notify(f"{workload} on {node}: asked for it")
         self.app.pop_screen()
 
@@ -304,10 +306,10 @@ class WatchApp(App[CliError]):
         Binding("ctrl+z", "suspend_process", show=False, priority=True),
     ]
 
-    def __init__(self, watching: Watching) -> None:
-        """`watching` is read from here on."""
+    def __init__(self, live: LiveOverview) -> None:
+        """`live` is read from here on."""
         super().__init__()
-        self._watching = watching
+        self._live = live
         self._draw_at = 0.0
 
     def on_mount(self) -> None:
@@ -315,13 +317,13 @@ class WatchApp(App[CliError]):
         loop = get_running_loop()
         loop.add_signal_handler(signal.SIGTERM, self.exit, None, 128 + signal.SIGTERM)
         loop.add_signal_handler(signal.SIGHUP, os._exit, 128 + signal.SIGHUP)  # no terminal is left to give back
-        self.push_screen(Fleet(self._watching))
+        self.push_screen(Fleet(self._live))
         self.set_interval(TAKE_S, self._poll)
 
     def _poll(self) -> None:
         """Take in what came; draw now and then."""
         try:
-            self._watching.take(0)
+            self._live.take(0)
         except CliError as error:
             self.exit(error)
             return
@@ -329,7 +331,7 @@ class WatchApp(App[CliError]):
             self.post_message(Resize(size, size))
         began = time.monotonic()
         if began >= self._draw_at and isinstance(self.screen, View) and self.screen.is_mounted:
-            self.screen.set_class(self._watching.seen.lost_ms is not None, "past")
+            self.screen.set_class(self._live.overview.lost_ms is not None, "past")
             self.screen.draw()
             took_s = time.monotonic() - began
             self._draw_at = began + took_s + max(DRAW_S, REST * took_s)

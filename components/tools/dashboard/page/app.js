@@ -2,7 +2,7 @@
 
 import { drawAttention, drawComponents, drawEvents } from './attention.js';
 import { follow, startChart } from './chart.js';
-import { byId, h, say, set, show } from './dom.js';
+import { byId, h, set, setText, show } from './dom.js';
 import { drawForm, formFor, startForm } from './form.js';
 import { about, connect, liveness, rows, sections } from './live.js';
 import { drawNodes } from './nodes.js';
@@ -34,19 +34,19 @@ let scaling = null; // key of the one whose steps are shown: the first that is k
 function drawCounts() {
   const parts = [count(rows('nodes').length, 'node'), count(about().workloads ?? 0, 'workload')];
   if (about().simulated) parts.push('simulated containers: no real one is changed');
-  say(byId('counts'), parts.join(' · '));
+  setText(byId('counts'), parts.join(' · '));
 }
 
 function drawDetail() {
   if (!chosen && !sections.workloads[workload]) workload = firstChoice();
   const row = workload === null ? undefined : sections.workloads[workload];
   show(byId('detail-none'), !row);
-  say(byId('detail-none'), chosen ? `No such workload: ${workload}. Choose another.` : NOTHING_CHOSEN);
+  setText(byId('detail-none'), chosen ? `No such workload: ${workload}. Choose another.` : NOTHING_CHOSEN);
   show(byId('detail-body'), Boolean(row));
-  if (!row) say(byId('detail-title'), 'One workload');
+  if (!row) setText(byId('detail-title'), 'One workload');
   mark(workload);
   if (!row) return;
-  say(byId('detail-title'), `One workload: ${row.workload}`);
+  setText(byId('detail-title'), `One workload: ${row.workload}`);
   byId('detail-facts').replaceChildren(
     h('span', { class: 'pill', 'data-level': row.level }, row.state),
     h('span', { class: 'muted' }, `on ${row.node} for ${ago(row.since)}`),
@@ -101,9 +101,9 @@ function everySecond() {
   const [level, text] = liveness();
   set(byId('live'), 'data-level', level);
   set(document.body, 'data-past', level === 'bad' ? '' : null);
-  say(byId('live'), text);
+  setText(byId('live'), text);
   for (const element of document.querySelectorAll('[data-since]')) {
-    say(element, ago(Number(element.dataset.since)) + (element.dataset.suffix ?? ''));
+    setText(element, ago(Number(element.dataset.since)) + (element.dataset.suffix ?? ''));
   }
 }
 
@@ -121,7 +121,7 @@ startScalings((key) => {
   goTo('timeline-title');
 });
 startChart();
-say(byId('zone'), `times in ${zone()}`);
+setText(byId('zone'), `times in ${zone()}`);
 startForm();
 fromHash();
 addEventListener('hashchange', () => {

@@ -1,6 +1,6 @@
 // What needs attention, the components, and what happened.
 
-import { byId, h, keyed, say, set, show } from './dom.js';
+import { byId, h, keyed, set, setText, show } from './dom.js';
 import { about, rows, sections } from './live.js';
 import { clock } from './words.js';
 
@@ -10,8 +10,8 @@ export function drawAttention() {
   const { items = [] } = sections.attention.all ?? {};
   const count = about().needs;
   document.title = count ? `(${count}) piriscale` : 'piriscale';
-  say(byId('attention-title'), count ? `What needs attention (${count})` : 'What needs attention');
-  say(byId('well'), '✓ All is well');
+  setText(byId('attention-title'), count ? `What needs attention (${count})` : 'What needs attention');
+  setText(byId('well'), '✓ All is well');
   show(byId('well'), !items.length);
   keyed(byId('need-list'), items, (item) => item.key, makeNeed, updateNeed);
 }
@@ -31,8 +31,8 @@ function makeNeed(item) {
 
 function updateNeed(made, item) {
   set(made.element, 'data-level', item.level);
-  if (made.text.dataset.said !== item.text) {
-    made.text.dataset.said = item.text; // commands stand between backticks
+  if (made.text.dataset.shown !== item.text) {
+    made.text.dataset.shown = item.text; // commands stand between backticks
     made.text.replaceChildren(...item.text.split('`').map((part, at) => (at % 2 ? h('code', {}, part) : part)));
   }
   if (made.list) keyed(made.list, item.members, (one) => one.key, makeNeed, updateNeed);
@@ -50,7 +50,7 @@ export function drawComponents() {
     (made, row) => {
       set(made.element, 'data-level', row.condition.level);
       set(made.element, 'title', row.version && `version ${row.version}`);
-      say(made.state, row.condition.word);
+      setText(made.state, row.condition.word);
     },
   );
 }

@@ -23,7 +23,7 @@ export function startChart() {
   matchMedia('(prefers-color-scheme: dark)').addEventListener('change', redraw);
   new ResizeObserver(() => plots.forEach((plot, at) => plot.setSize({ width: widthOf(), height: HEIGHTS[at] })))
     .observe(byId('chart'));
-  document.addEventListener('visibilitychange', () => document.hidden || ask());
+  document.addEventListener('visibilitychange', () => document.hidden || poll());
   byId('moment').addEventListener('input', () => point(Number(byId('moment').value)));
 }
 
@@ -34,26 +34,26 @@ export function follow(node, workload) {
   wanted = { node, workload };
   data = null;
   redraw();
-  ask();
+  poll();
 }
 
 function radio(room, number) {
   return h('label', {}, h('input', { type: 'radio', name: 'resource', value: room.name, checked: number === 0 }), h('span', {}, room.title));
 }
 
-async function ask() {
+async function poll() {
   clearTimeout(timer);
   if (!wanted || document.hidden) return;
-  const asked = wanted;
+  const requested = wanted;
   try {
-    const query = new URLSearchParams({ ...asked, after: data?.last ?? 0 });
+    const query = new URLSearchParams({ ...requested, after: data?.last ?? 0 });
     const answer = await fetch(`/api/series?${query}`);
-    if (answer.ok && asked === wanted) take(await answer.json());
+    if (answer.ok && requested === wanted) take(await answer.json());
   } catch {
     // the server is away; the header says so, and the next try comes by itself
   }
   clearTimeout(timer);
-  timer = setTimeout(ask, EVERY_MS);
+  timer = setTimeout(poll, EVERY_MS);
 }
 
 function take(news) {
@@ -91,7 +91,7 @@ function draw() {
   if (!table || table[0].length < 2) {
     clear();
     byId('chart').replaceChildren(h('p', { class: 'waiting' }, 'waiting for measures …'));
-    return tell();
+    return drawLegend();
   }
   const silent = !table[1].some(Number.isFinite);
   const wantedPlot = `${silent} ${measure[0]} ${kind.name} ${wanted.node}/${wanted.workload}`;
@@ -104,7 +104,7 @@ function draw() {
   } else plots.forEach((plot, at) => plot.setData(parts[at]));
   set(byId('moment'), 'max', table[0].length - 1);
   if (moment === null) byId('moment').value = table[0].length - 1;
-  return tell();
+  return drawLegend();
 }
 
 /** One time axis for samples that came at different times. Use and limit are in the kind's largest unit. */
@@ -175,18 +175,18 @@ function drawMarks(plot, colour, labelled) {
 /** The mouse is over a moment, or has left. */
 function hover(index) {
   moment = index ?? null;
-  tell();
+  drawLegend();
 }
 
 /** By keyboard or finger: the slider chooses the moment. */
 function point(index) {
   for (const plot of plots) plot.setCursor({ left: plot.valToPos(table[0][index], 'x'), top: 0 }, false);
   moment = index;
-  tell();
+  drawLegend();
 }
 
 /** The values of the moment, or the latest, in words. */
-function tell() {
+function drawLegend() {
   const [, label, unit] = measureOf();
   const at = moment === null ? undefined : moment;
   const value = (column) => {
@@ -208,7 +208,7 @@ function tell() {
   ];
   byId('chart-legend').replaceChildren(...items.map(([key, word, text]) => h('li', { class: key }, `${word} `, h('b', {}, text))));
   const when = at === undefined || !table?.[0][at] ? 'now' : clock(table[0][at] * 1000);
-  const told = `${when}: ${items.map(([, word, text]) => `${word} ${text}`).join(', ')}`;
-  set(byId('chart'), 'aria-label', told);
-  set(byId('moment'), 'aria-valuetext', told);
+  const summary = `${when}: ${items.map(([, word, text]) => `${word} ${text}`).join(', ')}`;
+  set(byId('chart'), 'aria-label', summary);
+  set(byId('moment'), 'aria-valuetext', summary);
 }

@@ -21,7 +21,7 @@ export function set(element, name, value) {
 }
 
 /** Set the text, if it is another: so a selection or a screen reader is not disturbed. */
-export function say(element, text) {
+export function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 

@@ -1,6 +1,6 @@
 // The form: what would happen if, and, unless it is switched off, do it. Its result is what the bus says of the action.
 
-import { byId, h, say, set, show } from './dom.js';
+import { byId, h, set, setText, show } from './dom.js';
 import { about, sections } from './live.js';
 
 const NOTES = {
@@ -48,9 +48,9 @@ function forget() {
 }
 
 async function send(dryRun) {
-  const asked = workload;
+  const requested = workload;
   const body = {
-    ...asked,
+    ...requested,
     ...Object.fromEntries(fields().map((field) => [field.name, field.value])),
     on_shortage: byId('form-shortage').value,
     wait_s: 60,
@@ -58,21 +58,21 @@ async function send(dryRun) {
   };
   forget();
   busy(true);
-  let said;
+  let reply;
   try {
     const answer = await fetch('/api/scale', {
       method: 'POST',
       headers: { 'Content-Type': 'application/json' },
       body: JSON.stringify(body),
     });
-    said = await answer.json();
+    reply = await answer.json();
   } catch {
-    said = { error: 'the server of this page cannot be reached' };
+    reply = { error: 'the server of this page cannot be reached' };
   }
   busy(false);
-  if (!isAbout(asked.node, asked.workload)) return; // another one was chosen meanwhile
-  current = said.action_id ?? null;
-  problem = said.error ?? '';
+  if (!isAbout(requested.node, requested.workload)) return; // another one was chosen meanwhile
+  current = reply.action_id ?? null;
+  problem = reply.error ?? '';
   drawForm();
 }
 
@@ -84,7 +84,7 @@ export function drawForm() {
   const use = about().form;
   show(byId('scale'), use === 'scale');
   show(byId('what-if'), use !== 'nothing');
-  say(byId('form-note'), NOTES[use]);
+  setText(byId('form-note'), NOTES[use]);
   for (const field of fields()) set(field, 'aria-invalid', problem ? 'true' : null);
   const [level, title, text] = result();
   const place = byId('form-result');

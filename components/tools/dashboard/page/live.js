@@ -12,7 +12,7 @@ export const sections = {
 };
 
 let lastMs = 0;
-let heardMs = 0;
+let receivedMs = 0;
 let listener = () => {};
 
 export const rows = (section) => Object.values(sections[section]);
@@ -31,7 +31,7 @@ function open() {
   source.addEventListener('picture', (event) => {
     const body = JSON.parse(event.data);
     for (const name of Object.keys(sections)) sections[name] = body.put[name] ?? {};
-    heard(body);
+    noteFrame(body);
     listener(Object.keys(sections));
   });
   source.addEventListener('change', (event) => {
@@ -39,7 +39,7 @@ function open() {
     const names = new Set([...Object.keys(body.put), ...Object.keys(body.gone)]);
     for (const [name, keys] of Object.entries(body.gone)) for (const key of keys) delete sections[name][key];
     for (const [name, put] of Object.entries(body.put)) Object.assign((sections[name] ??= {}), put);
-    heard(body);
+    noteFrame(body);
     listener([...names]);
   });
   source.addEventListener('error', () => {
@@ -48,10 +48,10 @@ function open() {
   });
 }
 
-function heard(body) {
+function noteFrame(body) {
   setClock(body.now);
   lastMs = Date.now();
-  heardMs = body.heard;
+  receivedMs = body.received;
 }
 
 /** How live the picture is: a level and words. */
@@ -61,7 +61,7 @@ export function liveness() {
   if (quietMs > QUIET_MS) return ['bad', `no sign of life for ${Math.floor(quietMs / 1000)} s`];
   const lostMs = about().lost;
   if (lostMs) return ['bad', `no connection to the broker for ${Math.max(0, Math.round((now() - lostMs) / 1000))} s`];
-  const silentMs = now() - heardMs;
+  const silentMs = now() - receivedMs;
   const someone = rows('nodes').some((node) => node.level === 'good');
   if (someone && silentMs > SILENT_BUS_MS) {
     return ['warn', `nothing heard from the broker for ${Math.floor(silentMs / 1000)} s`];

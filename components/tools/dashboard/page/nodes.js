@@ -1,6 +1,6 @@
 // Nodes as strips: their agents, and how much is allocated, reserved and free.
 
-import { byId, h, keyed, say, set } from './dom.js';
+import { byId, h, keyed, set, setText } from './dom.js';
 import { rooms, rows } from './live.js';
 import { middle, natural } from './words.js';
 
@@ -23,10 +23,10 @@ function bar(room) {
 function update(made, row) {
   set(made.element, 'data-level', row.level);
   set(made.element, 'title', [row.node, `agent ${row.agent}`, row.runtime].filter(Boolean).join(', '));
-  say(made.agent, row.agent === 'ready' ? (row.simulated ? 'simulated' : '') : row.agent);
+  setText(made.agent, row.agent === 'ready' ? (row.simulated ? 'simulated' : '') : row.agent);
   for (const { room, text, taken, kept, track } of made.bars) {
     const part = row.rooms[room.name];
-    say(text, part?.text ?? '–');
+    setText(text, part?.text ?? '–');
     taken.style.width = `${100 * Math.min(1, part?.share ?? 0)}%`;
     kept.style.width = `${100 * (part?.reserved ?? 0)}%`;
     set(track, 'aria-label', `${room.title} of ${row.node}: ${part?.text ?? 'unknown'} free`);

@@ -1,6 +1,6 @@
 // What was done and whether it helped, the latest first; what was not done, by its reason.
 
-import { byId, h, keyed, say, set, show } from './dom.js';
+import { byId, h, keyed, set, setText, show } from './dom.js';
 import { rows } from './live.js';
 import { ago, middle } from './words.js';
 
@@ -44,9 +44,9 @@ function updatePast(made, row) {
   set(made.button, 'data-level', row.level);
   set(made.button, 'aria-pressed', row.key === chosen);
   const ended = row.outcome === 'COMPLETED' ? '' : (row.outcome ?? 'under way');
-  const said = [row.node, row.dry_run && 'dry run', row.text, ended, row.why, CAUSES[row.cause] ?? row.cause];
-  say(made.text, ` · ${said.filter(Boolean).join(' · ')}`);
-  say(made.since, `${ago(row.began)} ago`);
+  const parts = [row.node, row.dry_run && 'dry run', row.text, ended, row.why, CAUSES[row.cause] ?? row.cause];
+  setText(made.text, ` · ${parts.filter(Boolean).join(' · ')}`);
+  setText(made.since, `${ago(row.began)} ago`);
 }
 
 /** One group for each reason, with its number, that opens. */
@@ -72,9 +72,9 @@ function makeRefusal(group) {
 
 function updateRefusal(made, group) {
   set(made.element, 'data-level', group.level);
-  say(made.times, `${group.times} × · last `);
+  setText(made.times, `${group.times} × · last `);
   set(made.since, 'data-since', group.began);
-  say(made.since, `${ago(group.began)} ago`);
+  setText(made.since, `${ago(group.began)} ago`);
   const make = () => ({ element: h('li') });
-  keyed(made.list, [...group.about.values()], (one) => one.key, make, (row, one) => say(row.element, one.text));
+  keyed(made.list, [...group.about.values()], (one) => one.key, make, (row, one) => setText(row.element, one.text));
 }

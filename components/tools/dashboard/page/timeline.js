@@ -1,6 +1,6 @@
 // One scaling from metric to verified: every step, when it came, and how long after the one before.
 
-import { byId, h, keyed, say, set, show } from './dom.js';
+import { byId, h, keyed, set, setText, show } from './dom.js';
 import { sections } from './live.js';
 import { clock, duration } from './words.js';
 
@@ -8,7 +8,7 @@ const SHOWN_PHASES = ['waiting', 'validating', 'recording', 'updating', 'confirm
 
 let key = null;
 let steps = -1; // how many the last answer had
-let asking = false;
+let fetching = false;
 
 /** Show another scaling. */
 export function showTimeline(wanted) {
@@ -23,18 +23,18 @@ export async function drawTimeline() {
   const row = key === null ? undefined : sections.timelines[key];
   show(byId('timeline-none'), !row);
   if (!row) show(byId('timeline-body'), false);
-  if (!row || asking || row.steps === steps) return;
-  asking = true;
-  const asked = key;
+  if (!row || fetching || row.steps === steps) return;
+  fetching = true;
+  const requested = key;
   try {
-    const answer = await fetch(`/api/timeline?${new URLSearchParams({ key: asked })}`);
-    if (answer.ok && asked === key) draw(await answer.json());
+    const answer = await fetch(`/api/timeline?${new URLSearchParams({ key: requested })}`);
+    if (answer.ok && requested === key) draw(await answer.json());
   } catch {
     steps = -1; // asked again with the next change
   } finally {
-    asking = false;
+    fetching = false;
   }
-  if (asked !== key) drawTimeline();
+  if (requested !== key) drawTimeline();
 }
 
 function draw(line) {
@@ -46,7 +46,7 @@ function draw(line) {
   keyed(byId('timeline-steps'), distinct, (step) => `${line.key} ${step.number}`, makeStep, () => {});
   const notes = [`began ${clock(line.began)}; on the right the time since the step before, as the messages were heard`];
   if (line.left_out) notes.push(`${line.left_out} steps left out`);
-  say(byId('timeline-note'), notes.join(', '));
+  setText(byId('timeline-note'), notes.join(', '));
 }
 
 function drawFacts(line) {
@@ -58,7 +58,7 @@ function drawFacts(line) {
     h('span', {}, took),
     h('span', { class: 'muted' }, line.text),
   );
-  say(byId('timeline-said'), [line.reason, line.why, line.message].filter(Boolean).join(' – '));
+  setText(byId('timeline-said'), [line.reason, line.why, line.message].filter(Boolean).join(' – '));
 }
 
 function drawPhases(timings) {

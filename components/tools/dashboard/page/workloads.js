@@ -1,6 +1,6 @@
 // The table of workloads: who is in need first, with the reason; filtered, sorted, one of them chosen.
 
-import { byId, h, keyed, say, set, show } from './dom.js';
+import { byId, h, keyed, set, setText, show } from './dom.js';
 import { about, rooms, rows, sections } from './live.js';
 import { middle, natural } from './words.js';
 
@@ -47,7 +47,7 @@ export function drawWorkloads() {
     arrangedMs = Date.now();
   } else found.sort((a, b) => places.get(keyOf(a)) - places.get(keyOf(b)));
   keyed(byId('workload-list'), found.slice(0, SHOWN_MAX), keyOf, make, update);
-  tellMissing(found.length, words.length > 0);
+  noteMissing(found.length, words.length > 0);
   keepOneStop();
 }
 
@@ -73,14 +73,14 @@ function walk(event) {
   all[to].focus();
 }
 
-function tellMissing(number, filtered) {
+function noteMissing(number, filtered) {
   const note = byId('no-workloads');
   const all = about().workloads ?? 0;
   let text = '';
   if (!number) text = filtered ? 'no workload matches the filter' : 'no workload is known';
   else if (number > SHOWN_MAX) text = `the first ${SHOWN_MAX} of ${number}; the filter finds the others`;
   else if (all > Object.keys(sections.workloads).length) text = `of ${all} workloads in all`;
-  say(note, text);
+  setText(note, text);
   show(note, text !== '');
 }
 
@@ -122,13 +122,13 @@ function update(made, row) {
   set(made.element, 'data-level', row.level);
   set(made.element, 'data-chosen', keyOf(row) === chosen ? 'true' : null);
   set(made.button, 'aria-pressed', keyOf(row) === chosen ? 'true' : 'false');
-  say(made.pill, row.state);
-  say(made.why, row.trouble || [row.latency, row.note].filter(Boolean).join(' · '));
+  setText(made.pill, row.state);
+  setText(made.why, row.trouble || [row.latency, row.note].filter(Boolean).join(' · '));
   set(made.why, 'title', row.trouble || row.note);
   set(made.why, 'data-quiet', !row.trouble);
   for (const { room, text, fill, bar } of made.meters) {
     const part = row.rooms[room.name];
-    say(text, part.text);
+    setText(text, part.text);
     fill.style.width = `${100 * Math.min(1, part.share)}%`;
     set(bar, 'data-high', part.share >= HIGH);
   }

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from components.tools.overview.happened import SUBJECTS_MAX, Happened
+from components.tools.cli.up import SUBJECTS_MAX, EventLog
 from schemas.enums import (
     ActionOutcome,
     CauseType,
@@ -46,18 +46,18 @@ def state(sync_state: SyncState, **told: Any) -> ResourceState:
 
 
 @pytest.fixture
-def happened() -> Happened:
-    return Happened()
+def event_log() -> EventLog:
+    return EventLog()
 
 
 def told(
-    caplog: pytest.LogCaptureFixture, happened: Happened, *messages: Message, level: int = logging.INFO
+    caplog: pytest.LogCaptureFixture, event_log: EventLog, *messages: Message, level: int = logging.INFO
 ) -> list[tuple[str, str]]:
     """What the log says of these messages, each with its level."""
     caplog.clear()
     with caplog.at_level(level):
         for message in messages:
-            happened(message, "a/topic")
+            event_log(message, "a/topic")
     return [(record.levelname, record.getMessage()) for record in caplog.records]
 
 
@@ -96,9 +96,9 @@ def told(
     ],
 )
 def test_one_line_says_what_happened_in_words(
-    caplog: pytest.LogCaptureFixture, happened: Happened, message: Message, line: tuple[str, str]
+    caplog: pytest.LogCaptureFixture, event_log: EventLog, message: Message, line: tuple[str, str]
 ) -> None:
-    assert told(caplog, happened, message) == [line]
+    assert told(caplog, event_log, message) == [line]
 
 
 @pytest.mark.parametrize(
@@ -111,36 +111,36 @@ def test_one_line_says_what_happened_in_words(
     ],
 )
 def test_the_steps_between_are_for_debug(
-    caplog: pytest.LogCaptureFixture, happened: Happened, message: Message
+    caplog: pytest.LogCaptureFixture, event_log: EventLog, message: Message
 ) -> None:
-    assert told(caplog, happened, message) == []
-    assert told(caplog, happened, message, level=logging.DEBUG) == [("DEBUG", "sent")]
+    assert told(caplog, event_log, message) == []
+    assert told(caplog, event_log, message, level=logging.DEBUG) == [("DEBUG", "sent")]
 
 
 def test_what_is_said_again_until_it_is_answered_is_told_once(
-    caplog: pytest.LogCaptureFixture, happened: Happened
+    caplog: pytest.LogCaptureFixture, event_log: EventLog
 ) -> None:
-    assert len(told(caplog, happened, DEGRADED, DEGRADED, ASKED, DEGRADED, ASKED)) == 2
+    assert len(told(caplog, event_log, DEGRADED, DEGRADED, ASKED, DEGRADED, ASKED)) == 2
 
 
-def test_the_same_end_of_another_action_is_news(caplog: pytest.LogCaptureFixture, happened: Happened) -> None:
+def test_the_same_end_of_another_action_is_news(caplog: pytest.LogCaptureFixture, event_log: EventLog) -> None:
     one, two = (
         ended(ActionOutcome.FAILED, action_id, reason=Reason.RUNTIME_ERROR) for action_id in ("a-1", "a-2")
     )
 
-    assert len(told(caplog, happened, one, two, two)) == 2
+    assert len(told(caplog, event_log, one, two, two)) == 2
 
 
-def test_a_state_that_comes_back_is_news(caplog: pytest.LogCaptureFixture, happened: Happened) -> None:
+def test_a_state_that_comes_back_is_news(caplog: pytest.LogCaptureFixture, event_log: EventLog) -> None:
     drifted = state(SyncState.DRIFT_DETECTED)
 
-    assert len(told(caplog, happened, drifted, state(SyncState.SYNCHRONIZED), drifted)) == 2
+    assert len(told(caplog, event_log, drifted, state(SyncState.SYNCHRONIZED), drifted)) == 2
 
 
-def test_what_is_remembered_of_workloads_is_bounded(caplog: pytest.LogCaptureFixture, happened: Happened) -> None:
+def test_what_is_remembered_of_workloads_is_bounded(caplog: pytest.LogCaptureFixture, event_log: EventLog) -> None:
     others = [
         ScalingAction(action_id="a-1", node="hpc-1", workload_id=f"w{number}", target=Limits(cpu_limit=1))
         for number in range(SUBJECTS_MAX)
     ]
 
-    assert len(told(caplog, happened, ASKED, *others, ASKED)) == SUBJECTS_MAX + 2
+    assert len(told(caplog, event_log, ASKED, *others, ASKED)) == SUBJECTS_MAX + 2

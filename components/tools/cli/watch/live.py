@@ -15,41 +15,41 @@ AT_ONCE: Final = 500
 """Messages taken in before keys are looked at again."""
 
 
-class Watching:
+class LiveOverview:
     """The picture, kept up to date from a session, through lost connections."""
 
     def __init__(self, session: Session, settings: Settings) -> None:
         """Take in what is retained, and what only journals know."""
-        self.seen = Overview()
+        self.overview = Overview()
         self.session = session
         self._settings = settings
-        for heard in session.retained(whole=False):
-            self._hear(heard)
-        add_journals(self.seen, settings)
+        for delivery in session.retained(whole=False):
+            self._on_delivery(delivery)
+        add_journals(self.overview, settings)
 
     def take(self, timeout_s: float) -> list[Event]:
         """Take in what came, and return what happened. Waits so long for the first message."""
         events = []
         for taken in range(AT_ONCE):
-            heard = self.session.receive(0 if taken else timeout_s)
+            delivery = self.session.receive(0 if taken else timeout_s)
             events.append(self._follow_connection())
-            if heard is None:
+            if delivery is None:
                 break
-            events.append(self._hear(heard))
+            events.append(self._on_delivery(delivery))
         return [event for event in events if event is not None]
 
-    def _hear(self, heard: Delivery) -> Event | None:
-        message: Decoded | None = heard.decoded
+    def _on_delivery(self, delivery: Delivery) -> Event | None:
+        message: Decoded | None = delivery.decoded
         if self._settings.broker.names_identities and isinstance(message, ScalingAction):
             message = proved(message)
-        return None if message is None else self.seen.hear(message, now_ms(), retained=heard.retained)
+        return None if message is None else self.overview.update(message, now_ms(), retained=delivery.retained)
 
     def _follow_connection(self) -> Event | None:
-        if self.session.connected == (self.seen.lost_ms is None):
+        if self.session.connected == (self.overview.lost_ms is None):
             return None
         if not self.session.connected:
-            self.seen.disconnected(now_ms())
+            self.overview.disconnected(now_ms())
             return Event(now_ms(), Level.BAD, "connection", f"no connection, trying again: {self.session.problem}")
-        self.seen.reconnected(now_ms())
-        add_journals(self.seen, self._settings)
+        self.overview.reconnected(now_ms())
+        add_journals(self.overview, self._settings)
         return Event(now_ms(), Level.GOOD, "connection", "connected again")
