@@ -179,8 +179,8 @@ def _refused(
     """A `BadRequest` if the identifying fields are valid, else a `Malformed` for the dead letters."""
     text, reason = _explain(error)
     fields = topic.message.identity
-    fields = ("id", "action_id", "event_id", "node", "workload_id")
-    identity = {field: body[field] for field in fields if _identifies(field, body.get(field))}
+    candidates = ("id", "action_id", "event_id", "node", "workload_id")
+    identity = {field: body[field] for field in candidates if _identifies(field, body.get(field))}
     if not fields or not identity.keys() >= set(fields) or body.get("v", 1) != 1:
         return _malformed(address, payload, RejectReason.INVALID, text)
     return BadRequest(topic.message, identity, reason, text, body["wire"])
