@@ -1,8 +1,9 @@
 """Chooses which workloads lend room to a workload that lacks it, and how much. Pure."""
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from functools import reduce
 from typing import Final
 
 from schemas.limits import ROOMS, Amount, Limits, amount_of, rooms
@@ -86,6 +87,20 @@ def owed(present: Limits, loans: Iterable[Loan], most: Limits) -> Limits:
             if whole > now:
                 target[name] = whole
     return Limits(**target)
+
+
+def explained(present: Limits, loans: Sequence[Loan]) -> bool:
+    """Whether a lender has the limits from before its loans, or those that the loans left it."""
+    had = reduce(Amount.larger, (one.had for one in loans), Amount())
+    return any(
+        all(kind.same(kind.room(amount), present.number(name) or 0) for name, kind in ROOMS.items())
+        for amount in (had, had.less(total(loans)))
+    )
+
+
+def total(loans: Iterable[Loan]) -> Amount:
+    """The sum of what is lent."""
+    return sum((one.lent for one in loans), Amount())
 
 
 def given_back(loans: tuple[Loan, ...], lender: str, before: Limits, after: Limits) -> tuple[Loan, ...]:

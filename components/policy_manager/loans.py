@@ -8,7 +8,7 @@ from components.common.component import Instant, Output
 from components.common.repeater import request_id
 from components.policy_manager.decision import Scale
 from components.policy_manager.journal import Change
-from components.policy_manager.lending import Lender, given_back, lacking, lent, lowered, owed
+from components.policy_manager.lending import Lender, explained, given_back, lacking, lent, lowered, owed, total
 from components.policy_manager.messages import Key, key_of, scaling_action
 from components.policy_manager.shortage import MAKES_ROOM, is_first, lent_for
 from components.policy_manager.state import NODES_MAX, OpenAction, State
@@ -75,7 +75,7 @@ class Loans:
             actions.append(self._state.unasked((node, name), CauseType.LEND, scale, now))
             had = amount_of(limits.only(ROOMS).numbers)
             loans.append(Loan(lender=name, borrower=action.workload_id, lent=amount, had=had, since=now.epoch_ms))
-        raised = lent_for(action, lack.less(sum((one.lent for one in loans), Amount())))
+        raised = lent_for(action, lack.less(total(loans)))
         if not loans or raised is None:
             return None
         return Change(begins=(raised, *actions), loans=NodeLoans(node=node, loans=(*known, *loans)))
@@ -109,7 +109,7 @@ class Loans:
         """A lender is degraded: one action returns its room, and others lower the borrowers."""
         key = key_of(event)
         running = self._state.newest(key)
-        mine = [one for one in self._state.loans.get(event.node, ()) if one.lender == event.workload_id]
+        mine = self._of(key)
         scale = self._due(key, mine)
         if scale is None or (running is not None and running.action.cause.type is CauseType.RETURN):
             return ()
@@ -123,7 +123,7 @@ class Loans:
             borrower = (event.node, name)
             self._claimed_at[*borrower, event.workload_id] = now.monotonic
             limits, least = self._state.limits(borrower), _LEAST.merged(self._state.policy(borrower).min)
-            amount = sum((one.lent for one in loans), Amount())
+            amount = total(loans)
             target, free = lowered(limits or Limits(), amount.less(free), least), free.less(amount)
             if limits is not None and not target.empty:
                 actions.append(self._state.unasked(borrower, CauseType.RETURN, Scale(limits, target), now))
@@ -157,21 +157,31 @@ class Loans:
         return NodeLoans(node=action.node, loans=left) if left != known else None
 
     def end_outdated(self, now: Instant) -> Iterator[Output]:
-        """End loans whose lender has its earlier limits again, for example because it was recreated."""
+        """End loans whose lender has its earlier limits again, or was re-created with other limits."""
         self._claimed_at = {pair: at for pair, at in self._claimed_at.items() if now.monotonic - at < AGAIN_S}
         return self._state.end_loans(lambda node, loan: self._is_over(node, loan, now), now)
 
     def _is_over(self, node: str, loan: Loan, now: Instant) -> bool:
         lender = (node, loan.lender)
-        if now.epoch_ms - loan.since <= AGAIN_S * 1000 or self._state.newest(lender):
+        if self._state.newest(lender):
             return False
         limits, policy = self._state.limits(lender), self._state.policy(lender)
         most = policy.max if policy.mode is None else Limits()  # after the mode it may have more again
-        return limits is not None and owed(limits, [loan], most).empty
+        old = now.epoch_ms - loan.since > AGAIN_S * 1000
+        return self._replaced(lender) or (old and limits is not None and owed(limits, [loan], most).empty)
+
+    def _replaced(self, lender: Key) -> bool:
+        """Whether a lender was re-created with other limits. ResourceManager then drops its desired limits."""
+        state = self._state.workloads.get(lender)
+        unmanaged = state.actual if state is not None and state.desired is None else None
+        return unmanaged is not None and not explained(unmanaged, self._of(lender))
+
+    def _of(self, lender: Key) -> list[Loan]:
+        return [one for one in self._state.loans.get(lender[0], ()) if one.lender == lender[1]]
 
     def _due(self, key: Key, loans: list[Loan]) -> Scale | None:
-        """The scaling that returns a lender's room; None: the lender has it already, or its limits are unknown."""
-        limits = self._state.limits(key)
+        """The scaling that returns a lender's room; None: nothing is owed, or the lender's limits are unknown."""
+        limits = None if self._replaced(key) else self._state.limits(key)
         target = Limits() if limits is None else owed(limits, loans, self._state.policy(key).max)
         return None if limits is None or target.empty else Scale(limits, target)
 

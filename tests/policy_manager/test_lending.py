@@ -218,6 +218,18 @@ def test_a_loan_ends_when_its_lender_has_what_it_had(node: Node) -> None:
     assert node.restart() == []
 
 
+@pytest.mark.parametrize(("cpu", "returned"), [(600, Limits(cpu_limit=1500)), (800, None)])
+def test_a_lender_without_desired_limits_gets_room_back_only_if_it_has_what_the_loan_left(
+    node: Node, cpu: int, returned: Limits | None
+) -> None:
+    """At 600m it was released. At 800m it was created again, and its owner wants that limit."""
+    for action in of(node.borrowed(sleeper()), ScalingAction):
+        node.hear(final(action))
+    node.hear(state(0, Limits(cpu_limit=cpu, memory_limit=512), "sleeper", desired=None))
+    assert targets(node.hear(degraded("e-2", "sleeper", usage=SLEEPS))).get("sleeper") == returned
+    assert bool(of(node.wait(2), Cleared)) is (returned is None), "the loan ends"
+
+
 def test_a_lost_journal_takes_no_lender_its_room(node: Node) -> None:
     loan = {"lender": "sleeper", "borrower": "nav", "lent": Amount(cpu=900), "had": Amount(cpu=1500, memory=512)}
     told = NodeLoans(node="hpc-1", loans=(Loan.model_validate(loan | {"since": node.epoch_ms}),))

@@ -67,6 +67,16 @@ def test_what_a_borrower_does_not_use_any_more_comes_back(vehicle: Vehicle) -> N
     vehicle.until(lambda: vehicle.cpu("sleeper") == 800, 60)
 
 
+def test_a_lender_that_is_created_again_with_a_lower_limit_keeps_that_limit(vehicle: Vehicle) -> None:
+    vehicle.need("app-busy", 1200)
+    vehicle.until(lambda: vehicle.cpu("app-busy") == 1200, 5)
+    vehicle.runtime.remove("sleeper")
+    vehicle.add("sleeper", 100, needs=5, lend="true", priority="95")
+    vehicle.need("app-busy", 100)
+    sleeps(vehicle, 90)
+    assert vehicle.cpu("sleeper") == 100
+
+
 def random_load(vehicle: Vehicle, rng: random.Random, minutes: int) -> Iterator[None]:
     """Five containers that have all there is, and need more or less of it every few seconds."""
     shares = [200, 300, 300, 400, 600]
