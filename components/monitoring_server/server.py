@@ -1,6 +1,7 @@
 """MonitoringServer: samples in, performance events out, each repeated until its outcome is known."""
 
 import heapq
+import logging
 import math
 from collections.abc import Callable, Iterable
 from typing import Final
@@ -25,6 +26,8 @@ from schemas.operations import ComponentStatus
 from schemas.performance import PerfDegraded, PerfEvent, PerfOutcome, PerfRecovered, PerfState
 from schemas.scaling import NodeLoans, VehicleMode
 from schemas.topics import Role
+
+_log = logging.getLogger(__name__)
 
 OUTSTANDING_PER_WORKLOAD: Final = 8
 OUTSTANDING_MAX: Final = 20_000
@@ -172,6 +175,14 @@ class MonitoringServer(Component):
     # Episodes and their events
 
     def _judge(self, workload: Workload, now: Instant) -> list[Output]:
+        """Raise the event that is due. An error stays here: the shell's retry would store the samples twice."""
+        try:
+            return self._due_event(workload, now)
+        except Exception:
+            _log.exception("cannot judge %s on %s", workload.name, workload.node)
+            return []
+
+    def _due_event(self, workload: Workload, now: Instant) -> list[Output]:
         change = workload.new_status(now.monotonic)
         if change is PerfStatus.DEGRADED:
             return self._begin(workload, now)

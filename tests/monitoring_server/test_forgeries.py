@@ -1,12 +1,17 @@
 """Whatever episodes are forged: a degradation is told as without them, and nothing forged stays retained."""
 
+from contextlib import suppress
+
 import pytest
 from hypothesis import given
 from hypothesis import settings as profile
 from hypothesis import strategies as st
 
+from components.common.settings import ThresholdSettings
 from components.monitoring_server import episodes
+from schemas.limits import Amount, Limits
 from schemas.message import LARGEST_INTEGER
+from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.performance import PerfEvent, PerfState
 from tests.monitoring_server.car import EPOCH_MS, Car
 
@@ -41,6 +46,22 @@ def test_random_forged_episodes_change_no_event_and_are_gone_in_the_end(
     assert [told(car, one) for one in after] == [told(untouched, one) for one in after]
     car.wait(90)
     assert car.states == {}
+
+
+def test_samples_that_cannot_become_an_event_make_no_other_sample_count_twice(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    """The shell hands a message over again if its handler raises. Here the sum of the throttled times overflows."""
+    car, limits = Car(ThresholdSettings(workload="*", latency_ms=300)), Limits(cpu_limit=1000)
+    honest = ContainerUse(workload_id="nav", usage=Amount(cpu=1), limits=limits, cpu_throttled_ms=1)
+    forged = ContainerUse(workload_id="ghost", usage=Amount(cpu=1000), limits=limits, cpu_throttled_ms=1e308)
+    for _sample in range(3):
+        for _try in range(4):
+            with suppress(ValueError):
+                car.hear(ContainerMetrics(node="hpc-1", containers=(honest, forged)))
+                break
+    assert car.server.fleet.nodes["hpc-1"].workloads["nav"].throttled_ms == 3
+    assert "cannot judge ghost on hpc-1" in caplog.text
 
 
 def test_forged_episodes_are_remembered_in_bounds(monkeypatch: pytest.MonkeyPatch) -> None:
