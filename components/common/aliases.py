@@ -6,24 +6,29 @@ from schemas.node import NodeSnapshot
 
 
 class Aliases:
-    """Names of the containers of one node by their aliases, as its snapshots report them."""
+    """Names of the containers of one node by their aliases, as its agent reports them."""
 
     def __init__(self) -> None:
         self.known: dict[str, str] = {}
-        """Names by full container id as the newest snapshot has it, and by model."""
+        """Names by full container id, and by model. Each snapshot replaces the ids."""
         self._models: dict[str, str] = {}
 
-    def learn(self, told: NodeSnapshot) -> None:
+    def learn(self, snapshot: NodeSnapshot) -> None:
         """Learn the ids, and the models of running containers. A container's own name never becomes an alias."""
-        names = {container.workload_id for container in told.containers}
+        names = {container.workload_id for container in snapshot.containers}
         members: defaultdict[str, list[str]] = defaultdict(list)
-        for container in told.containers:
+        for container in snapshot.containers:
             if container.running and container.model not in ("", *names):
                 members[container.model].append(container.workload_id)
         found = {model: of_model[0] for model, of_model in members.items() if len(of_model) == 1}
-        self._models = {**self._models, **found} if told.truncated else found
-        ids = {c.runtime_id: c.workload_id for c in told.containers if c.runtime_id not in ("", *names)}
+        self._models = {**self._models, **found} if snapshot.truncated else found
+        ids = {c.runtime_id: c.workload_id for c in snapshot.containers if c.runtime_id not in ("", *names)}
         self.known = {**ids, **self._models}
+
+    def forget(self, alias: str, name: str) -> None:
+        """Forget an alias, unless it means another name by now: containers can be renamed."""
+        if self.known.get(alias) == name:
+            del self.known[alias]
 
     def name_of(self, given: str) -> str:
         """The container's name if `given` is an alias; else `given` itself."""

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import GaugeMetricFamily, Metric
 
 from components.common.metrics import counter, from_zero, gauges, totals
 from components.monitoring_server.fleet import Fleet
@@ -39,16 +39,12 @@ class EventCounters:
         self.deferred = counter("piriscale_perf_events_deferred", text)
 
 
-def families(fleet: Fleet, events: EventCounters, unread: int, outstanding: int) -> Iterator[Metric]:
+def families(fleet: Fleet, events: EventCounters, outstanding: int) -> Iterator[Metric]:
     """All metric families."""
     yield from from_zero(events.raised, zip(PerfStatus))
     yield from from_zero(events.outcomes, zip(EventOutcome))
     yield from events.deferred.collect()
-    for name, text, count in (
-        ("samples_refused", "Samples of workloads for which there was no room", fleet.refused),
-        ("samples_unread", "Messages of applications that measure nothing, or of unknown nodes", unread),
-    ):
-        yield CounterMetricFamily(f"piriscale_{name}", text, count)
+    yield from fleet.refused.collect()
     degraded = sum(workload.episode is not None for workload in fleet)
     for name, text, number in (
         ("perf_events_outstanding", "Performance events whose outcome is not known yet", outstanding),

@@ -6,6 +6,7 @@ from typing import Final
 
 from components.common.aliases import Aliases
 from components.common.labelled import policy_for, thresholds_for, thresholds_of_lender
+from components.common.metrics import counter
 from components.common.settings import Settings
 from components.monitoring_server.window import NEVER
 from components.monitoring_server.workload import Rules, Workload
@@ -35,20 +36,17 @@ class Node:
         self.info: NodeInfo | None = None
         self.workloads: dict[str, Workload] = {}
         self.aliases = Aliases()
-        """Full ids and models, as snapshots report them."""
-        self.names: dict[str, str] = {}
-        """Names by full id, as samples report them. A snapshot may come later, or be truncated."""
+        """Snapshots fill them. Samples add ids, because a snapshot may come later or be truncated."""
         self.policies: dict[str, OwnPolicy] = {}
         """The policies from container labels, by container name."""
 
-    def name_of(self, given: str) -> str:
-        """The container's name if `given` is its full id or its model; else `given` itself."""
-        return self.names.get(given) or self.aliases.name_of(given)
-
-    def forget_id(self, workload: Workload) -> None:
-        """Forget a workload's container id, unless another workload has it now: containers can be renamed."""
-        if self.names.get(workload.runtime_id) == workload.name:
-            del self.names[workload.runtime_id]
+    def learn_id(self, workload: Workload) -> bool:
+        """Make the id in a workload's samples its alias. False: it has none, or a container has it as its name."""
+        other = self.workloads.get(workload.runtime_id)
+        if not workload.runtime_id or (other is not None and other.runtime_id):
+            return False
+        self.aliases.known[workload.runtime_id] = workload.name
+        return True
 
 
 class Fleet:
@@ -57,8 +55,7 @@ class Fleet:
     def __init__(self, settings: Settings) -> None:
         self.nodes: dict[str, Node] = {}
         self.workloads = 0
-        self.refused = 0
-        """Samples of nodes and workloads for which there was no room."""
+        self.refused = counter("piriscale_samples_refused", "Samples of workloads for which there was no room")
         self.forgotten = 0
         """Workloads that fell silent."""
         self._full: set[str] = set()
@@ -77,7 +74,7 @@ class Fleet:
         found = self.nodes.get(name)
         if found is None:
             if len(self.nodes) >= NODES_MAX:
-                self.refused += 1
+                self.refused.inc()
                 return None
             found = self.nodes[name] = Node(name)
         return found
@@ -85,7 +82,7 @@ class Fleet:
     def admit(self, node: Node, name: str) -> Workload | None:
         """A new workload; None when there are too many."""
         if self.workloads >= WORKLOADS_MAX or len(node.workloads) >= WORKLOADS_OF_NODE_MAX:
-            self.refused += 1
+            self.refused.inc()
             if node.name not in self._full and len(self._full) < NODES_MAX:
                 self._full.add(node.name)
                 text = "no room for more workloads of %s, which has %d; the others are not watched"
@@ -120,16 +117,11 @@ class Fleet:
 
         Drops and returns the workload that was watched under this id while its name was unknown, if any.
         """
-        node.forget_id(workload)
+        node.aliases.forget(workload.runtime_id, workload.name)
+        node.aliases.known.pop(workload.name, None)  # a name wins over another container's id
         workload.runtime_id = runtime_id
-        node.names.pop(workload.name, None)  # a name wins over another container's id
-        if not runtime_id or runtime_id == workload.name:
-            return None
-        stray = node.workloads.get(runtime_id)
-        if stray is not None and stray.runtime_id:
-            return None
-        node.names[runtime_id] = workload.name
-        self.workloads -= node.workloads.pop(runtime_id, None) is not None
+        stray = node.workloads.pop(runtime_id, None) if node.learn_id(workload) else None
+        self.workloads -= stray is not None
         return stray
 
     def find(self, node: str, name: str) -> Workload | None:
@@ -138,7 +130,7 @@ class Fleet:
         return found.workloads.get(name) if found else None
 
     def compare(self, node: Node, snapshot: NodeSnapshot) -> None:
-        """Compare the workloads with a snapshot, and forget those whose container is gone.
+        """Learn the aliases in a snapshot, and forget the workloads whose container is gone.
 
         A stopped container loses only its measurements; if it starts again, its episode continues. A workload that
         was never measured as a container, such as one on an ECU, is in no snapshot, and stays.
@@ -149,6 +141,9 @@ class Fleet:
                 workload.found(running=found.running, started_at=found.started_at)
             elif (workload.use or workload.runtime_id) and not snapshot.truncated:
                 self._remove(node, workload)
+        node.aliases.learn(snapshot)
+        for workload in node.workloads.values():
+            node.learn_id(workload)
 
     def relabelled(self, node: Node, snapshot: NodeSnapshot) -> list[Workload]:
         """Apply the current labels. Drops and returns the workloads whose rules changed."""
@@ -178,7 +173,6 @@ class Fleet:
 
     def _remove(self, node: Node, workload: Workload) -> None:
         del node.workloads[workload.name]
-        node.forget_id(workload)
         self.workloads -= 1
 
     def drop(self, name: str) -> None:
@@ -196,6 +190,7 @@ class Fleet:
                 node.metrics = None
             silent = [w for w in node.workloads.values() if w.seen_at < since]
             for workload in silent:
+                node.aliases.forget(workload.runtime_id, workload.name)
                 self._remove(node, workload)
             self.forgotten += len(silent)
             for workload in node.workloads.values():

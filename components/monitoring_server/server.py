@@ -124,7 +124,7 @@ class MonitoringServer(Component):
 
     def samples(self) -> Iterable[Metric]:
         """Counts of events and outcomes, and the newest measures of nodes and workloads."""
-        return families(self.fleet, self._counters, self.unread.total, self.outstanding)
+        return [*self.unread.total.collect(), *families(self.fleet, self._counters, self.outstanding)]
 
     @property
     def outstanding(self) -> int:
@@ -157,7 +157,7 @@ class MonitoringServer(Component):
         node = self.fleet.node(message.node)
         if node is None:
             return []
-        name = node.name_of(message.workload_id)  # only applications use aliases; from here on there are names
+        name = node.aliases.name_of(message.workload_id)  # only applications use aliases
         workload = node.workloads.get(name) or self.fleet.admit(node, name)
         if workload is None:
             return []
@@ -175,10 +175,10 @@ class MonitoringServer(Component):
     # Episodes and their events
 
     def _judge(self, workload: Workload, now: Instant) -> list[Output]:
-        """Raise the event that is due. An error stays here: the shell's retry would store the samples twice."""
+        """Raise the event that is due. Absurd samples are only logged: a retry would store their batch twice."""
         try:
             return self._due_event(workload, now)
-        except Exception:
+        except (ValueError, ArithmeticError):
             _log.exception("cannot judge %s on %s", workload.name, workload.node)
             return []
 
@@ -291,7 +291,6 @@ class MonitoringServer(Component):
     def _snapshot(self, message: NodeSnapshot, now: Instant) -> list[Output]:
         if (node := self.fleet.node(message.node)) is None:
             return []
-        node.aliases.learn(message)
         watched = self.fleet.workloads
         said = self._end_all(self.fleet.relabelled(node, message), now)
         self.fleet.compare(node, message)

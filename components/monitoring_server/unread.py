@@ -6,6 +6,7 @@ from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from typing import Final
 
+from components.common.metrics import counter
 from components.common.settings import Settings
 from components.monitoring_server.workload import Workload
 from schemas.metrics import MEASURES, AppMetrics
@@ -28,8 +29,8 @@ class Unread:
     """Senders whose metrics match nothing known, and settings that match no container."""
 
     def __init__(self, settings: Settings) -> None:
-        self.total = 0
-        """Messages that measure nothing or name an unknown node."""
+        text = "Messages of applications that measure nothing, or of unknown nodes"
+        self.total = counter("piriscale_samples_unread", text)
         self._senders: dict[tuple[str, str], tuple[str, float]] = {}
         self._misnamed: dict[str, list[str]] = {}
         self._unmatched = [("monitoring.thresholds", one.workload) for one in settings.monitoring.thresholds]
@@ -46,7 +47,7 @@ class Unread:
         else:
             self._senders.pop(key, None)
             return
-        self.total += 1
+        self.total.inc()
         if key in self._senders or len(self._senders) < SENDERS_MAX:
             text = f"metrics/{key[0]}/app/{key[1]} {why}"
             if key not in self._senders:

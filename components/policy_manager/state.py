@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import GaugeMetricFamily, Metric
 
 from components.common.component import Instant, Output
 from components.common.labelled import policy_for
@@ -88,8 +88,9 @@ class State:
         self.pauses_unwritten = False
         self.at_maximum: set[Key] = set()
         """Workloads whose latest event found them at the maximum of their policy."""
-        self.refused = 0
-        """States for which there was no room."""
+        self._refused = counter(
+            "piriscale_policy_states_refused", "States of workloads for which there was no room"
+        )
         text = "Performance events by what was decided, and returns to the limits before"
         self._decisions = counter("piriscale_policy_decisions", text, "decision")
         text = "Scalings by whether what was degraded got better"
@@ -130,9 +131,7 @@ class State:
         yield GaugeMetricFamily(
             "piriscale_policy_open_actions", "Actions of the policies that have not ended", len(self.open)
         )
-        yield CounterMetricFamily(
-            "piriscale_policy_states_refused", "States of workloads for which there was no room", self.refused
-        )
+        yield from self._refused.collect()
 
     # What holds for a workload
 
@@ -181,7 +180,7 @@ class State:
         if state.actual is None:  # it does not run, or cannot be seen: it is at no maximum
             self.at_maximum.discard(key)
         if key not in self.workloads and len(self.workloads) >= STATES_MAX:
-            self.refused += 1
+            self._refused.inc()
         else:
             self.workloads[key] = state
         return []

@@ -19,6 +19,12 @@ NAV = ThresholdSettings(workload="nav", latency_ms=300, throughput_min=20)
 """CPU and memory from 80 % on, by the default policy."""
 
 
+def refused(server: MonitoringServer) -> float:
+    """How many samples found no room, as Prometheus sees it."""
+    samples = (sample for family in server.samples() for sample in family.samples)
+    return next(sample.value for sample in samples if sample.name == "piriscale_samples_refused_total")
+
+
 class Car:
     """One MonitoringServer with `needed` 3 of 5, stale after 10 s, an event every 30 s, hysteresis 10 %."""
 

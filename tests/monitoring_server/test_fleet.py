@@ -9,6 +9,7 @@ from components.common.settings import Settings
 from components.monitoring_server.fleet import WORKLOADS_OF_NODE_MAX
 from components.monitoring_server.server import MonitoringServer
 from schemas.metrics import AppMetrics
+from tests.monitoring_server.car import refused
 
 
 def test_names_that_one_node_invents_are_bounded_and_told_and_the_others_are_watched_all_the_same(
@@ -22,7 +23,7 @@ def test_names_that_one_node_invents_are_bounded_and_told_and_the_others_are_wat
         server.handle(AppMetrics(node="quiet", workload_id="nav", latency_ms=1), now)
 
     assert server.fleet.workloads == WORKLOADS_OF_NODE_MAX + 1
-    assert server.fleet.refused == 500
+    assert refused(server) == 500
     assert server.fleet.find("quiet", "nav") is not None
     assert [record.message for record in caplog.records] == [
         "no room for more workloads of noisy, which has 2000; the others are not watched"

@@ -51,7 +51,7 @@ def test_random_forged_episodes_change_no_event_and_are_gone_in_the_end(
 def test_samples_that_cannot_become_an_event_make_no_other_sample_count_twice(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    """The shell hands a message over again if its handler raises. Here the sum of the throttled times overflows."""
+    """The shell retries a message if its handler raises. Here the sum of the throttled times overflows."""
     car, limits = Car(ThresholdSettings(workload="*", latency_ms=300)), Limits(cpu_limit=1000)
     honest = ContainerUse(workload_id="nav", usage=Amount(cpu=1), limits=limits, cpu_throttled_ms=1)
     forged = ContainerUse(workload_id="ghost", usage=Amount(cpu=1000), limits=limits, cpu_throttled_ms=1e308)

@@ -65,7 +65,24 @@ def test_a_container_created_anew_under_its_name_is_known_by_its_new_id_only() -
     measured(car, nav=OTHER)
     snapshot(car, nav=OTHER)
     assert slow(car, OTHER) == ["nav"]
-    assert (node(car).names, node(car).aliases.known) == ({OTHER: "nav"}, {OTHER: "nav"})
+    assert node(car).aliases.known == {OTHER: "nav"}
+
+
+def test_a_snapshot_that_is_truncated_or_late_takes_no_id_of_the_samples_away() -> None:
+    car = Car()
+    measured(car, nav=NAV)
+    snapshot(car, truncated=True)
+    snapshot(car, nav=OTHER)
+    assert slow(car, NAV) == ["nav"]
+
+
+def test_ids_of_silent_workloads_do_not_gather() -> None:
+    car = Car()
+    measured(car, old=OTHER)
+    for _ in range(40):
+        measured(car, nav=NAV)
+        car.wait(10)
+    assert node(car).aliases.known == {NAV: "nav"}
 
 
 def test_containers_that_exchange_their_names_are_told_apart() -> None:

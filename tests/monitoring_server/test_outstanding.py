@@ -10,7 +10,7 @@ from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse, NodeMetr
 from schemas.node import NodeInfo
 from schemas.performance import PerfDegraded, PerfOutcome, PerfRecovered
 from tests.fixtures.samples import counted
-from tests.monitoring_server.car import Car
+from tests.monitoring_server.car import Car, refused
 
 ANY = ThresholdSettings(workload="*", latency_ms=300)
 
@@ -126,7 +126,7 @@ def test_workloads_and_nodes_are_bounded_and_what_found_no_room_is_counted(
     uses = tuple(ContainerUse(workload_id=name, usage=Amount()) for name in "abcd")
     car.hear(ContainerMetrics(node="hpc-1", containers=uses))
     assert car.server.fleet.workloads == 2
-    assert car.server.fleet.refused == 4
+    assert refused(car.server) == 4
     for node in ("hpc-2", "hpc-3"):
         car.hear(NodeMetrics(node=node, cpu_usage=1, cpu_count=1, used_memory=1, total_memory=1))
         car.hear(NodeInfo(node=node, boot_id=1, total=Amount()))
