@@ -6,7 +6,7 @@ from schemas.limits import SETTINGS, Limits
 
 
 def policy_for(settings: Settings, workload: str, own: OwnPolicy | None) -> PolicySettings:
-    """The policy of a workload whose labels say `own`."""
+    """The policy of a workload with the labels `own`."""
     found = settings.policy_of(workload)
     if own is None:
         return found
@@ -26,7 +26,7 @@ def _bounds(own: OwnPolicy, end: str) -> Limits:
 
 
 def thresholds_for(settings: Settings, workload: str, own: OwnPolicy | None) -> ThresholdSettings | None:
-    """The thresholds of a workload whose labels say `own`; None: it is not watched.
+    """The thresholds of a workload with the labels `own`; None: it is not watched.
 
     A latency in a label works like one in the configuration: the use of CPU and memory is watched, too.
     """

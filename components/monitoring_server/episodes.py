@@ -9,7 +9,7 @@ from components.monitoring_server.workload import Episode, Workload
 from schemas.codec import Cleared
 from schemas.performance import PerfState
 
-HEIRLESS_S: Final = 60.0
+TAKE_OVER_S: Final = 60.0
 """An episode from an earlier process run ends if it is not seen again within this time."""
 
 Key = tuple[str, str]
@@ -49,24 +49,24 @@ class OpenEpisodes:
         )
         return state
 
-    def heard(self, state: PerfState, now: Instant) -> list[Output]:
+    def on_retained(self, state: PerfState, now: Instant) -> list[Output]:
         """Remember a retained state that this process run did not publish."""
         key = (state.node, state.workload_id)
         if key not in self._published and len(self._earlier) < WORKLOADS_MAX:
-            self._earlier[key] = (state.episode_id, state.since, now.monotonic + HEIRLESS_S)
+            self._earlier[key] = (state.episode_id, state.since, now.monotonic + TAKE_OVER_S)
         return []
 
     def forget(self, key: Key) -> None:
-        """Somebody emptied the topic."""
+        """Forget an earlier run's episode whose topic was cleared."""
         self._earlier.pop(key, None)
 
     def ended(self, key: Key) -> list[Cleared]:
-        """Empty the topic of an episode."""
+        """Clear the topic of an episode."""
         known = self._published.pop(key, None) or self._earlier.pop(key, None)
         return [] if known is None else [Cleared(PerfState, {"node": key[0], "workload_id": key[1]})]
 
     def sweep(self, fleet: Fleet, now: float) -> list[Cleared]:
-        """Empty the topics of workloads that went away, and of episodes that were not continued."""
+        """Clear the topics of workloads that went away, and of episodes that were not continued."""
         found = {key: fleet.find(*key) for key in self._published}
         gone = [key for key, workload in found.items() if workload is None or workload.episode is None]
         gone += [key for key, (_, _, until) in self._earlier.items() if now >= until]

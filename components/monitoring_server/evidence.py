@@ -30,16 +30,16 @@ class Recent:
         self._memory = 0
 
     def add(self, use: ContainerUse, now: float) -> None:
-        """Take a sample."""
+        """Add a sample."""
         span = now - self._samples[-1][0] if self._samples else 1.0
         self._samples.append((now, max(span, SHORTEST_SPAN_S), use.usage.cpu, _strain_of(use)))
         self._memory = use.usage.memory
 
-    def begin_anew(self) -> None:
+    def reset(self) -> None:
         """Forget the samples from before a change of limits."""
         self._samples.clear()
 
-    def seen(self, moment: float) -> int:
+    def count_since(self, moment: float) -> int:
         """How many samples came since a moment."""
         return sum(at >= moment for at, *_ in self._samples)
 

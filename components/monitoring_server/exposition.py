@@ -1,6 +1,6 @@
 """What MonitoringServer shows to Prometheus, in base units: cores, bytes, seconds.
 
-Nodes that went away, containers that do not run and workloads that fell silent are not shown any more.
+Absent nodes, stopped containers and silent workloads are not shown.
 """
 
 from collections.abc import Iterator
@@ -16,15 +16,15 @@ from schemas.enums import EventOutcome, PerfStatus
 from schemas.limits import ROOMS
 
 WORKLOADS_SHOWN_MAX: Final = 5_000
-"""A scrape must not hold up the samples; the metrics topics show them all."""
+"""A scrape must not delay the samples. The metrics topics have all workloads."""
 _MS_PER_S: Final = 1000
 _LABELS: Final = ("node", "workload")
 _OF_APP: Final = (
-    ("latency_ms", "latency_seconds", _MS_PER_S, "Response time that the application tells, seconds"),
-    ("throughput", "throughput", 1, "Work done that the application tells, units of its own per second"),
-    ("fps", "fps", 1, "Frames that the application tells, per second"),
+    ("latency_ms", "latency_seconds", _MS_PER_S, "Response time that the application reports, seconds"),
+    ("throughput", "throughput", 1, "Work done that the application reports, units of its own per second"),
+    ("fps", "fps", 1, "Frames that the application reports, per second"),
 )
-"""Of each measure of an application: its name in messages, its name here, the divisor, the help text."""
+"""The measures of an application: name in messages, name in Prometheus, divisor, help text."""
 _SIGNS: Final = ("cpu_throttled", "cpu_pressure", "memory_pressure")
 
 
@@ -83,12 +83,12 @@ def _containers(shown: dict[tuple[str, str], Workload]) -> Iterator[Metric]:
             text = f"{kind.noun[0].upper()}{kind.noun[1:]} that the container uses, {gauge.unit}"
             yield gauges(f"piriscale_usage_{gauge.name}", text, _LABELS, used)
     held = ((key, shown[key].throttled_ms / _MS_PER_S) for key in uses)
-    yield totals("piriscale_cpu_throttled_seconds", "Seconds in which the CPU limit held it up", _LABELS, held)
+    yield totals("piriscale_cpu_throttled_seconds", "Seconds in which the CPU limit throttled it", _LABELS, held)
     hits = ((key, shown[key].limit_hits) for key in uses)
-    yield totals("piriscale_memory_limit_hits", "Times that the container came to its memory limit", _LABELS, hits)
+    yield totals("piriscale_memory_limit_hits", "Times that the container reached its memory limit", _LABELS, hits)
     kills = ((key, shown[key].oom_kills) for key in uses)
-    yield totals("piriscale_oom_kills", "Processes of the container killed for want of memory", _LABELS, kills)
+    yield totals("piriscale_oom_kills", "Processes of the container killed for lack of memory", _LABELS, kills)
     percents = (((*key, sign), getattr(use, f"{sign}_percent")) for key, use in uses.items() for sign in _SIGNS)
     shares = ((labels, percent / 100) for labels, percent in percents if percent is not None)
-    text = "Newest share of CPU periods throttled, of time some waited for CPU, for memory; absent: not known"
+    text = "Newest share of throttled CPU periods, or of time spent waiting for CPU or memory; absent: not known"
     yield gauges("piriscale_strain_ratio", text, (*_LABELS, "sign"), shares)

@@ -21,7 +21,7 @@ WORKLOADS_OF_NODE_MAX: Final = 2_000
 """A client that may publish for one node cannot invent more workloads than this."""
 NODES_MAX: Final = 10_000
 NODES_NAMED: Final = 4
-_NO_MORE: Final = ", and there is no room for more: others are not watched; look who invents names below metrics/"
+_NO_MORE: Final = ", and there is no room for more: others are not watched; check the names below metrics/"
 SILENT_S: Final = 300.0
 """Measurements older than this are forgotten."""
 
@@ -61,7 +61,7 @@ class Fleet:
         self._full: set[str] = set()
         """Nodes for which the warning "no room for more workloads" was logged."""
         self._lenders: dict[str, set[str]] = {}
-        """The workloads that lend room, by node. They outlast a `Node`: loans are not published again."""
+        """The workloads that lend room, by node. They outlive a `Node`, because loans arrive only once."""
         self._configured = self._settings = settings
         self._silent_s = max(SILENT_S, 2 * settings.monitoring.stale_s)
 
@@ -70,7 +70,7 @@ class Fleet:
             yield from node.workloads.values()
 
     def node(self, name: str) -> Node | None:
-        """The node, new if need be; None when there are too many."""
+        """The node with this name. A new one is created, unless there are too many: then None."""
         found = self.nodes.get(name)
         if found is None:
             if len(self.nodes) >= NODES_MAX:
@@ -138,7 +138,7 @@ class Fleet:
         there = {container.workload_id: container for container in snapshot.containers}
         for workload in list(node.workloads.values()):
             if (found := there.get(workload.name)) is not None:
-                workload.found(running=found.running, started_at=found.started_at)
+                workload.apply_report(running=found.running, started_at=found.started_at)
             elif (workload.use or workload.runtime_id) and not snapshot.truncated:
                 self._remove(node, workload)
         node.aliases.learn(snapshot)
@@ -150,21 +150,21 @@ class Fleet:
         labels = {one.workload_id: one.policy for one in snapshot.containers if one.policy}
         kept = snapshot.truncated and len(node.policies) <= WORKLOADS_OF_NODE_MAX
         before, node.policies = node.policies, node.policies | labels if kept else labels
-        return self._rewatch(node) if before != node.policies else []
+        return self._drop_changed(node) if before != node.policies else []
 
     def lend(self, name: str, lenders: set[str]) -> list[Workload]:
         """Set the current lenders of a node. Drops and returns the workloads whose rules changed."""
         self._lenders.pop(name, None)
         if lenders and len(self._lenders) < NODES_MAX:
             self._lenders[name] = lenders
-        return self._rewatch(self.nodes[name]) if name in self.nodes else []
+        return self._drop_changed(self.nodes[name]) if name in self.nodes else []
 
     def in_mode(self, mode: str | None) -> list[Workload]:
         """Set the vehicle mode. Drops and returns the workloads whose rules changed."""
         self._settings = self._configured.in_mode(mode)
-        return [workload for node in self.nodes.values() for workload in self._rewatch(node)]
+        return [workload for node in self.nodes.values() for workload in self._drop_changed(node)]
 
-    def _rewatch(self, node: Node) -> list[Workload]:
+    def _drop_changed(self, node: Node) -> list[Workload]:
         """Drop the workloads whose rules changed. Their next sample creates them again."""
         changed = [one for name, one in node.workloads.items() if one.rules != self._rules(node, name)]
         for workload in changed:
@@ -176,7 +176,7 @@ class Fleet:
         self.workloads -= 1
 
     def drop(self, name: str) -> None:
-        """Forget a node and all on it: it went away."""
+        """Forget a node that went away, and its workloads."""
         gone = self.nodes.pop(name, None)
         self._full.discard(name)
         if gone is not None:

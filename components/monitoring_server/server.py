@@ -1,6 +1,7 @@
 """MonitoringServer: samples in, performance events out, each repeated until its outcome is known."""
 
 import heapq
+import itertools
 import logging
 import math
 from collections.abc import Callable, Iterable
@@ -15,8 +16,8 @@ from components.common.settings import Settings
 from components.monitoring_server.episodes import OpenEpisodes
 from components.monitoring_server.exposition import EventCounters, families
 from components.monitoring_server.fleet import NODES_MAX, Fleet
-from components.monitoring_server.share import Share
-from components.monitoring_server.unread import Unread
+from components.monitoring_server.partition import Partition
+from components.monitoring_server.unmatched import Unmatched
 from components.monitoring_server.workload import Episode, Workload
 from schemas.codec import Cleared
 from schemas.enums import EventOutcome, PerfStatus, Reason
@@ -40,7 +41,7 @@ SETTLED_S: Final = 10.0
 
 
 class MonitoringServer(Component):
-    """Watches every workload, raises events for those with thresholds.
+    """Watches every workload, and raises events for those with thresholds.
 
     An event is never dropped before its outcome arrives. So at most 8 events per workload and 20,000 in all may
     lack an outcome. Above that, a new episode or a follow-up waits and is counted. Nothing is lost, because the
@@ -51,22 +52,20 @@ class MonitoringServer(Component):
 
     def __init__(self, settings: Settings, new_id: Callable[[], str]) -> None:
         self._counters = EventCounters()
-        monitoring = settings.monitoring
-        self._share = Share(*monitoring.part)
-        self.instance = self._share.name
+        self._settings = settings.monitoring
+        self._partition = Partition(*self._settings.part)
+        self.instance = self._partition.name
         self.only = {"component": Role.NODE_AGENT}
         self.fleet = Fleet(settings)
-        self._repeat_s = monitoring.repeat_s
-        self._stale_s = monitoring.stale_s
         self._new_id = new_id
         self._agents: dict[str, ComponentStatus] = {}
-        self.unread = Unread(settings)
+        self._unmatched = Unmatched(settings)
         self._repeater = Repeater()
         self._events: dict[str, Workload] = {}
         """The workload of each event that has no outcome yet, by event id."""
         self._open = OpenEpisodes()
         self._follow_ups: list[tuple[float, int, Workload, Episode]] = []
-        self._pushed = 0
+        self._order = itertools.count()
         self._sweep_at = 0.0
         self._settled_at = math.inf
         self.handlers = {
@@ -78,24 +77,24 @@ class MonitoringServer(Component):
             NodeLoans: self._loans,
             VehicleMode: lambda message, now: self._end_all(self.fleet.in_mode(message.mode), now),
             PerfOutcome: self._outcome,
-            PerfState: self._open.heard,
+            PerfState: self._open.on_retained,
             ComponentStatus: self._agent,
             Cleared: self._cleared,
         }
 
     @property
     def problem(self) -> str | None:
-        """Where there is no room to watch more, if anywhere. No storage can fail: samples rebuild all state."""
+        """Which bound on nodes or workloads is reached; None: none is. There is no storage that could fail."""
         return self.fleet.problem
 
     def misread(self, now: Instant) -> str | None:
         """Describes the metric senders and settings that have no effect."""
-        watching_s = now.monotonic - self._settled_at if self._share.whole else 0.0
-        return self.unread.words(now.monotonic, watching_s)
+        watching_s = now.monotonic - self._settled_at if self._partition.whole else 0.0
+        return self._unmatched.describe(now.monotonic, watching_s)
 
     def concerns(self, topic: str) -> bool:
         """Whether a message is about a node that this instance watches, or about no node at all."""
-        return self._share.whole or self._share.has(topic)
+        return self._partition.whole or self._partition.has(topic)
 
     def start(self, now: Instant) -> list[Output]:
         """Begin with nothing known."""
@@ -110,21 +109,21 @@ class MonitoringServer(Component):
     def tick(self, now: Instant) -> list[Output]:
         """Raise follow-ups that are due, repeat events without outcome, forget what fell silent."""
         at = now.monotonic
-        said: list[Output] = list(self._repeater.due(at))
+        out: list[Output] = list(self._repeater.due(at))
         while self._follow_ups and self._follow_ups[0][0] <= at:
             due, _, workload, episode = heapq.heappop(self._follow_ups)
             here = workload.episode is episode and self.fleet.find(workload.node, workload.name) is workload
             if here and due == episode.due_at:
-                said += self._follow_up(workload, episode, now)
+                out += self._follow_up(workload, episode, now)
         if at >= self._sweep_at:
             self._sweep_at = at + SWEEP_S
             self.fleet.forget_silent(at)
-            said += self._open.sweep(self.fleet, at)
-        return said
+            out += self._open.sweep(self.fleet, at)
+        return out
 
     def samples(self) -> Iterable[Metric]:
         """Counts of events and outcomes, and the newest measures of nodes and workloads."""
-        return [*self.unread.total.collect(), *families(self.fleet, self._counters, self.outstanding)]
+        return [*self._unmatched.total.collect(), *families(self.fleet, self._counters, self.outstanding)]
 
     @property
     def outstanding(self) -> int:
@@ -139,21 +138,21 @@ class MonitoringServer(Component):
             return []
         at = now.monotonic
         workloads = node.workloads
-        said: list[Output] = []
+        out: list[Output] = []
         for use in message.containers:
             workload = workloads.get(use.workload_id) or self.fleet.admit(node, use.workload_id)
             if workload is None:
                 continue
             if workload.runtime_id != use.runtime_id:
                 stray = self.fleet.identify(node, workload, use.runtime_id)
-                said += self._end(stray, now) if stray else []
-            if workload.take_use(use, at):
-                said += self._judge(workload, now)
-        return said
+                out += self._end(stray, now) if stray else []
+            if workload.add_use(use, at):
+                out += self._judge(workload, now)
+        return out
 
     def _app(self, message: AppMetrics, now: Instant) -> list[Output]:
         settled = now.monotonic >= self._settled_at
-        self.unread.heard(message, now.monotonic, self._agents if settled else None)
+        self._unmatched.check(message, now.monotonic, self._agents if settled else None)
         node = self.fleet.node(message.node)
         if node is None:
             return []
@@ -161,7 +160,7 @@ class MonitoringServer(Component):
         workload = node.workloads.get(name) or self.fleet.admit(node, name)
         if workload is None:
             return []
-        workload.take_app(message, now.monotonic)
+        workload.add_app(message, now.monotonic)
         if not workload.has_started(now.monotonic):
             return self._judge(workload, now)
         workload.episode = workload.episode or Episode(self._new_id(), now.monotonic)
@@ -177,33 +176,27 @@ class MonitoringServer(Component):
     def _judge(self, workload: Workload, now: Instant) -> list[Output]:
         """Raise the event that is due. Absurd samples are only logged: a retry would store their batch twice."""
         try:
-            return self._due_event(workload, now)
+            change, episode = workload.new_status(now.monotonic), workload.episode
+            if change is PerfStatus.DEGRADED:
+                return self._begin(workload, now)
+            if change is PerfStatus.RECOVERED:
+                return self._end(workload, now)
+            if episode and episode.event_id not in self._events and workload.persists(episode, now.monotonic):
+                return self._follow_up(workload, episode, now)
         except (ValueError, ArithmeticError):
             _log.exception("cannot judge %s on %s", workload.name, workload.node)
-            return []
-
-    def _due_event(self, workload: Workload, now: Instant) -> list[Output]:
-        change = workload.new_status(now.monotonic)
-        if change is PerfStatus.DEGRADED:
-            return self._begin(workload, now)
-        if change is PerfStatus.RECOVERED:
-            return self._end(workload, now)
-        episode = workload.episode
-        if episode is None or episode.event_id in self._events or not workload.goes_on(episode, now.monotonic):
-            return []
-        return self._follow_up(workload, episode, now)
+        return []
 
     def _begin(self, workload: Workload, now: Instant) -> list[Output]:
         if self._no_room(workload) or not workload.may_begin(now.monotonic):
             return []
-        workload.episode = episode = self._open.inherited(workload, now) or Episode(
-            self._new_id(), workload.sign_at
-        )
-        workload.new_status(now.monotonic)  # notes which metrics it began with
+        episode = self._open.inherited(workload, now) or Episode(self._new_id(), workload.sign_at)
+        workload.episode = episode
+        workload.new_status(now.monotonic)  # adds the degraded metrics to the episode
         return self._degraded(workload, episode, now)
 
     def _degraded(self, workload: Workload, episode: Episode, now: Instant) -> list[Output]:
-        self._schedule(workload, episode, now.monotonic + self._repeat_s)
+        self._schedule(workload, episode, now.monotonic + self._settings.repeat_s)
         event = self._raise(PerfDegraded, workload, episode, now)
         episode.event_id, episode.raised_at = event.event_id, now.monotonic
         episode.early = not workload.has_evidence(episode)
@@ -232,19 +225,18 @@ class MonitoringServer(Component):
         return full
 
     def _schedule(self, workload: Workload, episode: Episode, due: float) -> None:
-        self._pushed += 1
         episode.due_at = due
-        heapq.heappush(self._follow_ups, (due, self._pushed, workload, episode))
+        heapq.heappush(self._follow_ups, (due, next(self._order), workload, episode))
 
     def _raise(
         self, kind: type[PerfEvent], workload: Workload, episode: Episode, now: Instant, **more: int
     ) -> PerfEvent:
         """A new event. It is repeated until its outcome comes."""
-        at, event_id = now.monotonic, self._new_id()
-        use = workload.use if at - workload.used_at <= self._stale_s else None
-        usage, strain = workload.evidence(at, self._stale_s) or (use.usage if use else None, None)
+        at, event_id, stale_s = now.monotonic, self._new_id(), self._settings.stale_s
+        use = workload.use if at - workload.used_at <= stale_s else None
+        usage, strain = workload.evidence(at, stale_s) or (use.usage if use else None, None)
         node = self.fleet.nodes.get(workload.node)
-        busy = node.metrics if node is not None and at - node.metrics_at <= self._stale_s else None
+        busy = node.metrics if node is not None and at - node.metrics_at <= stale_s else None
         event = kind(
             id=event_id,
             ts=now.epoch_ms,
@@ -278,7 +270,7 @@ class MonitoringServer(Component):
         state = self._open.update(workload, episode, now)
         in_force = message.outcome in (EventOutcome.COMPLETED, EventOutcome.INCONSISTENT)
         if in_force and workload.changed_at < episode.raised_at:
-            workload.begin_anew(now.monotonic)  # no sample showed the change yet; older ones no longer count
+            workload.reset(now.monotonic)  # no sample showed the change yet; older ones no longer count
         return [state]
 
     # Nodes
@@ -292,12 +284,12 @@ class MonitoringServer(Component):
         if (node := self.fleet.node(message.node)) is None:
             return []
         watched = self.fleet.workloads
-        said = self._end_all(self.fleet.relabelled(node, message), now)
+        out = self._end_all(self.fleet.relabelled(node, message), now)
         self.fleet.compare(node, message)
-        self.unread.compare(message, node.workloads)
+        self._unmatched.compare(message, node.workloads)
         if self.fleet.workloads < watched:  # a sweep looks at the episodes of all nodes
-            said += self._open.sweep(self.fleet, now.monotonic)
-        return said
+            out += self._open.sweep(self.fleet, now.monotonic)
+        return out
 
     def _loans(self, message: NodeLoans, now: Instant) -> list[Output]:
         return self._end_all(self.fleet.lend(message.node, {one.lender for one in message.loans}), now)
@@ -312,11 +304,11 @@ class MonitoringServer(Component):
         if not supersedes(known, message):
             return []
         self._agents[message.instance] = message
-        return self._gone(message.instance, now) if away(message) else []
+        return self._forget_node(message.instance, now) if away(message) else []
 
-    def _gone(self, node: str, now: Instant) -> list[Output]:
+    def _forget_node(self, node: str, now: Instant) -> list[Output]:
         self.fleet.drop(node)
-        self.unread.forget(node)
+        self._unmatched.forget(node)
         return list(self._open.sweep(self.fleet, now.monotonic))
 
     def _cleared(self, item: Cleared, now: Instant) -> list[Output]:
@@ -327,8 +319,8 @@ class MonitoringServer(Component):
         elif item.message is NodeLoans:
             return self._end_all(self.fleet.lend(item.values["node"], set()), now)
         elif item.message is NodeInfo:
-            return self._gone(item.values["node"], now)
+            return self._forget_node(item.values["node"], now)
         elif item.message is ComponentStatus and item.values["component"] == Role.NODE_AGENT:
             self._agents.pop(item.values["instance"], None)
-            return self._gone(item.values["instance"], now)
+            return self._forget_node(item.values["instance"], now)
         return []

@@ -62,9 +62,9 @@ class Window:
         self._stale_s = settings.stale_s
         self._full = (1 << settings.window) - 1
         self._samples: deque[tuple[float, float]] = deque(maxlen=settings.window)
-        self.begin_anew()
+        self.reset()
 
-    def begin_anew(self) -> None:
+    def reset(self) -> None:
         """Forget all samples: they are out of date."""
         self._samples.clear()
         self._over_bits = self._unclear_bits = self._taken = 0
@@ -72,9 +72,9 @@ class Window:
         self.at = NEVER
 
     def add(self, value: float, now: float) -> None:
-        """Take a sample."""
+        """Add a sample."""
         if now - self.at > self._stale_s:
-            self.begin_anew()
+            self.reset()
         signed = value * self._sign
         bad, unclear = signed > self._bad, signed > self._good
         if bad and not self._over_bits:

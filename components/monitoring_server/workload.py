@@ -29,7 +29,7 @@ _scaled: Final = attrgetter(*SCALED)
 
 @dataclass
 class Episode:
-    """From the first sign of degradation to recovery."""
+    """The time from the first sign of degradation to the recovery."""
 
     episode_id: str
     sign_at: float
@@ -82,13 +82,13 @@ class Workload:
         self.pending_kills = 0
         """OOM kills under the present memory limit. They stay proof until an event reports them."""
         self.app: dict[str, tuple[float, float]] = {}
-        """The application's newest measures by name, each with when it came, monotonic seconds."""
+        """The application's newest measures by name, each with its arrival time in monotonic seconds."""
         self.app_at = NEVER
         self.episode: Episode | None = None
         self.changed_at = NEVER
-        """When a change of its limits was seen last, monotonic seconds."""
+        """When its limits last changed, monotonic seconds."""
         self.outstanding = 0
-        """Its events that have no outcome yet."""
+        """The number of its events that have no outcome yet."""
         self._begun_until = NEVER
         found = thresholds_of(thresholds) if thresholds else []
         self._by_metric = {threshold.metric: Window(threshold, settings) for threshold in found}
@@ -101,7 +101,7 @@ class Workload:
         """When the workload's last sample arrived, monotonic seconds."""
         return max(self.used_at, self.app_at)
 
-    def take_use(self, use: ContainerUse, now: float) -> bool:
+    def add_use(self, use: ContainerUse, now: float) -> bool:
         """Add a container sample. Returns whether to call `new_status`. Without a limit there is no percentage."""
         before, self.use = self.use, use
         span, self.used_at = now - self.used_at, now
@@ -121,7 +121,7 @@ class Workload:
             and before.limits is not use.limits
             and _scaled(before.limits) != _scaled(use.limits)
         ):
-            self.begin_anew(now)  # this sample spans the change, so it is skipped too
+            self.reset(now)  # this sample spans the change, so it is skipped too
             return False
         self._recent.add(use, now)
         cpu, throttled = self._by_metric.get(CPU), self._by_metric.get(THROTTLED)
@@ -138,13 +138,13 @@ class Workload:
                 memory.add(share, now)
         return self.episode is not None or any(window.over for window in self.windows)
 
-    def begin_anew(self, now: float) -> None:
+    def reset(self, now: float) -> None:
         """Drop the samples, because they were measured under other limits."""
         self.changed_at = now
         for window in self.windows:
-            window.begin_anew()
+            window.reset()
         if self._recent is not None:
-            self._recent.begin_anew()
+            self._recent.reset()
 
     def evidence(self, now: float, stale_s: float) -> tuple[Amount, Strain] | None:
         """The workload's usage and strain during the judged period; None: not known."""
@@ -155,7 +155,7 @@ class Workload:
             return found[0], found[1].model_copy(update={"oom_kills": self.pending_kills})
         return found
 
-    def take_app(self, measured: AppMetrics, now: float) -> None:
+    def add_app(self, measured: AppMetrics, now: float) -> None:
         """Add the application's own measurements."""
         self.app_at = now
         for name in (LATENCY, THROUGHPUT, "fps"):
@@ -187,7 +187,7 @@ class Workload:
         if self.used_at < since:
             self.use = None
 
-    def found(self, *, running: bool, started_at: int) -> None:
+    def apply_report(self, *, running: bool, started_at: int) -> None:
         """Apply a snapshot's report of the container. A stopped container loses its measurements."""
         self.runs = running
         if started_at != self.started_at:
@@ -225,7 +225,7 @@ class Workload:
         """The earliest first sign among the metrics now over their threshold, monotonic seconds."""
         return min((window.sign_at for window in self.windows if window.over), default=NEVER)
 
-    def goes_on(self, episode: Episode, now: float) -> bool:
+    def persists(self, episode: Episode, now: float) -> bool:
         """Whether the degradation continues after a change of limits, or after an event that came too early.
 
         The first case needs a full window after the change. The second needs enough container samples.
@@ -238,7 +238,7 @@ class Workload:
 
     def has_evidence(self, episode: Episode) -> bool:
         """Whether enough container samples have arrived since the first sign to judge."""
-        return self._recent is not None and self._recent.seen(episode.sign_at) >= self._needed
+        return self._recent is not None and self._recent.count_since(episode.sign_at) >= self._needed
 
     def indicators(self, now: float) -> tuple[Indicator, ...]:
         """The metrics now over their threshold; if there are none, the fresh metrics of the episode."""

@@ -1,4 +1,4 @@
-"""PolicyManager: decides what a performance event leads to: a scaling action, or a reason why not.
+"""PolicyManager: answers each performance event with a scaling action, or with the reason why none is needed.
 
 It checks no availability, reserves nothing, and touches no runtime.
 """

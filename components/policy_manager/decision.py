@@ -24,14 +24,14 @@ WEIGHTS: Final = {name: kind for name, kind in SCALED.items() if name not in ROO
 
 @dataclass(frozen=True)
 class Facts:
-    """All that a decision rests on."""
+    """The inputs of a decision."""
 
     event: PerfEvent
     policy: PolicySettings
     state: ResourceState | None
     """The workload's latest state from ResourceManager; None: none was received."""
     paused: str | None = None
-    """Which pause holds automatic scaling back, in words; None: none."""
+    """The pause that stops automatic scaling here, in words; None: there is none."""
     open_action: str | None = None
     """The workload's action that has not ended."""
     waits_for: frozenset[str] = frozenset()
@@ -41,7 +41,7 @@ class Facts:
     lacks: str = ""
     """What the open action waits for, in words."""
     episode: Episode | None = None
-    """The scalings of the episode so far, each with its verdict."""
+    """The scalings of the episode so far, each with its effect."""
     cooldown_left_s: float = 0.0
     took: Limits | None = None
     """The limits before the last step back to the baseline, if that step caused the degradation; else None."""
@@ -49,7 +49,7 @@ class Facts:
 
 @dataclass(frozen=True)
 class NotRequired:
-    """Nothing is to be done, and why."""
+    """The reason why no scaling is needed."""
 
     reason: Reason | None
     message: str
@@ -83,12 +83,13 @@ class _Use(NamedTuple):
 def decide(facts: Facts) -> Decision:  # noqa: C901 - a table: a row for each outcome
     """Decide what to do. The first rule that matches wins."""
     event, state, episode = facts.event, facts.state, facts.episode
+    workload = f"{event.workload_id} on {event.node}"
     if isinstance(event, PerfRecovered):
         return NotRequired(None, "recovered, nothing to do")
     if facts.paused is not None:
         return NotRequired(Reason.PAUSED, f"automatic scaling is paused {facts.paused}")
     if state is None:
-        return NotRequired(Reason.NO_DATA, f"nothing is known of {event.workload_id} on {event.node}")
+        return NotRequired(Reason.NO_DATA, f"nothing is known of {workload}")
     if state.policy is not None and state.policy.untouchable:
         return NotRequired(Reason.UNSUPPORTED, state.policy.refusal(event.workload_id))
     current = limits_in_force(state, event.limits)
@@ -96,18 +97,16 @@ def decide(facts: Facts) -> Decision:  # noqa: C901 - a table: a row for each ou
         return Scale(current, facts.took, state.generation)
     if event.usage is None or current is None:
         missing, verb = ("use", "is") if event.usage is None else ("limits", "are")
-        return NotRequired(
-            Reason.NO_DATA, f"the {missing} of {event.workload_id} on {event.node} {verb} not known"
-        )
+        return NotRequired(Reason.NO_DATA, f"the {missing} of {workload} {verb} not known")
     signs = _signs(event, facts.policy)
     uses = [_use(name, event.usage, current, facts.policy, signs) for name in SCALED if name in ROOMS]
     if all(use.limit is None for use in uses):
         return NotRequired(Reason.UNLIMITED, f"nothing to raise: {_list(uses)}")
     bottlenecks = [use for use in uses if use.short]
-    fruitless = episode.fruitless if episode is not None else ()
-    nothing_left = bool(fruitless) and not bottlenecks and not facts.cooldown_left_s
-    if len(fruitless) >= facts.policy.patience or nothing_left or (episode is not None and episode.given_up):
-        return NotRequired(Reason.NO_EFFECT, _no_effect(fruitless, uses))
+    ineffective = episode.ineffective if episode is not None else ()
+    nothing_left = bool(ineffective) and not bottlenecks and not facts.cooldown_left_s
+    if len(ineffective) >= facts.policy.patience or nothing_left or (episode is not None and episode.given_up):
+        return NotRequired(Reason.NO_EFFECT, _no_effect(ineffective, uses))
     if not bottlenecks:
         return NotRequired(Reason.NO_BOTTLENECK, f"neither is near its limit: {_list(uses)}")
     awaited = _awaited(facts, {use.field for use in bottlenecks})
@@ -133,7 +132,7 @@ def limits_in_force(state: ResourceState, sampled: Limits | None = None) -> Limi
 
 
 def _awaited(facts: Facts, short: set[str]) -> str | None:
-    """What must be awaited before another step, in words; None: nothing."""
+    """Why the next scaling must wait; None: it need not."""
     if short <= facts.temporary:
         return "it has just started, and has more for a while"
     if facts.open_action is not None and not facts.waits_for:
@@ -145,9 +144,9 @@ def _awaited(facts: Facts, short: set[str]) -> str | None:
     return None
 
 
-def _no_effect(fruitless: tuple[Step, ...], uses: list[_Use]) -> str:
-    steps = "; ".join(str(step) for step in fruitless) or "what was given was taken back"
-    count = "one scaling" if len(fruitless) == 1 else f"{len(fruitless)} scalings"
+def _no_effect(ineffective: tuple[Step, ...], uses: list[_Use]) -> str:
+    steps = "; ".join(str(step) for step in ineffective) or "what was given was taken back"
+    count = "one scaling" if len(ineffective) == 1 else f"{len(ineffective)} scalings"
     return f"{count} did not help: {steps}; now {_list(uses)}"
 
 
@@ -165,7 +164,7 @@ def _signs(event: PerfEvent, policy: PolicySettings) -> _Signs:
         "memory_limit": [
             ("waiting for memory {:.0f} % of the time", strain.memory_pressure_percent, pressure),
             ("at its limit {} times", strain.memory_limit_hits, 1),
-            ("{} processes killed for want of memory", strain.oom_kills, 1),
+            ("{} processes killed for lack of memory", strain.oom_kills, 1),
         ],
     }
 

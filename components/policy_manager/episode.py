@@ -4,6 +4,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final, Self
 
+from components.policy_manager.lending import lowered
 from schemas.limits import SCALED, Amount, Limits
 from schemas.performance import LOWER_IS_WORSE, PerfEvent
 from schemas.scaling import AGEING_S, PRIORITY_MAX, ScalingAction
@@ -12,8 +13,7 @@ from schemas.wording import compared
 BETTER: Final = 0.1
 """The smallest change that counts, as a share of the previous value."""
 QUEUES: Final = 0.2
-"""When work queues for CPU, latency grows by at least this share of the elapsed time. This value corresponds to a
-limit of four fifths of the need."""
+"""Latency grows by this share of the elapsed time if work queues up under a CPU limit at 80 % of the need."""
 ALL: Final = 0.8
 """At this share of a limit, the limit counts as fully used."""
 STEPS_MAX: Final = 64
@@ -23,7 +23,7 @@ _OF_USE: Final = frozenset({"cpu_percent", "throttled_percent", "memory_percent"
 """Metrics that show how near the usage is to its limit, not how well the workload does."""
 
 
-class Verdict(StrEnum):
+class Effect(StrEnum):
     """Whether a scaling helped."""
 
     HELPED = "HELPED"
@@ -46,15 +46,15 @@ class Step:
     target: Limits
     in_force: bool = False
     after: float | None = None
-    verdict: Verdict | None = None
+    verdict: Effect | None = None
 
     def __str__(self) -> str:
         changes = compared(self.came_from, "→", self.target.only(self.came_from.by_name))
         return f"{self.metric} {self.before:g} before, {self.after:g} after {changes}"
 
     def added(self, name: str) -> int:
-        """By how much it raised a limit."""
-        target, before = getattr(self.target, name), getattr(self.came_from, name)
+        """The amount by which this step raised a limit."""
+        target, before = self.target.number(name), self.came_from.number(name)
         return 0 if target is None or before is None else max(0, target - before)
 
     def done_by(self, action: ScalingAction) -> Self:
@@ -62,7 +62,7 @@ class Step:
         return replace(self, action_id=action.action_id, target=action.target, came_from=action.replaced)
 
     def judged(self, value: float, used: Amount, now_ms: int) -> Self:
-        """A copy with a verdict, based on the metric and the usage over a full window after the scaling."""
+        """A copy with its effect, based on the metric and the usage over a full window after the scaling."""
         better = (self.before - value) / max(abs(self.before), 1e-9)
         if self.metric in LOWER_IS_WORSE:
             better = -better
@@ -71,11 +71,11 @@ class Step:
             for name, kind in SCALED.items()
             if name in self.target.by_name
         )
-        verdict = Verdict.DID_NOT
+        verdict = Effect.DID_NOT
         if better >= BETTER or (uses_more and self.metric in _OF_USE):
-            verdict = Verdict.HELPED
+            verdict = Effect.HELPED
         elif uses_more and better <= -BETTER and self._queue_grows(value, used, now_ms):
-            verdict = Verdict.GROWS
+            verdict = Effect.GROWS
         return replace(self, after=value, verdict=verdict)
 
     def _queue_grows(self, value: float, used: Amount, now_ms: int) -> bool:
@@ -87,18 +87,18 @@ class Step:
 
 @dataclass(frozen=True, kw_only=True)
 class Episode:
-    """What was done in one episode so far. It survives restarts."""
+    """The scalings of one episode so far. It survives restarts."""
 
     episode_id: str
     steps: tuple[Step, ...] = ()
     given_up: bool = False
-    """Whether it was decided to scale no further in this episode."""
+    """Whether scaling has stopped for this episode."""
     undo: str | None = None
-    """The action that gives back what did not help."""
+    """The action that undoes the scalings that did not help."""
     undone: bool = False
     tries: int = 0
     waits_since: int | None = None
-    """Since when the workload has waited for room without getting any, across actions; wall clock, ms."""
+    """When the workload began to wait for room, UTC epoch ms. Only a scaling that comes into force clears it."""
 
     def priority(self, own: int, now_ms: int) -> int:
         """The priority of the next action: the workload's own, raised by the time it has waited."""
@@ -106,14 +106,14 @@ class Episode:
         return min(PRIORITY_MAX, own + max(0, int(waited_s / AGEING_S)))
 
     @property
-    def fruitless(self) -> tuple[Step, ...]:
+    def ineffective(self) -> tuple[Step, ...]:
         """The scalings that did not help."""
-        return tuple(step for step in self.steps if step.verdict is Verdict.DID_NOT)
+        return tuple(step for step in self.steps if step.verdict is Effect.DID_NOT)
 
     @property
     def to_undo(self) -> bool:
-        """Whether something is still to be given back."""
-        left = self.given_up and bool(self.fruitless) and not self.undone
+        """Whether an undo is due."""
+        left = self.given_up and bool(self.ineffective) and not self.undone
         return left and self.undo is None and self.tries < UNDO_TRIES_MAX
 
     @property
@@ -181,12 +181,6 @@ class Episode:
 
     def given_back(self, current: Limits, least: Limits) -> Limits:
         """The current limits minus the raises that did not help. Only lowered limits, never below `least`."""
-        target = {}
-        helped = max((at for at, step in enumerate(self.steps) if step.verdict is Verdict.HELPED), default=-1)
-        useless = (*self.fruitless, *(step for step in self.steps[helped + 1 :] if step.verdict is Verdict.GROWS))
-        for name in SCALED:
-            present = getattr(current, name) or 0
-            lower = max(present - sum(step.added(name) for step in useless), getattr(least, name) or 1)
-            if lower < present:
-                target[name] = lower
-        return Limits(**target)
+        helped = max((at for at, step in enumerate(self.steps) if step.verdict is Effect.HELPED), default=-1)
+        useless = (*self.ineffective, *(step for step in self.steps[helped + 1 :] if step.verdict is Effect.GROWS))
+        return lowered(current, {name: sum(step.added(name) for step in useless) for name in SCALED}, least)

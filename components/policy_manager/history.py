@@ -9,14 +9,14 @@ from components.policy_manager.decision import WEIGHTS
 from components.policy_manager.episode import Episode
 from components.policy_manager.restoring import Restoring
 from schemas.enums import ActionOutcome, CauseType
-from schemas.limits import KINDS, ROOMS, Limits
+from schemas.limits import ROOMS, Limits, mismatches
 from schemas.performance import PerfEvent, PerfRecovered
 from schemas.scaling import ScalingAction
 
 WEIGHT_AFTER_S: Final = 60.0
-"""How long a container without a CPU limit keeps more weight after its recovery, if its policy says nothing."""
+"""The default of `restore_after_s` for a raised weight."""
 
-TRY_AGAIN_MS: Final = 10_000
+RETRY_MS: Final = 10_000
 """The delay before a failed return from temporary limits is tried again."""
 
 IN_FORCE: Final = frozenset({ActionOutcome.COMPLETED, ActionOutcome.INCONSISTENT})
@@ -45,9 +45,9 @@ class Boost(Override):
     """More CPU for one start of a container."""
 
     run: str
-    """Which start."""
+    """The id of the start."""
     created_with: Limits | None = None
-    """The limits that the container was created with. `before` does not hold for one created with others."""
+    """The limits that the container was created with. `before` is void if it is re-created with others."""
     since: int
     for_ms: int
     """`since` and `for_ms` use the wall clock. A clock set back to before `since` ends the period."""
@@ -70,7 +70,7 @@ class History:
     baseline: Limits | None = None
     """Its limits before the first scaling."""
     recovered: Instant | None = None
-    """Since when a return to the baseline is pending; None: none is."""
+    """When the wait for the next step back to the baseline began; None: no step is pending."""
     recovered_event: str = ""
     """The id of the event that reported the recovery. Cleared when the workload degrades again."""
     last_target: Limits | None = None
@@ -81,7 +81,7 @@ class History:
     """The progress of the return to the baseline."""
     before_mode: Limits | None = None
     by_mode: Limits | None = None
-    """Both are read as `mode`. None: no mode changed a limit."""
+    """The property `mode` reads both fields. None: no mode changed a limit."""
     temporary: Boost | None = None
     """The workload's start-up boost, if it has one."""
 
@@ -97,8 +97,8 @@ class History:
 
     def cooldown_left(self, cooldown_s: float, sampled: Limits | None, now: Instant) -> float:
         """The seconds of cooldown left; 0 once samples show the limits that the last action set."""
-        in_sight = self.last_target is not None and sampled is not None and _shows(sampled, self.last_target)
-        if self.ended is None or in_sight:
+        target = self.last_target
+        if self.ended is None or (target and sampled and not mismatches(target.only(sampled.by_name), sampled)):
             return 0.0
         return max(0.0, cooldown_s - (now.monotonic - self.ended.monotonic))
 
@@ -108,20 +108,20 @@ class History:
             return self.episode
         return Episode(episode_id=event.episode_id)
 
-    def taken(self, policy: PolicySettings, now: Instant) -> Limits | None:
+    def before_last_step(self, policy: PolicySettings, now: Instant) -> Limits | None:
         """The limits before the last step back to the baseline; None: no step is recent enough to blame."""
         wait_s = max(self.restoring.wait_s(self.returns_after(policy) or 0.0), policy.cooldown_s)
         soon = self.ended is not None and now.monotonic - self.ended.monotonic < wait_s
         return self.restoring.took if soon else None
 
     def after_event(self, event: PerfEvent, episode: Episode, now: Instant, policy: PolicySettings) -> "History":
-        """A recovery begins the wait for a return to the baseline, if there is one; a degradation ends it."""
+        """A copy after an event. A recovery begins the wait for a step back; a degradation ends it."""
         if isinstance(event, PerfRecovered):
             over = replace(self, episode=None, temporary=self.temporary and self.temporary.ended(now))
             if self.returns_after(policy) is None or self.baseline is None:
                 return over.settled()
-            return over.well(event.event_id, now)
-        blamed = self.taken(policy, now) is not None
+            return over.after_recovery(event.event_id, now)
+        blamed = self.before_last_step(policy, now) is not None
         restoring = self.restoring.degraded(event, policy, blamed=blamed)
         return replace(self.settled(), episode=None if episode.empty else episode, restoring=restoring)
 
@@ -133,12 +133,12 @@ class History:
         if action.cause.type in (CauseType.LEND, CauseType.RETURN):
             return replace(self, last_target=None, episode=None) if action.cause.type is CauseType.RETURN else self
         if action.cause.type is CauseType.MODE:
-            moded = self._after_mode(action) if outcome in IN_FORCE else self
-            return replace(moded, ended=now, last_target=action.target, episode=None)
+            changed = self._after_mode(action) if outcome in IN_FORCE else self
+            return replace(changed, ended=now, last_target=action.target, episode=None)
         if action.cause.type is CauseType.STARTUP_BOOST and self.temporary is not None:
             done, back = outcome in IN_FORCE, action.target == self.temporary.before
             given = replace(self.temporary, given=action.target)
-            later = self.temporary.ended(now, TRY_AGAIN_MS) if back else given
+            later = self.temporary.ended(now, RETRY_MS) if back else given
             return replace(self, temporary=None if done is back else later)
         in_force = action.target if outcome in IN_FORCE else None
         ended = replace(
@@ -162,9 +162,10 @@ class History:
     def after_step_back(self, action: ScalingAction, now: Instant) -> "History":
         """A copy that waits for the next step, unless the baseline is reached or the workload degraded again."""
         arrived = self.baseline is None or within((action.current or _NONE).merged(action.target), self.baseline)
-        goes_on = not arrived and self.recovered_event == action.cause.event_id
-        then = replace(self, recovered=now) if goes_on else self.settled()
-        return replace(then, baseline=None if arrived else self.baseline, restoring=self.restoring.stepped(action))
+        continues = not arrived and self.recovered_event == action.cause.event_id
+        then = replace(self, recovered=now) if continues else self.settled()
+        restoring = replace(self.restoring, steps=self.restoring.steps + 1, took=action.replaced)
+        return replace(then, baseline=None if arrived else self.baseline, restoring=restoring)
 
     def _after_mode(self, action: ScalingAction) -> "History":
         """A copy after a mode's action came into force. A boost of the same limit ends.
@@ -186,7 +187,7 @@ class History:
     def in_mode(self, current: Limits, policy: PolicySettings) -> Limits:
         """The limits that the vehicle's mode calls for. Without a mode: those from before the first one.
 
-        What an earlier mode lowered rises again as far as this one allows, unless it was scaled since.
+        A limit that an earlier mode lowered rises again, within this mode's maximum. A scaled limit stays.
         """
         if policy.mode is None:
             return self.mode.before.at_most(policy.max)
@@ -194,7 +195,7 @@ class History:
         return own.merged(self.mode.intact(own).at_least(own)).at_least(policy.min).at_most(policy.max)
 
     def by_hand(self, desired: Limits) -> "History":
-        """A copy after a person set limits. A boost or a mode still ends for the limits that did not change."""
+        """A copy after a person set limits. Unchanged limits still return when a boost or a mode ends."""
         boost = self.temporary if self.temporary and not self.temporary.intact(desired).empty else None
         return History(ended=self.ended, temporary=boost).with_mode(self.mode.intact(desired), self.mode.given)
 
@@ -203,13 +204,13 @@ class History:
         weight = self.baseline is not None and not self.baseline.only(WEIGHTS).empty
         return WEIGHT_AFTER_S if policy.restore_after_s is None and weight else policy.restore_after_s
 
-    def gives_back(self, restore_after_s: float | None, now: Instant) -> bool:
+    def step_due(self, restore_after_s: float | None, now: Instant) -> bool:
         """Whether the workload has been healthy long enough for the next step. False if the delay is None."""
         if restore_after_s is None or self.recovered is None:
             return False
         return now.monotonic - self.recovered.monotonic >= self.restoring.wait_s(restore_after_s)
 
-    def well(self, event_id: str, now: Instant) -> "History":
+    def after_recovery(self, event_id: str, now: Instant) -> "History":
         """A copy that waits from now on for its first step back to the baseline."""
         return replace(self, recovered=now, recovered_event=event_id, restoring=replace(self.restoring, steps=0))
 
@@ -218,16 +219,11 @@ class History:
         return replace(self, recovered=None, recovered_event="")
 
     def forgettable(self, now: Instant, keep_s: float, *, known: bool) -> bool:
-        """Whether nothing happened for `keep_s`, and a workload that is still known has nothing to return to."""
+        """Whether nothing happened for `keep_s`. A known workload is kept while it has limits to return to."""
         moments = [moment for moment in (self.ended, self.recovered) if moment is not None]
         silent = all(now.monotonic - moment.monotonic >= keep_s for moment in moments)
         boosted = self.temporary is not None and (known or now.epoch_ms - self.temporary.since < keep_s * 1000)
         return silent and not boosted and not (known and (self.baseline or self.before_mode))
-
-
-def _shows(sampled: Limits, target: Limits) -> bool:
-    """Whether a sample has these limits, within the kernel's rounding."""
-    return all(KINDS[name].same(value, getattr(sampled, name) or value) for name, value in target.by_name.items())
 
 
 def within(limits: Limits, baseline: Limits) -> bool:

@@ -97,10 +97,6 @@ class Journal:
         """Open or create the file (None: in memory, for tests)."""
         self.database = Database(path, _MIGRATIONS)
 
-    def close(self) -> None:
-        """Close the file."""
-        self.database.close()
-
     def event(self, event_id: str) -> Decided | None:
         """The decision on an event; None: there is none yet."""
         rows = self._texts("SELECT outcome, wire FROM event WHERE event_id = ?", event_id)
@@ -110,7 +106,7 @@ class Journal:
         return Decided(PerfOutcome.model_validate_json(outcome) if outcome else None, Wire(wire) if wire else None)
 
     def open_actions(self) -> list[ScalingAction]:
-        """Actions that have not ended. One that cannot be read is forgotten: its event is decided again."""
+        """The actions that have not ended. An unreadable one is deleted, and its event is decided again."""
         found = []
         rows = self._texts("SELECT action_id, event_id, body FROM open_action ORDER BY rowid")
         for action_id, event_id, body in rows:
@@ -143,7 +139,7 @@ class Journal:
         return next((name for (name,) in self._texts("SELECT name FROM mode")), None)
 
     def loans(self) -> list[NodeLoans]:
-        """Who lends room to whom, by node."""
+        """The loans of each node."""
         return [NodeLoans.model_validate_json(body) for (body,) in self._texts("SELECT body FROM loans")]
 
     def _texts(self, statement: str, *values: str) -> list[tuple[str, ...]]:
@@ -183,14 +179,14 @@ class Journal:
                 if change.loans.loans:
                     connection.execute("INSERT INTO loans VALUES (?, ?)", (change.loans.node, _text(change.loans)))
 
-    def enter(self, mode: str | None) -> None:
+    def write_mode(self, mode: str | None) -> None:
         """Store the vehicle mode."""
         with self.database.transaction() as connection:
             connection.execute("DELETE FROM mode")
             if mode is not None:
                 connection.execute("INSERT INTO mode (name) VALUES (?)", (mode,))
 
-    def pause(self, pauses: tuple[Pause, ...]) -> None:
+    def write_pauses(self, pauses: tuple[Pause, ...]) -> None:
         """Store the pauses in force."""
         with self.database.transaction() as connection:
             connection.execute("DELETE FROM pause")
@@ -200,7 +196,7 @@ class Journal:
             )
 
     def prune(self, older_than_ms: int, keep: int = EVENTS_MAX) -> None:
-        """Forget answered events decided before then, or beyond the newest `keep`."""
+        """Delete answered events that are older than `older_than_ms`, or not among the newest `keep`."""
         with self.database.transaction() as connection:
             connection.execute(
                 "DELETE FROM event WHERE outcome IS NOT NULL AND (decided_ms < ?"

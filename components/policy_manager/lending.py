@@ -1,7 +1,7 @@
 """Chooses which workloads lend room to a workload that lacks it, and how much. Pure."""
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import reduce
 from typing import Final
@@ -13,7 +13,7 @@ from schemas.scaling import Loan
 HEADROOM: Final = 1.25
 """A lender keeps this multiple of its peak need in the last minute."""
 WORTHWHILE: Final = 0.1
-"""Less than a tenth of what a lender has is not worth a change of its limits."""
+"""A lender lends at least this share of a limit, or nothing."""
 
 
 @dataclass(frozen=True)
@@ -33,20 +33,20 @@ class Lender:
         """The room that the lender can spare, if worth a change. It keeps `margin_mib` of extra memory."""
         found, margin = {}, rooms(Amount(memory=margin_mib))
         for name, peak in rooms(self.peak).items():
-            present = getattr(self.limits, name) or 0
+            present = self.limits.number(name) or 0
             kept = math.ceil(peak * HEADROOM) + margin[name]
-            left = present - max(kept, getattr(self.least, name) or 0)
+            left = present - max(kept, self.least.number(name) or 0)
             found[name] = left if left >= max(1, present * WORTHWHILE) else 0
         return amount_of(found)
 
 
 def lacking(wanted: Limits, present: Limits, node: NodeCapacity) -> Amount:
-    """What a node lacks for a workload to go from its present limits to those wanted."""
+    """The room that a node lacks to raise a workload from `present` to `wanted`."""
     found = {}
     for name, kind in ROOMS.items():
         free = kind.room(node.total) - kind.room(node.allocated) - kind.room(node.reserved)
-        asked = getattr(wanted, name)
-        found[name] = 0 if asked is None else max(0, asked - (getattr(present, name) or 0) - free)
+        target = wanted.number(name)
+        found[name] = 0 if target is None else max(0, target - (present.number(name) or 0) - free)
     return amount_of(found)
 
 
@@ -56,21 +56,19 @@ def lent(lenders: Iterable[Lender], lack: Amount, margin_mib: int) -> dict[str, 
     The lowest priority lends first. Among equals, the workload that uses the smallest part of its CPU does.
     """
     given = {}
-    for one in sorted(
-        lenders, key=lambda one: (one.priority, one.peak.cpu / (one.limits.cpu_limit or 1), one.name)
-    ):
+    for one in sorted(lenders, key=lambda it: (it.priority, it.peak.cpu / (it.limits.cpu_limit or 1), it.name)):
         rest = lack.less(one.spare(margin_mib))
         if rest != lack:
             given[one.name], lack = lack.less(rest), rest
     return given
 
 
-def lowered(present: Limits, by: Amount, least: Limits) -> Limits:
-    """The lowered limits after the amount `by` is taken away. None of them falls below `least`."""
+def lowered(present: Limits, by: Mapping[str, int], least: Limits) -> Limits:
+    """The limits that fall when `by` is subtracted. None of them falls below `least`."""
     target = {}
-    for name, taken in rooms(by).items():
-        now = getattr(present, name) or 0
-        lower = max(now - taken, getattr(least, name) or 1)
+    for name, taken in by.items():
+        now = present.number(name) or 0
+        lower = max(now - taken, least.number(name) or 1)
         if taken and lower < now:
             target[name] = lower
     return Limits(**target)
@@ -80,10 +78,10 @@ def owed(present: Limits, loans: Iterable[Loan], most: Limits) -> Limits:
     """A lender's raised limits when its loans are returned: never above its earlier limits or `most`."""
     target = {}
     for name, kind in ROOMS.items():
-        now, those = getattr(present, name), [one for one in loans if kind.room(one.lent)]
+        now, those = present.number(name), [one for one in loans if kind.room(one.lent)]
         if now is not None and those:
             had, more = max(kind.room(one.had) for one in those), sum(kind.room(one.lent) for one in those)
-            whole = min(now + more, had, getattr(most, name) or had)
+            whole = min(now + more, had, most.number(name) or had)
             if whole > now:
                 target[name] = whole
     return Limits(**target)
@@ -106,7 +104,7 @@ def total(loans: Iterable[Loan]) -> Amount:
 def given_back(loans: tuple[Loan, ...], lender: str, before: Limits, after: Limits) -> tuple[Loan, ...]:
     """The loans left after a lender's limits went from `before` to `after`. The latest loan is settled first."""
     changed = after.only(ROOMS).numbers
-    amount = amount_of({name: abs(value - (getattr(before, name) or 0)) for name, value in changed.items()})
+    amount = amount_of({name: abs(value - (before.number(name) or 0)) for name, value in changed.items()})
     left = []
     for one in reversed(loans):
         rest = one.lent.less(amount) if one.lender == lender else one.lent

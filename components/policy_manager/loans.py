@@ -10,20 +10,20 @@ from components.policy_manager.decision import Scale
 from components.policy_manager.journal import Change
 from components.policy_manager.lending import Lender, explained, given_back, lacking, lent, lowered, owed, total
 from components.policy_manager.messages import Key, key_of, scaling_action
-from components.policy_manager.shortage import MAKES_ROOM, is_first, lent_for
+from components.policy_manager.shortage import FREED_WITHIN_S, after_lending, is_first, waiting
 from components.policy_manager.state import NODES_MAX, OpenAction, State
 from schemas.enums import ActionOutcome, CauseType, SyncState
-from schemas.limits import ROOMS, SHORTAGES, Amount, Limits, amount_of
+from schemas.limits import ROOMS, SHORTAGES, Amount, Limits, amount_of, rooms
 from schemas.node import ContainerReport, StatusReply, StatusRequest
 from schemas.performance import PerfEvent
 from schemas.scaling import LOANS_MAX, Loan, NodeLoans, ScalingAction, ScalingStatus
 
 ANSWER_S: Final = 1.0
-"""How long an agent may take to report what its containers need; after that nobody lends."""
+"""How long an agent may take to report what its containers need. Without its report no loan is made."""
 AGAIN_S: Final = 60.0
 """A lender that needed its room back lends nothing to the same borrower for this long."""
-TRY_AGAIN_S: Final = 10.0
-"""The least time between two unrequested returns on one node."""
+RETRY_S: Final = 10.0
+"""The least time between two returns of free room on one node."""
 _BORROW: Final = frozenset({CauseType.PERF, CauseType.STARTUP_BOOST})
 _LEAST: Final = Limits(cpu_limit=50, memory_limit=16)
 """Every lender keeps at least these limits, so that it can wake up."""
@@ -34,11 +34,11 @@ class Loans:
 
     def __init__(self, state: State) -> None:
         self._state = state
-        self._claimed_at: dict[tuple[str, str, str], float] = {}
+        self._reclaimed_at: dict[tuple[str, str, str], float] = {}
         """When a lender last needed its room back, by node, borrower and lender; monotonic seconds."""
-        self._again_at: dict[str, float] = {}
+        self._retry_at: dict[str, float] = {}
 
-    def heard(self, retained: NodeLoans, now: Instant) -> list[Output]:
+    def on_retained(self, retained: NodeLoans, now: Instant) -> list[Output]:
         """Adopt retained loans after the journal was lost. Outdated loans end by themselves."""
         if retained.node not in self._state.loans and len(self._state.loans) < NODES_MAX:
             self._state.commit(Change(loans=retained), now)
@@ -46,8 +46,8 @@ class Loans:
 
     # Borrowing
 
-    def ask(self, running: OpenAction, status: ScalingStatus, now: Instant) -> list[Output] | None:
-        """Ask the node's agent what its containers need, after a refusal for lack of room; None: nobody lends."""
+    def request_usage(self, running: OpenAction, status: ScalingStatus, now: Instant) -> list[Output] | None:
+        """After a refusal for lack of room, ask the agent what its containers need. None: there is no lender."""
         action = running.action
         if running.refused is not None:
             return []
@@ -56,7 +56,7 @@ class Loans:
         if not lacks or not any(self._lends(key, key_of(action)) for key in there):
             return None
         running.refused, running.answer_by = status, now.monotonic + ANSWER_S
-        return [StatusRequest(id=question_of(action), node=action.node)]
+        return [StatusRequest(id=usage_request_id(action), node=action.node)]
 
     def offer(self, action: ScalingAction, reply: StatusReply, now: Instant) -> Change | None:
         """One action that raises the borrower, and others that lower the lenders; None: it is not worth it."""
@@ -71,20 +71,20 @@ class Loans:
         actions, loans = [], []
         for name, amount in list(given.items())[: LOANS_MAX - len(known)]:
             limits = lenders[name].limits
-            scale = Scale(limits, lowered(limits, amount, _LEAST))
-            actions.append(self._state.unasked((node, name), CauseType.LEND, scale, now))
+            scale = Scale(limits, lowered(limits, rooms(amount), _LEAST))
+            actions.append(self._state.own_action((node, name), CauseType.LEND, scale, now))
             had = amount_of(limits.only(ROOMS).numbers)
             loans.append(Loan(lender=name, borrower=action.workload_id, lent=amount, had=had, since=now.epoch_ms))
-        raised = lent_for(action, lack.less(total(loans)))
+        raised = after_lending(action, lack.less(total(loans)))
         if not loans or raised is None:
             return None
         return Change(begins=(raised, *actions), loans=NodeLoans(node=node, loans=(*known, *loans)))
 
     def _lends(self, key: Key, borrower: Key) -> bool:
         """Whether a workload may lend to another at all."""
-        state, policy = self._state.workloads.get(key), self._state.policy(key)
-        if state is None or (state.policy is not None and state.policy.untouchable):
+        if key not in self._state.workloads or self._state.untouchable(key):
             return False
+        policy = self._state.policy(key)
         may = policy.lend and policy.priority <= self._state.policy(borrower).priority and key != borrower
         return may and not self._state.borrows(key) and not self._state.paused(key)
 
@@ -92,20 +92,17 @@ class Loans:
         key = (borrower[0], report.workload_id)
         state, policy = self._state.workloads.get(key), self._state.policy(key)
         steady = state is not None and state.sync_state in (SyncState.SYNCHRONIZED, SyncState.UNKNOWN)
-        needed_at = self._claimed_at.get((*borrower, report.workload_id), float("-inf"))
+        needed_at = self._reclaimed_at.get((*borrower, report.workload_id), float("-inf"))
+        idle = steady and report.running and not report.busy and not self._state.newest(key)
         # Members of a pod with a limit count together: lowering one of them frees no room for others.
-        still = (
-            steady and report.running and not report.busy and not report.parents and not self._state.newest(key)
-        )
-        if report.peak is None or report.actual is None or not still or now.monotonic - needed_at < AGAIN_S:
-            return None
-        if not self._lends(key, borrower):
+        may = not report.parents and now.monotonic - needed_at >= AGAIN_S and self._lends(key, borrower)
+        if report.peak is None or report.actual is None or not idle or not may:
             return None
         return Lender(report.workload_id, policy.priority, report.actual, report.peak, _LEAST.merged(policy.min))
 
     # Giving back
 
-    def claimed(self, event: PerfEvent, now: Instant) -> tuple[ScalingAction, ...]:
+    def reclaim(self, event: PerfEvent, now: Instant) -> tuple[ScalingAction, ...]:
         """A lender is degraded: one action returns its room, and others lower the borrowers."""
         key = key_of(event)
         running = self._state.newest(key)
@@ -114,34 +111,34 @@ class Loans:
         if scale is None or (running is not None and running.action.cause.type is CauseType.RETURN):
             return ()
         back = scaling_action(key, event.event_id, CauseType.RETURN, scale, now)
-        actions = [back.model_copy(update=MAKES_ROOM)]
+        actions = [waiting(back, FREED_WITHIN_S, keeps_room=True)]
         room = self._state.capacity.get(event.node)
         # A borrower may have given back some by itself. But room that an open action is about to take is not free.
         steady = not any(one.action.node == event.node for one in self._state.open.values())
         free = room.available if room is not None and steady else Amount()
         for name, loans in groupby(sorted(mine, key=lambda one: one.borrower), lambda one: one.borrower):
             borrower = (event.node, name)
-            self._claimed_at[*borrower, event.workload_id] = now.monotonic
+            self._reclaimed_at[*borrower, event.workload_id] = now.monotonic
             limits, least = self._state.limits(borrower), _LEAST.merged(self._state.policy(borrower).min)
             amount = total(loans)
-            target, free = lowered(limits or Limits(), amount.less(free), least), free.less(amount)
+            target, free = lowered(limits or Limits(), rooms(amount.less(free)), least), free.less(amount)
             if limits is not None and not target.empty:
-                actions.append(self._state.unasked(borrower, CauseType.RETURN, Scale(limits, target), now))
+                actions.append(self._state.own_action(borrower, CauseType.RETURN, Scale(limits, target), now))
         return tuple(actions)
 
     def return_unneeded(self, now: Instant) -> Iterator[Output]:
         """Give lenders their room back as soon as the node has enough free, whatever freed it."""
         for node, loans in list(self._state.loans.items()):
             room = self._state.capacity.get(node)
-            if room is None or now.monotonic < self._again_at.get(node, 0.0):
+            if room is None or now.monotonic < self._retry_at.get(node, 0.0):
                 continue
             for one in loans:
                 lender, borrower = (node, one.lender), (node, one.borrower)
                 idle = not self._state.newest(lender) and not self._state.newest(borrower)
                 fits = one.lent.less(room.available) == Amount()
                 if idle and fits and (scale := self._due(lender, [one])):
-                    self._again_at[node] = now.monotonic + TRY_AGAIN_S
-                    back = self._state.unasked(lender, CauseType.RETURN, scale, now)
+                    self._retry_at[node] = now.monotonic + RETRY_S
+                    back = self._state.own_action(lender, CauseType.RETURN, scale, now)
                     yield from self._state.commit(Change(begins=(back,)), now, "RETURN")
                     break
 
@@ -158,7 +155,7 @@ class Loans:
 
     def end_outdated(self, now: Instant) -> Iterator[Output]:
         """End loans whose lender has its earlier limits again, or was re-created with other limits."""
-        self._claimed_at = {pair: at for pair, at in self._claimed_at.items() if now.monotonic - at < AGAIN_S}
+        self._reclaimed_at = {pair: at for pair, at in self._reclaimed_at.items() if now.monotonic - at < AGAIN_S}
         return self._state.end_loans(lambda node, loan: self._is_over(node, loan, now), now)
 
     def _is_over(self, node: str, loan: Loan, now: Instant) -> bool:
@@ -186,6 +183,6 @@ class Loans:
         return None if limits is None or target.empty else Scale(limits, target)
 
 
-def question_of(action: ScalingAction) -> str:
+def usage_request_id(action: ScalingAction) -> str:
     """The id of the request that asks who could lend room to an action."""
     return request_id("lend", action.action_id)

@@ -3,7 +3,7 @@
 import math
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
 from prometheus_client import Metric
 
@@ -36,7 +36,7 @@ WAITING_MAX: Final = 10_000
 CHORE_S: Final = 1.0
 PRUNE_S: Final = 3600.0
 KEEP_S: Final = 2 * 86_400.0
-"""Longer than ActionController keeps endings, each of which may name an event."""
+"""Longer than ActionController keeps final statuses, because each of them may name an event."""
 
 
 class PolicyManager(Durable):
@@ -60,18 +60,18 @@ class PolicyManager(Durable):
             PerfDegraded: self._event,
             PerfRecovered: self._event,
             ScalingStatus: self._status,
-            ResourceState: self.state.heard,
-            NodeCapacity: self.state.heard_capacity,
-            NodeSnapshot: self._seen,
-            StatusReply: self._scalings.agent_replied,
-            NodeLoans: self._scalings.loans.heard,
-            ScalingControl: self.state.control,
-            VehicleMode: lambda message, now: self._enter(message.mode, now),
+            ResourceState: self.state.on_state,
+            NodeCapacity: self.state.on_capacity,
+            NodeSnapshot: self._snapshot,
+            StatusReply: self._scalings.on_agent_reply,
+            NodeLoans: self._scalings.loans.on_retained,
+            ScalingControl: self.state.on_control,
+            VehicleMode: lambda message, now: self._overrides.set_mode(message.mode, now),
             Cleared: self._cleared,
             BadRequest: self._unreadable,
         }
         if any(policy.restore_after_s for policy in settings.policy):
-            self.handlers[ContainerMetrics] = self.state.measured
+            self.handlers[ContainerMetrics] = self.state.on_usage
 
     def start(self, now: Instant) -> list[Output]:
         """Read the journal. Open actions are published once connected."""
@@ -79,12 +79,12 @@ class PolicyManager(Durable):
         return []
 
     def connected(self, now: Instant) -> list[Output]:
-        """Repeat open actions: they, or their final status, may have been lost with the connection."""
+        """Publish open actions and loans again. A message may have been lost with the connection."""
         self._settled_at = now.monotonic + STATE_GRACE_S
         loans = [NodeLoans(node=node, loans=loans) for node, loans in self.state.loans.items() if loans]
         return [*super().connected(now), *loans]
 
-    def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
+    def failed(self, item: object, error: Exception, now: Instant) -> list[Output] | None:
         """Answer an event that cannot be decided. A message that will be repeated anyway needs no answer."""
         if isinstance(item, PerfEvent):
             reason = Reason.STORAGE_ERROR if isinstance(error, StorageError) else None
@@ -97,14 +97,14 @@ class PolicyManager(Durable):
         return [] if isinstance(item, ScalingStatus) else None
 
     def due(self, now: Instant) -> Iterator[Output]:
-        """Decide events that waited, store what the disk could not take, and give back what is not needed."""
+        """Decide events that waited, repeat failed writes, and give back room that is not needed."""
         chores = now.monotonic >= self._chore_at
         if chores:
             self._chore_at = now.monotonic + CHORE_S
         if chores or self.problem is None:
             yield from self._decide_held(now)
         if chores:
-            self.state.write_late(now)
+            self.state.write_pending(now)
             yield from self._scalings.restore_due(now)
             yield from self._scalings.settle_loans(now)
             yield from self._overrides.end_boosts(now)
@@ -152,7 +152,7 @@ class PolicyManager(Durable):
 
     def _decide(self, event: PerfEvent, now: Instant) -> list[Output]:
         state, key = self.state, key_of(event)
-        if isinstance(event, PerfDegraded) and (returned := self._scalings.loans.claimed(event, now)):
+        if isinstance(event, PerfDegraded) and (returned := self._scalings.loans.reclaim(event, now)):
             return state.commit(Change(event=event, begins=returned), now, "RETURN")
         history, policy = state.history(key), state.policy(key)
         cooldown_left_s = history.cooldown_left(policy.cooldown_s, event.limits, now)
@@ -166,14 +166,13 @@ class PolicyManager(Durable):
             change, kind, episode = Change(event=event, begins=(action,)), "SCALE", episode.begun(event, action)
         else:
             reason, text = decision.reason, decision.message
-            outcome = outcome_of(event, EventOutcome.NOT_REQUIRED, reason, text, **state.stamp(now))
+            outcome = outcome_of(event, EventOutcome.NOT_REQUIRED, reason, text, state.stamp(now))
             change, kind = Change(outcomes=(outcome,)), reason or "NONE"
             episode = replace(episode, given_up=episode.given_up or reason is Reason.NO_EFFECT)
-        judgement = effect(event, judged, **state.stamp(now)) if judged else None
+        judgement = effect(event, judged, state.stamp(now)) if judged else None
         then = history.after_event(event, episode, now, policy)
         out = state.commit(replace(change, effect=judgement, histories={key: then}), now, kind)
-        state.heard_of_episode(key, now, lasts=isinstance(event, PerfDegraded))
-        (state.at_maximum.add if kind == Reason.AT_MAXIMUM else state.at_maximum.discard)(key)
+        state.note_event(event, now, at_maximum=kind == Reason.AT_MAXIMUM)
         return out if isinstance(decision, Scale) else [*out, *self._scalings.undo(event, now)]
 
     def _facts(
@@ -193,7 +192,7 @@ class PolicyManager(Durable):
             lacks=running.lacks if running else "",
             episode=episode,
             cooldown_left_s=cooldown_left_s,
-            took=history.taken(policy, now),
+            took=history.before_last_step(policy, now),
         )
 
     def _unreadable(self, bad: BadRequest, now: Instant) -> list[Output]:
@@ -213,33 +212,29 @@ class PolicyManager(Durable):
             return out
         if len(self.state.unwritten) >= WAITING_MAX:
             return None
-        outcome = outcome_of(event, EventOutcome.FAILED, reason, text, **self.state.stamp(now))
+        outcome = outcome_of(event, EventOutcome.FAILED, reason, text, self.state.stamp(now))
         self.state.unwritten[outcome.event_id] = outcome
         return [outcome]
 
-    # What is known, and chores
+    # Other messages
 
     def _status(self, status: ScalingStatus, now: Instant) -> list[Output]:
         running = self.state.open.get(status.action_id)
         if running and status.phase is Phase.WAITING and status.message:
             running.lacks = status.message
-        return self._scalings.ended(status, now) if status.final else []
+        return self._scalings.on_final_status(status, now) if status.final else []
 
-    def _seen(self, snapshot: NodeSnapshot, now: Instant) -> list[Output]:
-        self.state.measured(snapshot, now)  # in case metrics are not subscribed to
-        return self._overrides.seen(snapshot, now)
-
-    def _enter(self, mode: str | None, now: Instant) -> list[Output]:
-        self.state.enter(mode)
-        return self._overrides.mode_changed(now)
+    def _snapshot(self, snapshot: NodeSnapshot, now: Instant) -> list[Output]:
+        self.state.on_usage(snapshot, now)  # in case metrics are not subscribed to
+        return self._overrides.on_snapshot(snapshot, now)
 
     def _cleared(self, item: Cleared, now: Instant) -> list[Output]:
         if item.message is ResourceState:
-            self.state.gone((item.values["node"], item.values["workload_id"]))
+            self.state.forget_workload((item.values["node"], item.values["workload_id"]))
         elif item.message is NodeCapacity:
-            return self.state.node_gone(item.values["node"], now)
+            return self.state.forget_node(item.values["node"], now)
         elif item.message is VehicleMode:
-            return self._enter(None, now)
+            return self._overrides.set_mode(None, now)
         elif item.message is ScalingControl:
-            return self.state.control(ScalingControl(paused=False), now)
+            return self.state.on_control(ScalingControl(paused=False), now)
         return []

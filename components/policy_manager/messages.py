@@ -1,11 +1,11 @@
 """The messages that PolicyManager publishes: actions, and outcomes of events."""
 
-from typing import Any
+from typing import TypedDict
 
 from components.common.component import Instant
 from components.common.repeater import request_id
 from components.policy_manager.decision import Scale
-from components.policy_manager.episode import Step, Verdict
+from components.policy_manager.episode import Effect, Step
 from schemas.codec import TEXT_LENGTH_MAX, BadRequest
 from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.performance import PerfEffect, PerfEvent, PerfOutcome
@@ -14,6 +14,13 @@ from schemas.scaling import PRIORITY_DEFAULT, Cause, ScalingAction, ScalingStatu
 
 Key = tuple[str, str]
 """Node and workload."""
+
+
+class Stamp(TypedDict):
+    """The id and timestamp of a message. They stay the same when it is repeated."""
+
+    id: str
+    ts: int
 
 
 def key_of(message: PerfEvent | ScalingAction | ScalingStatus | ResourceState) -> Key:
@@ -26,7 +33,7 @@ def action_id_of(event_id: str) -> str:
     return request_id(f"act-{event_id}")
 
 
-def next_to(action: ScalingAction, *parts: object) -> ScalingAction:
+def with_derived_id(action: ScalingAction, *parts: object) -> ScalingAction:
     """A copy of the action with a new id, derived from the old one."""
     action_id = request_id(action.action_id, *parts)
     return action.model_copy(update={"id": action_id, "action_id": action_id})
@@ -52,24 +59,22 @@ def scaling_action(
 
 
 def outcome_of(
-    event: PerfEvent | BadRequest, outcome: EventOutcome, reason: Reason | None, text: str, **stamp: Any
+    event: PerfEvent | BadRequest, outcome: EventOutcome, reason: Reason | None, text: str, stamp: Stamp
 ) -> PerfOutcome:
     """The outcome of an event that needs no action, or could not be read or decided."""
-    text = text[:TEXT_LENGTH_MAX]
-    return PerfOutcome(
-        **identity_of(event), **stamp, outcome=outcome, reason=reason, message=text, wire=event.wire
-    )
+    result = {"outcome": outcome, "reason": reason, "message": text[:TEXT_LENGTH_MAX], "wire": event.wire}
+    return PerfOutcome.model_validate({**identity_of(event), **stamp, **result})
 
 
-def identity_of(event: PerfEvent | BadRequest) -> dict[str, Any]:
+def identity_of(event: PerfEvent | BadRequest) -> dict[str, str]:
     """The fields that identify an event and its workload, even if the event cannot be read."""
     fields = event.identity if isinstance(event, BadRequest) else vars(event)
     return {name: fields[name] for name in PerfEvent.identity}
 
 
-def effect(event: PerfEvent, step: Step, **stamp: Any) -> PerfEffect:
+def effect(event: PerfEvent, step: Step, stamp: Stamp) -> PerfEffect:
     """Whether a scaling helped, as shown by a later event of its episode."""
-    undecided = "; it uses all of it, and its queue still grows: not counted" * (step.verdict is Verdict.GROWS)
+    undecided = "; it uses all of it, and its queue still grows: not counted" * (step.verdict is Effect.GROWS)
     return PerfEffect(
         event_id=step.event_id,
         episode_id=event.episode_id,
@@ -79,7 +84,7 @@ def effect(event: PerfEvent, step: Step, **stamp: Any) -> PerfEffect:
         metric=step.metric,
         before=step.before,
         after=step.after or 0.0,
-        helped=step.verdict is Verdict.HELPED,
+        helped=step.verdict is Effect.HELPED,
         message=f"{step}{undecided}",
         **stamp,
     )

@@ -1,4 +1,4 @@
-"""Limits that hold for a while: more CPU while a container starts, and the bounds of a vehicle mode."""
+"""Temporary limits: more CPU while a container starts, and the bounds of a vehicle mode."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -6,11 +6,11 @@ from typing import Final
 
 from components.common.component import Instant, Output
 from components.common.labelled import policy_for
-from components.policy_manager.decision import Scale, limits_in_force
+from components.policy_manager.decision import Scale
 from components.policy_manager.history import Boost
 from components.policy_manager.journal import Change
-from components.policy_manager.messages import Key, next_to, scaling_action
-from components.policy_manager.shortage import as_far_as_free
+from components.policy_manager.messages import Key, scaling_action, with_derived_id
+from components.policy_manager.shortage import within_free_room
 from components.policy_manager.state import State
 from schemas.enums import CauseType
 from schemas.limits import Limits
@@ -19,7 +19,7 @@ from schemas.node import ContainerReport, NodeSnapshot
 RUNS_MAX: Final = 10_000
 YOUNG_MS: Final = 5000
 """A container gets no boost if it is older than this when its agent reports it."""
-MODE_AGAIN_S: Final = (1.0, 30.0)
+MODE_RETRY_S: Final = (1.0, 30.0)
 """The first and the longest delay before a mode's refused limits are requested again. The delay doubles each time.
 A retry can succeed, because ResourceManager may learn of the mode a moment later."""
 
@@ -34,7 +34,7 @@ class Overrides:
         self._retries: dict[Key, tuple[float, float]] = {}
         """When a mode's limits may be requested again, and the current delay."""
 
-    def seen(self, snapshot: NodeSnapshot, now: Instant) -> list[Output]:
+    def on_snapshot(self, snapshot: NodeSnapshot, now: Instant) -> list[Output]:
         """Boost containers that have just started. Their age is measured on their node's clock alone."""
         out: list[Output] = []
         for one in snapshot.containers:
@@ -49,7 +49,7 @@ class Overrides:
         history, state = self._state.history(key), self._state.workloads.get(key)
         known = history.temporary
         boosted = run in (self._runs.get(key), known.run if known else None)
-        if policy.startup is None or present is None or boosted or self._state.held_back(key):
+        if policy.startup is None or present is None or boosted or self._state.blocked(key):
             return []
         desired = state.desired.cpu_limit if state is not None and state.desired is not None else None
         before, created = Limits(cpu_limit=present if known else desired or present), report.created_with
@@ -72,17 +72,17 @@ class Overrides:
         """Restore the earlier limits of workloads whose boost is over."""
         for key, history in list(self._state.histories.items()):
             boost, state = history.temporary, self._state.workloads.get(key)
-            if boost is None or not boost.over(now) or self._state.held_back(key):
+            if boost is None or not boost.over(now) or self._state.blocked(key):
                 continue
             if state is not None and state.actual is not None:
-                action = scaling_action(
-                    key, boost.run, CauseType.STARTUP_BOOST, Scale(state.actual, boost.before), now
-                )
-                back = next_to(action, "over", now.epoch_ms)
+                scale = Scale(state.actual, boost.before)
+                action = scaling_action(key, boost.run, CauseType.STARTUP_BOOST, scale, now)
+                back = with_derived_id(action, "over", now.epoch_ms)
                 yield from self._state.commit(Change(begins=(back,)), now, "STARTUP_BOOST")
 
-    def mode_changed(self, now: Instant) -> list[Output]:
-        """Apply the new mode at once, also where the last one was refused."""
+    def set_mode(self, mode: str | None, now: Instant) -> list[Output]:
+        """Apply the new mode at once, even where the last mode's limits were refused."""
+        self._state.set_mode(mode)
         self._retries.clear()
         return list(self.keep_mode(now))
 
@@ -91,15 +91,11 @@ class Overrides:
         state = self._state
         has_modes = any(one.mode is not None for one in state.settings.policy)
         for key, known in list(state.workloads.items()):
-            history, untouchable = state.history(key), known.policy is not None and known.policy.untouchable
-            if (
-                not (has_modes or history.before_mode)
-                or untouchable
-                or (current := limits_in_force(known)) is None
-            ):
+            history = state.history(key)
+            if not (has_modes or history.before_mode) or state.untouchable(key):
                 continue
-            again_at, waited_s = self._retries.get(key, (now.monotonic, 0.0))
-            if now.monotonic < again_at or state.held_back(key):
+            retry_at, waited_s = self._retries.get(key, (now.monotonic, 0.0))
+            if now.monotonic < retry_at or state.blocked(key) or (current := state.limits(key)) is None:
                 continue
             policy = state.policy(key)
             wanted = history.in_mode(current, policy)
@@ -109,12 +105,11 @@ class Overrides:
                 if policy.mode is None and history.mode.intact(current) == history.before_mode:
                     state.commit(Change(histories={key: history.with_mode()}), now)
                 continue
-            if waited_s:  # it was asked for before, perhaps in vain for lack of room
-                target = as_far_as_free(target, current, state.capacity.get(key[0]))
-            wait_s = min(max(2 * waited_s, MODE_AGAIN_S[0]), MODE_AGAIN_S[1])
+            if waited_s:  # an earlier request may have failed for lack of room
+                target = within_free_room(target, current, state.capacity.get(key[0]))
+            wait_s = min(max(2 * waited_s, MODE_RETRY_S[0]), MODE_RETRY_S[1])
             self._retries[key] = (now.monotonic + wait_s, wait_s)
-            action = state.unasked(
-                key, CauseType.MODE, Scale(current, target, known.generation), now, policy.priority
-            )
+            scale = Scale(current, target, known.generation)
+            action = state.own_action(key, CauseType.MODE, scale, now, policy.priority)
             then = history if policy.mode else replace(history, before_mode=wanted)
             yield from state.commit(Change(begins=(action,), histories={key: then}), now, "MODE")

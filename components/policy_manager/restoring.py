@@ -1,14 +1,13 @@
 """The stepwise return to the baseline, as far as usage allows. A step that did not last delays the next. Pure."""
 
 import math
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final
 
 from components.common.settings import PolicySettings
 from schemas.limits import SCALED, Amount, Limits
 from schemas.metrics import Strain
 from schemas.performance import PerfEvent
-from schemas.scaling import ScalingAction
 
 DOUBLINGS_MAX: Final = 10
 STALE_S: Final = 60.0
@@ -17,7 +16,7 @@ SECOND_S: Final = 0.9
 WORTHWHILE: Final = 0.9
 """A step that keeps more than this share of the limit is skipped, unless it reaches the baseline."""
 ROOM: Final = 1.1
-"""After a step, this multiple of the usage must fit below the threshold, or any growth would undo the step."""
+"""After a step, this multiple of the usage must stay below the threshold. Else any growth would undo the step."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -48,12 +47,8 @@ class Restoring:
             doublings = min(doublings + 1, DOUBLINGS_MAX) if blamed else 0
         return Restoring(held_up=held_up, doublings=doublings)
 
-    def stepped(self, action: ScalingAction) -> "Restoring":
-        """A step came into force."""
-        return replace(self, steps=self.steps + 1, took=action.replaced)
 
-
-class MostUsed:
+class PeakUse:
     """A container's peak usage. Memory counts in every sample. CPU counts as the mean of about a second."""
 
     def __init__(self) -> None:

@@ -9,10 +9,10 @@ from components.common.metrics import durations
 from components.policy_manager.decision import WEIGHTS, Scale, limits_in_force, raised_to
 from components.policy_manager.history import IN_FORCE, within
 from components.policy_manager.journal import Change
-from components.policy_manager.loans import Loans, question_of
-from components.policy_manager.messages import Key, key_of, next_to, scaling_action
+from components.policy_manager.loans import Loans, usage_request_id
+from components.policy_manager.messages import Key, key_of, scaling_action, with_derived_id
 from components.policy_manager.restoring import step_back
-from components.policy_manager.shortage import how_much, is_first, is_rest, part_of, rest_of
+from components.policy_manager.shortage import describe_part, is_first, is_rest, part_of, rest_of
 from components.policy_manager.state import OpenAction, State
 from schemas.enums import ActionOutcome, CauseType, EventOutcome
 from schemas.limits import Amount, Limits
@@ -35,24 +35,24 @@ class Scalings:
 
     # An action ends
 
-    def ended(self, status: ScalingStatus, now: Instant) -> list[Output]:
+    def on_final_status(self, status: ScalingStatus, now: Instant) -> list[Output]:
         """Handle an action's final status. Returns the outcome of its event, or a follow-up request."""
         running = self._state.open.get(status.action_id)
         if running is None:
-            return self._others_action(status, now)
-        asked = self.loans.ask(running, status, now)
-        return self._end(running, status, now) if asked is None else asked
+            return self._manual_action(status, now)
+        request = self.loans.request_usage(running, status, now)
+        return self._end(running, status, now) if request is None else request
 
-    def agent_replied(self, reply: StatusReply, now: Instant) -> list[Output]:
-        """Borrow the room that a refused action lacked. If nobody can spare any, settle for what is free."""
+    def on_agent_reply(self, reply: StatusReply, now: Instant) -> list[Output]:
+        """Borrow the room that a refused action lacked. If no workload can spare any, request the free room."""
         if not reply.success or reply.status is not None:
-            return []  # a reply about one container: somebody else asked with the same id
-        asking = [one for one in self._state.open.values() if one.refused is not None]
-        found = next((one for one in asking if question_of(one.action) == reply.in_reply_to), None)
+            return []  # a reply about one container: another client used the same request id
+        refused = [one for one in self._state.open.values() if one.refused is not None]
+        found = next((one for one in refused if usage_request_id(one.action) == reply.in_reply_to), None)
         return [] if found is None else self._borrow(found, reply, now)
 
     def settle_loans(self, now: Instant) -> Iterator[Output]:
-        """Go on without agents that do not answer, and give back loans that are not needed any more."""
+        """Stop waiting for agents that do not answer. End the loans that are no longer needed."""
         for late in [one for one in self._state.open.values() if one.refused and one.answer_by <= now.monotonic]:
             yield from self._borrow(late, None, now)
         yield from self.loans.return_unneeded(now)
@@ -82,14 +82,14 @@ class Scalings:
         if action.cause.type is CauseType.PERF and ended is ActionOutcome.COMPLETED:
             self.durations.labels(EVENT_TO_VERIFIED).observe(now.monotonic - running.begun)
         rest = rest_of(action, status, wanted, room)
-        if rest is not None and not state.held_back(key):
+        if rest is not None and not state.blocked(key):
             episode = history.episode and history.episode.waits(rest, now.epoch_ms)
             waits = Change(begins=(rest,), histories={key: replace(history, episode=episode)})
             out += state.commit(waits, now, "REST")
         return out
 
     def _instead(self, action: ScalingAction, change: Change, now: Instant, kind: str) -> list[Output]:
-        """Begin another action in the place of one that was refused; its end is the event's outcome."""
+        """Replace a refused action with another. The new action's end is the event's outcome."""
         key = key_of(action)
         history = self._state.history(key)
         episode = history.episode and history.episode.instead(action.action_id, change.begins[0])
@@ -99,12 +99,12 @@ class Scalings:
     def _outcome(
         self, action: ScalingAction, status: ScalingStatus, wanted: Limits, now: Instant
     ) -> tuple[PerfOutcome, ...]:
-        """The outcome of the event that an action was for; nothing if it has one already, or there is none."""
+        """The outcome of an action's event. Empty: there is no event, or it already has its outcome."""
         event_id = action.cause.event_id
         if action.cause.type not in (CauseType.PERF, CauseType.RETURN) or event_id is None or is_rest(action):
             return ()
         decided = self._state.decided(event_id)
-        text = status.message if is_first(action) else how_much(action, wanted, status.message)
+        text = status.message if is_first(action) else describe_part(action, wanted, status.message)
         outcome = PerfOutcome(
             event_id=event_id,
             node=action.node,
@@ -124,11 +124,11 @@ class Scalings:
             return action.target
         policy, before = self._state.policy(key_of(action)), action.current or Limits()
         return Limits(
-            **{name: raised_to(name, getattr(before, name) or 0, policy) for name in action.target.by_name}
+            **{name: raised_to(name, before.number(name) or 0, policy) for name in action.target.by_name}
         )
 
-    def _others_action(self, status: ScalingStatus, now: Instant) -> list[Output]:
-        """Reset the history when a person chose the limits: no policy returns to the limits before them."""
+    def _manual_action(self, status: ScalingStatus, now: Instant) -> list[Output]:
+        """Reset the history when a person sets limits, so that no policy restores the earlier ones."""
         if status.outcome not in IN_FORCE or status.cause.type not in _BY_HAND or status.dry_run:
             return []
         key, known = key_of(status), self._state.loans.get(status.node, ())
@@ -166,12 +166,12 @@ class Scalings:
             policy, history = self._state.policy(key), self._state.history(key)
             # Without `restore_after_s` only the weight returns, and usage does not matter for that.
             used = Amount() if policy.restore_after_s is None else most.amount
-            ready = history.gives_back(history.returns_after(policy), now) and not self._state.held_back(key)
+            ready = history.step_due(history.returns_after(policy), now) and not self._state.blocked(key)
             if ready and used is not None and key in self._state.workloads:
                 yield from self._restore(key, used, now)
 
     def _restore(self, key: Key, used: Amount, now: Instant) -> list[Output]:
-        """A step back to the baseline, as far as the limits are above it and use allows."""
+        """Lower the limits one step toward the baseline, as far as the usage allows."""
         state, history, policy = self._state, self._state.history(key), self._state.policy(key)
         current, restoring = state.limits(key), history.restoring
         baseline = (history.baseline or Limits()).merged(policy.baseline)
@@ -193,6 +193,6 @@ class Scalings:
         scale = Scale(current, target, state.workloads[key].generation)
         action = scaling_action(key, history.recovered_event, CauseType.RESTORE, scale, now)
         if restoring.steps:
-            action = next_to(action, f"back-{restoring.steps + 1}")
+            action = with_derived_id(action, f"back-{restoring.steps + 1}")
         then = replace(history, recovered=None, baseline=baseline)
         return state.commit(Change(begins=(action,), histories={key: then}), now, "RESTORE")

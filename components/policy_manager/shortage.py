@@ -1,7 +1,7 @@
 """What to request when a node lacks room: the free part now, and the rest when room appears. Pure."""
 
 from collections.abc import Mapping
-from typing import Any, Final
+from typing import Final
 
 from components.common.repeater import request_id
 from components.policy_manager.messages import action_id_of
@@ -15,19 +15,24 @@ NO_ROOM: Final = frozenset({*SHORTAGES, Reason.INFEASIBLE})
 WORTHWHILE: Final = 1.1
 """Less than a tenth more is not worth a scaling."""
 WAIT_S: Final = 60.0
-"""How long the rest waits for room; while the degradation lasts, the next event asks again."""
-MAKES_ROOM: Final = {"on_shortage": OnShortage.WAIT, "wait_s": 3.0, "keeps_room": True}
-"""The fields of an action for which others make room. After `wait_s`, only the free room is requested."""
+"""How long the rest waits for room. If the degradation lasts, the next event requests it again."""
+FREED_WITHIN_S: Final = 3.0
+"""How long an action waits for the room that others free. After that, only the free room is requested."""
 
 
 def is_first(action: ScalingAction) -> bool:
-    """Whether an action is the one that was decided, and follows no refused one."""
+    """Whether an action is the first one for its event."""
     return action.action_id == action_id_of(action.cause.event_id or "")
 
 
 def is_rest(action: ScalingAction) -> bool:
-    """Whether an action waits for what was left over; its event has its outcome already."""
+    """Whether an action waits for the rest of a target. Its event already has its outcome."""
     return action.on_shortage is OnShortage.WAIT and not action.keeps_room
+
+
+def waiting(action: ScalingAction, wait_s: float, *, keeps_room: bool = False) -> ScalingAction:
+    """A copy that waits for room. `keeps_room`: other actions free room for this one."""
+    return action.model_copy(update={"on_shortage": OnShortage.WAIT, "wait_s": wait_s, "keeps_room": keeps_room})
 
 
 def part_of(action: ScalingAction, status: ScalingStatus, capacity: NodeCapacity | None) -> ScalingAction | None:
@@ -43,23 +48,19 @@ def part_of(action: ScalingAction, status: ScalingStatus, capacity: NodeCapacity
     return _following(action, "part", wanted)
 
 
-def as_far_as_free(target: Limits, current: Limits, capacity: NodeCapacity | None) -> Limits:
-    """The target, with each raise cut to the room that is free. It stays whole if that room is not worth it."""
+def within_free_room(target: Limits, current: Limits, capacity: NodeCapacity | None) -> Limits:
+    """The target, with each raise cut to the room that is free. A raise is not cut if too little is free."""
     free, before = rooms(capacity.available) if capacity else {}, current.numbers
     reach = {name: before[name] + more for name, more in free.items() if name in before}
-    return target.at_most(
-        Limits(**{name: most for name, most in reach.items() if most >= before[name] * WORTHWHILE})
-    )
+    return target.at_most(_worthwhile(reach, current))
 
 
-def lent_for(action: ScalingAction, still: Amount) -> ScalingAction | None:
-    """The action that takes the room as soon as lenders have freed it. `still` is missing even then.
-
-    None: that would not be worth it.
-    """
-    lacks = rooms(still)
+def after_lending(action: ScalingAction, missing: Amount) -> ScalingAction | None:
+    """The action that takes the room that lenders free: the target minus `missing`. None: it gains too little."""
+    lacks = rooms(missing)
     wanted = {name: value - lacks.get(name, 0) for name, value in action.target.numbers.items()}
-    return _following(action, "lent", wanted, **MAKES_ROOM)
+    raised = _following(action, "lent", wanted)
+    return raised and waiting(raised, FREED_WITHIN_S, keeps_room=True)
 
 
 def rest_of(
@@ -72,14 +73,14 @@ def rest_of(
         return None
     most = rooms(capacity.total.less(capacity.reserved))
     possible = {name: min(value, most.get(name, value)) for name, value in wanted.numbers.items()}
-    waiting: dict[str, Any] = {"on_shortage": OnShortage.WAIT, "wait_s": WAIT_S}
     if partly:
         got = (action.current or Limits()).merged(action.target)
-        waiting |= {"current": got, "base_generation": status.generation}
-    return _following(action, "rest", possible, **waiting)
+        action = action.model_copy(update={"current": got, "base_generation": status.generation})
+    rest = _following(action, "rest", possible)
+    return rest and waiting(rest, WAIT_S)
 
 
-def how_much(action: ScalingAction, wanted: Limits, why: str) -> str:
+def describe_part(action: ScalingAction, wanted: Limits, why: str) -> str:
     """A text that compares a replacement action's target with the limits first wanted."""
     whose = "with room that others lend" if action.keeps_room else "what there is"
     return f"{whose}: {compared(action.target, 'of', wanted)}{f' ({why})' if why else ''}"
@@ -87,18 +88,18 @@ def how_much(action: ScalingAction, wanted: Limits, why: str) -> str:
 
 def _lacked(action: ScalingAction, status: ScalingStatus) -> bool:
     """Whether the action found no room, or the room that others should free did not come."""
-    in_vain = action.keeps_room and status.reason is Reason.EXPIRED
-    return in_vain or (is_first(action) and status.reason in NO_ROOM)
+    expired = action.keeps_room and status.reason is Reason.EXPIRED
+    return expired or (is_first(action) and status.reason in NO_ROOM)
 
 
-def _following(
-    action: ScalingAction, suffix: str, wanted: Mapping[str, int], **changes: Any
-) -> ScalingAction | None:
-    """The action after a refused one, with those limits that are worth it; None: none is."""
-    current: Limits = changes.get("current") or action.current or Limits()
-    target = {name: value for name, value in wanted.items() if value >= (getattr(current, name) or 0) * WORTHWHILE}
-    if not target:
-        return None
+def _worthwhile(wanted: Mapping[str, int], current: Limits) -> Limits:
+    """The wanted limits that are at least a tenth above the current ones."""
+    return Limits(**{name: new for name, new in wanted.items() if new >= (current.number(name) or 0) * WORTHWHILE})
+
+
+def _following(action: ScalingAction, suffix: str, wanted: Mapping[str, int]) -> ScalingAction | None:
+    """The action after a refused one. It does not wait for room. None: no limit would gain enough."""
+    target = _worthwhile(wanted, action.current or Limits())
     action_id = request_id(action_id_of(action.cause.event_id or ""), suffix)
-    anew = {"id": action_id, "action_id": action_id, "target": Limits.model_validate(target)}
-    return action.model_copy(update=anew | {"on_shortage": OnShortage.REJECT, "keeps_room": False} | changes)
+    fields = {"id": action_id, "action_id": action_id, "on_shortage": OnShortage.REJECT, "keeps_room": False}
+    return None if target.empty else action.model_copy(update={**fields, "target": target})

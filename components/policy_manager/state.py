@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
-from typing import Any, Final
+from typing import Final
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 
@@ -15,15 +15,15 @@ from components.common.settings import PolicySettings, Settings
 from components.policy_manager.decision import Scale, limits_in_force
 from components.policy_manager.history import History
 from components.policy_manager.journal import Change, Decided, Journal
-from components.policy_manager.messages import Key, key_of, scaling_action
-from components.policy_manager.restoring import MostUsed
+from components.policy_manager.messages import Key, Stamp, key_of, scaling_action
+from components.policy_manager.restoring import PeakUse
 from components.policy_manager.shortage import is_rest
 from schemas.codec import Cleared
 from schemas.enums import CauseType, Reason
 from schemas.limits import Limits
 from schemas.metrics import ContainerMetrics
 from schemas.node import NodeSnapshot
-from schemas.performance import PerfOutcome
+from schemas.performance import PerfDegraded, PerfEvent, PerfOutcome
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import (
     DECIDER,
@@ -40,9 +40,9 @@ from schemas.scaling import (
 STATES_MAX: Final = 100_000
 NODES_MAX: Final = 10_000
 BORROWED_AFTER_S: Final = 10.0
-"""How long a borrower must be well before each step of giving back, if its policy says nothing."""
+"""The default of `restore_after_s` for a borrower."""
 SILENT_REPEATS: Final = 3
-"""An episode counts as over when so many of its repeated events have not come."""
+"""An episode counts as over when this many of its regular events are missing."""
 DECISIONS: Final = ("SCALE", "NONE", "PART", "REST", "UNDO", "RESTORE", "LEND", "RETURN", "MODE", "STARTUP_BOOST")
 """Kinds of decisions, besides the reasons why nothing is done."""
 
@@ -78,7 +78,7 @@ class State:
         """The latest state of each workload from ResourceManager."""
         self.capacity: dict[str, NodeCapacity] = {}
         self.loans: dict[str, tuple[Loan, ...]] = {}
-        """By node; empty where they have ended."""
+        """By node. A node keeps an empty entry after its last loan."""
         self.histories: dict[Key, History] = {}
         self.open: dict[str, OpenAction] = {}
         """By action_id. A workload has one, and possibly another that waits for room."""
@@ -86,11 +86,10 @@ class State:
         self.unwritten: dict[str, PerfOutcome] = {}
         """Outcomes that were published but are not in the journal yet, by event id."""
         self.pauses_unwritten = False
-        self.at_maximum: set[Key] = set()
+        self._at_maximum: set[Key] = set()
         """Workloads whose latest event found them at the maximum of their policy."""
-        self._refused = counter(
-            "piriscale_policy_states_refused", "States of workloads for which there was no room"
-        )
+        text = "States of workloads for which there was no room"
+        self._refused = counter("piriscale_policy_states_refused", text)
         text = "Performance events by what was decided, and returns to the limits before"
         self._decisions = counter("piriscale_policy_decisions", text, "decision")
         text = "Scalings by whether what was degraded got better"
@@ -99,10 +98,10 @@ class State:
         self._identity = DECIDER if settings.broker.names_identities else ""
         """The name under which actions are published, if the broker verifies names."""
         self._newest: dict[Key, OpenAction] = {}
-        self.peaks: dict[Key, MostUsed] = {}
+        self.peaks: dict[Key, PeakUse] = {}
         """The peak usage of the workloads that wait for a step back to their baseline."""
         self._degraded_at: dict[Key, float] = {}
-        """When the last event came of each degraded workload, monotonic seconds."""
+        """The time of each degraded workload's last event, monotonic seconds."""
 
     def start(self, now: Instant) -> None:
         """Read the journal."""
@@ -124,16 +123,15 @@ class State:
             "piriscale_workload_at_maximum",
             "1 for a workload whose latest degradation found it at the maximum of its policy",
             ("node", "workload"),
-            ((key, 1) for key in sorted(self.at_maximum)),
+            ((key, 1) for key in sorted(self._at_maximum)),
         )
         paused = sum(pause.paused for pause in self.pauses)
         yield GaugeMetricFamily("piriscale_policy_pauses", "Pauses of automatic scaling in force", paused)
-        yield GaugeMetricFamily(
-            "piriscale_policy_open_actions", "Actions of the policies that have not ended", len(self.open)
-        )
+        text = "Actions of the policies that have not ended"
+        yield GaugeMetricFamily("piriscale_policy_open_actions", text, len(self.open))
         yield from self._refused.collect()
 
-    # What holds for a workload
+    # Facts about a workload
 
     def history(self, key: Key) -> History:
         """What is remembered of a workload."""
@@ -156,6 +154,11 @@ class State:
         """Whether a workload has room that another one lends."""
         return any(one.borrower == key[1] for one in self.loans.get(key[0], ()))
 
+    def untouchable(self, key: Key) -> bool:
+        """Whether a workload's label forbids scaling."""
+        state = self.workloads.get(key)
+        return state is not None and state.policy is not None and state.policy.untouchable
+
     def paused(self, key: Key) -> bool:
         """Whether automatic scaling of a workload is paused."""
         return pause_of(self.pauses, *key) is not None
@@ -164,34 +167,34 @@ class State:
         """A workload's newest open action."""
         return self._newest.get(key)
 
-    def held_back(self, key: Key) -> bool:
+    def blocked(self, key: Key) -> bool:
         """Whether a workload has an open action, or its automatic scaling is paused."""
         return key in self._newest or self.paused(key)
 
-    def stamp(self, now: Instant) -> dict[str, Any]:
-        """A new id and timestamp. They identify a message, however often it is repeated."""
+    def stamp(self, now: Instant) -> Stamp:
+        """A new id and timestamp."""
         return {"id": self.new_id(), "ts": now.epoch_ms}
 
     # Reports from other components
 
-    def heard(self, state: ResourceState, _now: Instant) -> list[Output]:
+    def on_state(self, state: ResourceState, _now: Instant) -> list[Output]:
         """Note the state of a workload."""
         key = key_of(state)
-        if state.actual is None:  # it does not run, or cannot be seen: it is at no maximum
-            self.at_maximum.discard(key)
+        if state.actual is None:  # it is stopped, or its limits are unknown
+            self._at_maximum.discard(key)
         if key not in self.workloads and len(self.workloads) >= STATES_MAX:
             self._refused.inc()
         else:
             self.workloads[key] = state
         return []
 
-    def gone(self, key: Key) -> None:
+    def forget_workload(self, key: Key) -> None:
         """Forget the state of a workload."""
         self.workloads.pop(key, None)
-        self.at_maximum.discard(key)
+        self._at_maximum.discard(key)
 
-    def node_gone(self, node: str, now: Instant) -> list[Output]:
-        """Forget a node's capacity, and all else if it has no workloads: another machine may take its name."""
+    def forget_node(self, node: str, now: Instant) -> list[Output]:
+        """Forget a node's capacity. If it has no workloads, forget the rest: another machine may take its name."""
         self.capacity.pop(node, None)
         if any(key[0] == node for key in self.workloads):
             return []
@@ -199,40 +202,42 @@ class State:
         loans = NodeLoans(node=node, loans=()) if self.loans.get(node) else None
         return self.commit(Change(forgets=forgotten, loans=loans), now)
 
-    def heard_capacity(self, capacity: NodeCapacity, _now: Instant) -> list[Output]:
+    def on_capacity(self, capacity: NodeCapacity, _now: Instant) -> list[Output]:
         """Note a node's capacity."""
         if capacity.node in self.capacity or len(self.capacity) < NODES_MAX:
             self.capacity[capacity.node] = capacity
         return []
 
-    def measured(self, report: ContainerMetrics | NodeSnapshot, now: Instant) -> list[Output]:
+    def on_usage(self, report: ContainerMetrics | NodeSnapshot, now: Instant) -> list[Output]:
         """Note the usage of workloads that wait for a return to their baseline."""
         for use in report.containers if self.peaks else ():
             if (most := self.peaks.get((report.node, use.workload_id))) is not None:
                 most.add(use.usage, now.monotonic)
         return []
 
-    def heard_of_episode(self, key: Key, now: Instant, *, lasts: bool) -> None:
-        """Note whether a workload is degraded now."""
+    def note_event(self, event: PerfEvent, now: Instant, *, at_maximum: bool) -> None:
+        """Note whether a workload is degraded now, and whether it is at the maximum of its policy."""
+        key = key_of(event)
+        (self._at_maximum.add if at_maximum else self._at_maximum.discard)(key)
         self._degraded_at.pop(key, None)
-        if lasts and (key in self.workloads or key in self.histories):
+        if isinstance(event, PerfDegraded) and (key in self.workloads or key in self.histories):
             self._degraded_at[key] = now.monotonic
 
     def end_silent_episodes(self, now: Instant) -> None:
-        """Count a workload as recovered if its events ceased. A restart of MonitoringServer causes that."""
+        """Count a workload as recovered if its events stopped. A restart of MonitoringServer causes that."""
         since = now.monotonic - SILENT_REPEATS * self.settings.monitoring.repeat_s
         for key in [key for key, at in self._degraded_at.items() if at <= since and not self.newest(key)]:
             history = self.history(key)
             if history.baseline and history.returns_after(self.policy(key)) is not None:
-                self.commit(Change(histories={key: history.well(self.new_id(), now)}), now)
+                self.commit(Change(histories={key: history.after_recovery(self.new_id(), now)}), now)
             del self._degraded_at[key]
 
     # What is decided
 
-    def unasked(
+    def own_action(
         self, key: Key, cause: CauseType, scale: Scale, now: Instant, priority: int = PRIORITY_DEFAULT
     ) -> ScalingAction:
-        """An action that no event asked for."""
+        """An action that PolicyManager begins without an event."""
         action = scaling_action(key, f"{cause.lower()}-{self.new_id()}", cause, scale, now, priority)
         return action.model_copy(update={"cause": Cause(type=cause)})
 
@@ -267,23 +272,23 @@ class State:
         late = self.unwritten.get(event_id)
         return self._journal.event(event_id) if late is None else Decided(late, late.wire)
 
-    def control(self, control: ScalingControl, _now: Instant) -> list[Output]:
+    def on_control(self, control: ScalingControl, _now: Instant) -> list[Output]:
         """Pause or resume automatic scaling."""
         if (pauses := after(self.pauses, control)) != self.pauses:
-            self._journal.pause(pauses)
+            self._journal.write_pauses(pauses)
             self.pauses, self.pauses_unwritten = pauses, False
         return []
 
-    def enter(self, mode: str | None) -> None:
+    def set_mode(self, mode: str | None) -> None:
         """Use the settings of a vehicle mode."""
         if mode != self._journal.mode():
-            self._journal.enter(mode)
+            self._journal.write_mode(mode)
         self.settings = self._configured.in_mode(mode)
 
-    def write_late(self, now: Instant) -> None:
-        """Store what the journal could not take before."""
+    def write_pending(self, now: Instant) -> None:
+        """Repeat the writes that failed before."""
         if self.pauses_unwritten:
-            self._journal.pause(self.pauses)
+            self._journal.write_pauses(self.pauses)
             self.pauses_unwritten = False
         if self.unwritten:
             self._journal.write(Change(outcomes=tuple(self.unwritten.values())), now)
@@ -309,21 +314,16 @@ class State:
         if history.recovered is None:
             self.peaks.pop(key, None)
         else:
-            self.peaks[key] = MostUsed()
+            self.peaks[key] = PeakUse()
 
     def prune(self, now: Instant, keep_s: float) -> list[Output]:
-        """Forget what is older than `keep_s`, on disk too. Returns the loans that changed by that."""
-        old = [
-            key
-            for key, history in self.histories.items()
-            if history.forgettable(now, keep_s, known=key in self.workloads)
-        ]
+        """Forget what is older than `keep_s`, on disk too. Returns the changed loans."""
+        known = self.workloads
+        old = [key for key, one in self.histories.items() if one.forgettable(now, keep_s, known=key in known)]
         since = now.epoch_ms - round(keep_s * 1000)
         self._journal.prune(since)
         self.commit(Change(forgets=tuple(old)), now)
-        return list(
-            self.end_loans(lambda node, one: one.since <= since and (node, one.lender) not in self.workloads, now)
-        )
+        return list(self.end_loans(lambda node, one: one.since <= since and (node, one.lender) not in known, now))
 
     def end_loans(self, is_over: Callable[[str, Loan], bool], now: Instant) -> Iterator[Output]:
         """End the loans that are over. `is_over` gets the node and the loan."""

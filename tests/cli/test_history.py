@@ -90,7 +90,7 @@ def test_a_scaling_tells_who_asked_what_was_before_and_whether_it_helped(tmp_pat
     ended(tmp_path, 2, cause=perf, actual=2000, action_id="act-e1")
     ended(tmp_path, 3, cause=perf, actual=None)
     journal.write(Change(outcomes=(outcome("e3"),), effect=HELPED), Instant(3, 1_700_000_000_003))
-    journal.close()
+    journal.database.close()
 
     forged, helped, first = json.loads(settings.cli("history", "--json").stdout)["actions"]
     assert (first["asked_by"], first.get("before"), first.get("event_known")) == ("cli/alice", None, None)
@@ -117,7 +117,7 @@ def test_on_a_narrow_screen_no_word_is_broken(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     settings, journal = decided(tmp_path)
-    journal.close()
+    journal.database.close()
     ended(tmp_path, 1, cause=Cause(type=CauseType.CLI), actual=1000, asked_by="admin/a-name-of-some-length")
     screen = console()
     screen._force_terminal, screen._width, screen.no_color = True, 80, True
@@ -145,14 +145,14 @@ def test_decisions_are_read_beside_a_running_policy_manager(tmp_path: Path) -> N
     assert "2023-11-14 22:13:20" in shown.stdout
     assert "AT_MAXIMUM 4 is the maximum" in shown.stdout
     journal.write(Change(outcomes=(outcome("e3"),)), Instant(3, 1_700_000_000_003))
-    journal.close()
+    journal.database.close()
 
 
 def test_whether_a_scaling_helped_stands_beside_its_event(tmp_path: Path) -> None:
     settings, journal = decided(tmp_path)
     now = Instant(3, 1_700_000_000_003)
     journal.write(Change(outcomes=(outcome("e3"),), effect=HELPED), now)
-    journal.close()
+    journal.database.close()
 
     decisions = json.loads(settings.cli("history", "--json").stdout)["decisions"]
     assert [one.get("effect", {}).get("helped") for one in decisions] == [None, None, True]
@@ -161,7 +161,7 @@ def test_whether_a_scaling_helped_stands_beside_its_event(tmp_path: Path) -> Non
 
 def test_decisions_are_read_when_policy_manager_is_stopped(tmp_path: Path) -> None:
     settings, journal = decided(tmp_path)
-    journal.close()
+    journal.database.close()
 
     result = settings.cli("history", "--json", "--limit", "1")
 
@@ -171,7 +171,7 @@ def test_decisions_are_read_when_policy_manager_is_stopped(tmp_path: Path) -> No
 def test_after_the_clock_was_set_back_the_newest_is_still_on_top(tmp_path: Path) -> None:
     settings, journal = decided(tmp_path)
     journal.write(Change(outcomes=(outcome("e3"),)), Instant(3, 1_600_000_000_000))
-    journal.close()
+    journal.database.close()
 
     result = settings.cli("history", "--json", "--limit", "2")
 
@@ -192,7 +192,7 @@ def test_a_broken_journal_is_told_and_left_alone(tmp_path: Path) -> None:
 
 def test_a_row_of_a_newer_version_is_told_in_one_line_with_its_file(tmp_path: Path) -> None:
     settings, journal = decided(tmp_path)
-    journal.close()
+    journal.database.close()
     path = tmp_path / "policy_manager.sqlite3"
     with closing(sqlite3.connect(path)) as connection, connection:
         connection.execute("UPDATE event SET outcome = replace(outcome, 'AT_MAXIMUM', 'TOO_HOT')")
@@ -230,14 +230,14 @@ def test_a_full_disk_below_the_output_is_told_in_one_line(tmp_path: Path, option
             check=False,
         )
 
-    journal.close()
+    journal.database.close()
     assert result.returncode == 1
     assert result.stderr == "piriscale: the output cannot be written: No space left on device\n"
 
 
 def test_a_decision_that_repeats_is_one_row_with_its_count(tmp_path: Path) -> None:
     settings, journal = decided(tmp_path)
-    journal.close()
+    journal.database.close()
 
     (row,) = (line for line in settings.cli("history").stdout.splitlines() if "AT_MAXIMUM" in line)
     assert "NOT_REQUIRED (2 ×)" in row

@@ -31,8 +31,8 @@ def open_action(folder: Path, accepted_ms: int = NOW_MS - 9_000) -> None:
 
 def paused(folder: Path, *pauses: Pause) -> None:
     decisions = Decisions(folder / "policy_manager.sqlite3")
-    decisions.pause(pauses)
-    decisions.close()
+    decisions.write_pauses(pauses)
+    decisions.database.close()
 
 
 def settings_of(folder: Path, url: str = "mqtt://127.0.0.1:1") -> Settings:

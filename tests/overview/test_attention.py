@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.monitoring_server.share import Share
+from components.monitoring_server.partition import Partition
 from components.tools.overview.attention import attention
 from components.tools.overview.events import Level
 from components.tools.overview.overview import Overview
@@ -101,7 +101,12 @@ def test_what_is_not_wrong_is_not(said: Message) -> None:
 
 def watchers(**by_name: str) -> list[str]:
     """What is called to attention with these MonitoringServers: "a" to "c" are parts of three, "main" is all."""
-    names = {"a": Share(1, 3).name, "b": Share(2, 3).name, "c": Share(3, 3).name, "main": Share(1, 1).name}
+    names = {
+        "a": Partition(1, 3).name,
+        "b": Partition(2, 3).name,
+        "c": Partition(3, 3).name,
+        "main": Partition(1, 1).name,
+    }
     overview = seen(Cleared(ComponentStatus, {"component": Role.MONITORING_SERVER, "instance": "main"}))
     for name, now in by_name.items():
         for one in ("ready", now):

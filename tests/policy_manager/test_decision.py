@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from components.common.settings import PolicySettings
 from components.policy_manager.decision import Facts, NotRequired, Scale, decide, limits_in_force
-from components.policy_manager.episode import Episode, Step, Verdict
+from components.policy_manager.episode import Effect, Episode, Step
 from components.policy_manager.restoring import step_back
 from schemas.enums import Reason, SyncState
 from schemas.labels import OwnPolicy
@@ -38,7 +38,7 @@ def contended(memory: int = 100, **known: Any) -> dict[str, Any]:
     return {"event": degraded("e-1", usage=Amount(cpu=950, memory=memory), **known)}
 
 
-def episode(fruitless: int, *, given_up: bool = False) -> Episode:
+def episode(ineffective: int, *, given_up: bool = False) -> Episode:
     """So many scalings that did not help."""
     step = Step(
         action_id="act-0",
@@ -46,13 +46,13 @@ def episode(fruitless: int, *, given_up: bool = False) -> Episode:
         metric="latency_ms",
         before=450,
         after=448,
-        verdict=Verdict.DID_NOT,
+        verdict=Effect.DID_NOT,
         used=IDLE,
         came_from=Limits(cpu_limit=500),
         target=Limits(cpu_limit=1000),
         in_force=True,
     )
-    return Episode(episode_id="episode", steps=(step,) * fruitless, given_up=given_up)
+    return Episode(episode_id="episode", steps=(step,) * ineffective, given_up=given_up)
 
 
 def limited(**limits: int) -> dict[str, Any]:
@@ -103,7 +103,7 @@ SCALED: list[tuple[str, dict[str, Any], dict[str, int]]] = [
     ),
     (
         "one scaling did not help: one more",
-        {"episode": episode(fruitless=1)},
+        {"episode": episode(ineffective=1)},
         {"cpu_limit": 2000},
     ),
     ("memory unlimited, CPU near", limited(cpu_limit=1000), {"cpu_limit": 2000}),
@@ -168,13 +168,13 @@ REFUSED: list[tuple[str, dict[str, Any], Reason | None, str]] = [
     ),
     (
         "two scalings did not help",
-        {"episode": episode(fruitless=2)},
+        {"episode": episode(ineffective=2)},
         Reason.NO_EFFECT,
         "latency_ms 450 before, 448 after cpu 500m → 1000m",
     ),
     (
         "one did not help, and nothing is short any more",
-        {**used(1, 1), "episode": episode(fruitless=1)},
+        {**used(1, 1), "episode": episode(ineffective=1)},
         Reason.NO_EFFECT,
         "now cpu 1m of 1000m",
     ),

@@ -138,7 +138,7 @@ def test_an_event_decided_before_the_journal_broke_keeps_its_outcome(desk: Desk)
 
 def test_an_event_of_which_nobody_can_know_whether_it_was_decided_is_not_answered(desk: Desk) -> None:
     desk.outcome(recovered("e-1"))
-    desk.manager.state._journal.close()
+    desk.manager.state._journal.database.close()
     item = desk.arrived(recovered("e-1"))
     with pytest.raises(StorageError):
         desk.manager.handle(item, desk.instant)
@@ -246,7 +246,7 @@ def test_a_wild_fleet_does_not_fill_the_disk(tmp_path: Path) -> None:
     journal.write(Change(outcomes=tuple(outcomes)), Instant(0, 1000))
     journal.prune(0, keep=10)
     assert [n for n in range(100) if journal.event(f"e-{n}")] == list(range(90, 100))
-    journal.close()
+    journal.database.close()
 
 
 def test_what_an_earlier_version_remembered_of_a_workload_is_not_lost(tmp_path: Path) -> None:
@@ -263,7 +263,7 @@ def test_what_an_earlier_version_remembered_of_a_workload_is_not_lost(tmp_path: 
     connection.close()
     journal = Journal(path)
     found = journal.histories(Instant(50.0, 1_000_000))
-    journal.close()
+    journal.database.close()
     old = History(
         ended=Instant(40.0, 990_000),
         baseline=Limits(cpu_limit=500),
@@ -279,7 +279,7 @@ def test_workloads_that_are_gone_for_a_day_are_forgotten(desk: Desk) -> None:
     for number, workload in enumerate(("nav", "radio")):
         desk.hear(final(desk.action(degraded(f"e-{number}", workload=workload))))
     desk.hear(state(workload="radio"))
-    desk.manager.state.gone(("hpc-1", "nav"))
+    desk.manager.state.forget_workload(("hpc-1", "nav"))
     desk.wait(KEEP_S + PRUNE_S, step_s=PRUNE_S)
     assert set(desk.manager.state._journal.histories(desk.instant)) == {("hpc-1", "radio")}, (
         "its baseline is still known"

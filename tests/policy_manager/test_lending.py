@@ -13,7 +13,7 @@ from components.policy_manager.lending import Lender, lent, lowered
 from components.policy_manager.loans import AGAIN_S, ANSWER_S
 from schemas.codec import Cleared
 from schemas.enums import ActionOutcome, CauseType, EventOutcome, OnShortage, Reason
-from schemas.limits import Amount, Limits
+from schemas.limits import Amount, Limits, rooms
 from schemas.message import Message
 from schemas.node import ContainerReport, RuntimeStatus, StatusReply, StatusRequest
 from schemas.performance import PerfOutcome
@@ -270,6 +270,6 @@ def test_whoever_lends_keeps_what_it_needs(found: list[tuple[int, Amount, Amount
     assert all(one <= other for one, other in pairwise(priorities))
     for name, amount in given_.items():
         one = lenders[name]
-        left = one.limits.merged(lowered(one.limits, amount, least))
+        left = one.limits.merged(lowered(one.limits, rooms(amount), least))
         assert not amount.cpu or (left.cpu_limit or 0) >= max(one.peak.cpu * 1.25, 50)
         assert not amount.memory or (left.memory_limit or 0) >= max(one.peak.memory * 1.25 + 32, 16)

@@ -160,7 +160,7 @@ def test_a_pause_puts_the_return_off(desk: Desk) -> None:
 
 def test_without_a_known_state_the_return_waits(desk: Desk) -> None:
     desk.hear(recovered("e-2"))
-    desk.manager.state.gone(("hpc-1", "nav"))
+    desk.manager.state.forget_workload(("hpc-1", "nav"))
     assert restored(desk, 100) == []
     desk.hear(state(generation=8, actual=None, desired=None, sync_state=SyncState.UNKNOWN))
     assert restored(desk, 1) == []

@@ -83,7 +83,7 @@ class Episodes:
 
 def _vain(component: PolicyManager) -> dict[Any, tuple[str, int]]:
     episodes = ((key, history.episode) for key, history in component.state.histories.items())
-    return {key: (one.episode_id, len(one.fruitless)) for key, one in episodes if one and one.fruitless}
+    return {key: (one.episode_id, len(one.ineffective)) for key, one in episodes if one and one.ineffective}
 
 
 def _lasting(histories: dict[Any, History]) -> dict[Any, tuple[bool, Limits | None]]:

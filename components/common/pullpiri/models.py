@@ -58,7 +58,7 @@ class Place:
         return isinstance(self.node, yaml.ScalarNode) and (self.node.tag == _NULL or not self.node.value)
 
     def find(self, key: str) -> "Place | None":
-        """What a map has under a key; None: nothing. Raises ModelError when this is no map, or has it twice."""
+        """The value of a key; None: it is absent. Raises ModelError if this is not a map, or has the key twice."""
         if self.empty:
             return None
         if not isinstance(self.node, yaml.MappingNode):
@@ -70,7 +70,7 @@ class Place:
         return found[0] if found and not found[0].empty else None
 
     def need(self, key: str) -> "Place":
-        """What a map has under a key. Raises ModelError when there is nothing."""
+        """The value of a key. Raises ModelError if it is absent."""
         found = self.find(key)
         if found is None:
             raise self.wrong(f"{key} is missing")

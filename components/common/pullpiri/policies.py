@@ -11,7 +11,7 @@ _log = logging.getLogger(__name__)
 
 
 def with_models(settings: Settings) -> Settings:
-    """The settings with a policy for every container that the configured models describe, before all others.
+    """The settings with a policy for each container of the configured models. These policies come first.
 
     A workload's `[[policy]]` takes precedence; the model fills in the missing values, in each mode of the vehicle.
     Raises ModelError.

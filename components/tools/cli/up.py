@@ -191,10 +191,10 @@ class EventLog:
 
 def _statistics(settings: Settings) -> BrokerStatistics:
     """The broker's own statistics, read under MonitoringServer's identity."""
-    from components.monitoring_server.share import Share  # an agent alone does not load that component
+    from components.monitoring_server.partition import Partition  # an agent alone does not load that component
 
     identity = component_identity(Role.MONITORING_SERVER, settings.node_agent.node)
-    instance = f"statistics-{Share(*settings.monitoring.part).name}"  # each part listens beside the others
+    instance = f"statistics-{Partition(*settings.monitoring.part).name}"  # each part listens beside the others
     client_id = client_id_of(Role.MONITORING_SERVER, instance, settings.broker.topic_prefix)
     return BrokerStatistics(options_of(settings.broker, identity), client_id)
 

@@ -173,7 +173,7 @@ RULES: Final = (
         "patience-ends",
         "an episode is given more and more though it does not help",
         "components.policy_manager.decision:decide",
-        "len(fruitless) >= facts.policy.patience",
+        "len(ineffective) >= facts.policy.patience",
         "False",
     ),
     rule(

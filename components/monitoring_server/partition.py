@@ -11,7 +11,7 @@ NODES_REMEMBERED: Final = 65_536
 
 
 @dataclass(frozen=True)
-class Share:
+class Partition:
     """Part `number` of `parts`. Each node belongs to exactly one part, chosen by its name alone."""
 
     number: int

@@ -15,7 +15,7 @@ from schemas.node import NodeSnapshot
 _log = logging.getLogger(__name__)
 
 SENDERS_MAX: Final = 32
-"""Senders remembered; those beyond are counted."""
+"""The most senders remembered. Further ones are only counted."""
 SILENT_S: Final = 60.0
 """A sender that is silent for this long is forgotten."""
 LISTED_MAX: Final = 3
@@ -25,7 +25,7 @@ UNMATCHED_S: Final = 60.0
 """How long a setting may wait for its first container."""
 
 
-class Unread:
+class Unmatched:
     """Senders whose metrics match nothing known, and settings that match no container."""
 
     def __init__(self, settings: Settings) -> None:
@@ -33,17 +33,17 @@ class Unread:
         self.total = counter("piriscale_samples_unread", text)
         self._senders: dict[tuple[str, str], tuple[str, float]] = {}
         self._misnamed: dict[str, list[str]] = {}
-        self._unmatched = [("monitoring.thresholds", one.workload) for one in settings.monitoring.thresholds]
-        self._unmatched += [("policy", one.workload) for one in settings.policy]
-        self._unmatched_logged = False
+        self._unused = [("monitoring.thresholds", one.workload) for one in settings.monitoring.thresholds]
+        self._unused += [("policy", one.workload) for one in settings.policy]
+        self._unused_logged = False
 
-    def heard(self, message: AppMetrics, now: float, agents: Collection[str] | None = None) -> None:
+    def check(self, message: AppMetrics, now: float, agents: Collection[str] | None = None) -> None:
         """Check a message. `now` is in monotonic seconds. `agents` lists all nodes; None: not known yet."""
         key = (message.node, message.workload_id)
         if not message.measured:
             why = f"measures nothing: {_fields(message.unread)}"
         elif agents is not None and message.node not in agents:
-            why = f"is of a node that has no agent: {_near(message.node, agents)}"
+            why = f"names a node that has no agent: {_near(message.node, agents)}"
         else:
             self._senders.pop(key, None)
             return
@@ -57,13 +57,11 @@ class Unread:
     def compare(self, snapshot: NodeSnapshot, measured: Mapping[str, Workload]) -> None:
         """Compare the names of a node's containers, stopped ones too, with the names measured there."""
         containers = {container.workload_id for container in snapshot.containers}
-        self._unmatched = [
-            one for one in self._unmatched if not any(fnmatchcase(name, one[1]) for name in containers)
-        ]
+        self._unused = [one for one in self._unused if not any(fnmatchcase(name, one[1]) for name in containers)]
         unknown = [name for name, one in measured.items() if one.app and name not in containers]
         silent = [name for name in containers if name not in measured or not measured[name].app]
         texts = [
-            f"metrics/{snapshot.node}/app/{name} is of no container: is it {near[0]}?"
+            f"metrics/{snapshot.node}/app/{name} matches no container: is it {near[0]}?"
             for name in (unknown[:COMPARED_MAX] if not snapshot.truncated else [])
             if (near := get_close_matches(name, silent[:COMPARED_MAX], 1, 0.8))
         ]
@@ -72,18 +70,18 @@ class Unread:
         self._misnamed[snapshot.node] = texts
 
     def forget(self, node: str) -> None:
-        """A node went away."""
+        """Forget a node that went away."""
         self._misnamed.pop(node, None)
 
-    def words(self, now: float, watching_s: float = 0.0) -> str | None:
+    def describe(self, now: float, watching_s: float = 0.0) -> str | None:
         """Describe the current problems; None: there are none. `watching_s`: how long containers were known."""
         self._senders = {key: last for key, last in self._senders.items() if now - last[1] < SILENT_S}
         texts = [text for text, _ in self._senders.values()]
         texts += [text for of_node in self._misnamed.values() for text in of_node]
         if watching_s >= UNMATCHED_S and self._misnamed:
-            unmatched = [f"[[{part}]] workload = {name!r} matches no container" for part, name in self._unmatched]
-            if unmatched and not self._unmatched_logged:
-                self._unmatched_logged = True
+            unmatched = [f"[[{part}]] workload = {name!r} matches no container" for part, name in self._unused]
+            if unmatched and not self._unused_logged:
+                self._unused_logged = True
                 _log.warning("%s", "; ".join(unmatched))
             texts += unmatched
         more = [f"and {len(texts) - LISTED_MAX} more like these"] if len(texts) > LISTED_MAX else []
@@ -91,7 +89,7 @@ class Unread:
 
 
 def _near(node: str, agents: Collection[str]) -> str:
-    """The node that may be meant."""
+    """Suggest the node that the sender may mean."""
     near = get_close_matches(node, agents, 1, 0.5)
     return f"is it {near[0]}?" if near else f"there are {', '.join(sorted(agents)[:LISTED_MAX]) or 'none yet'}"
 

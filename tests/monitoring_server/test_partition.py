@@ -3,9 +3,9 @@
 import pytest
 
 from components.common.settings import Settings
-from components.monitoring_server.share import Share
+from components.monitoring_server.partition import Partition
 
-PARTS = [Share(number, 3) for number in (1, 2, 3)]
+PARTS = [Partition(number, 3) for number in (1, 2, 3)]
 
 
 @pytest.mark.parametrize(
@@ -38,8 +38,8 @@ def test_outcomes_are_heard_by_all() -> None:
 
 
 def test_a_lone_server_is_main_and_others_say_which_they_are() -> None:
-    assert Share(1, 1).name == "main"
-    assert Share(2, 3).name == "2-of-3"
+    assert Partition(1, 1).name == "main"
+    assert Partition(2, 3).name == "2-of-3"
 
 
 @pytest.mark.parametrize("partition", ["0/1", "3/2", "1", "1/0", "1/100", "a/b"])

@@ -8,7 +8,7 @@ import pytest
 from components.common.component import Instant
 from components.common.settings import Settings
 from components.monitoring_server.server import SETTLED_S, MonitoringServer
-from components.monitoring_server.unread import SENDERS_MAX, SILENT_S, UNMATCHED_S
+from components.monitoring_server.unmatched import SENDERS_MAX, SILENT_S, UNMATCHED_S
 from schemas.codec import decode, pack
 from schemas.enums import ConnectionState, SnapshotTrigger
 from schemas.message import Message, Wire
@@ -97,9 +97,9 @@ def test_a_node_that_nobody_knows_is_told_with_the_one_that_was_meant(server: Mo
     assert say(server, 2, node="hpc1", latency_ms=4) is None, "its agent may not have been heard of yet"
     assert say(server, SETTLED_S, latency_ms=4) is None
     told = say(server, SETTLED_S, node="hpc1", latency_ms=4)
-    assert told == "metrics/hpc1/app/nav is of a node that has no agent: is it hpc-1?"
+    assert told == "metrics/hpc1/app/nav names a node that has no agent: is it hpc-1?"
     told = say(server, SETTLED_S + SILENT_S, node="ecu-7", latency_ms=4)
-    assert told == "metrics/ecu-7/app/nav is of a node that has no agent: there are hpc-1"
+    assert told == "metrics/ecu-7/app/nav names a node that has no agent: there are hpc-1"
 
 
 def test_a_node_whose_agent_is_lost_is_known(server: MonitoringServer) -> None:
@@ -112,7 +112,7 @@ def test_a_node_whose_agent_is_lost_is_known(server: MonitoringServer) -> None:
 def test_an_application_that_is_no_container_is_told_with_the_one_that_was_meant(server: MonitoringServer) -> None:
     say(server, 1, "planer", latency_ms=4)
     say(server, 1, "radio-of-an-ecu", latency_ms=4)
-    told = "metrics/hpc-1/app/planer is of no container: is it planner?"
+    told = "metrics/hpc-1/app/planer matches no container: is it planner?"
     assert run(server, 2, "planner", "camera") == told
     assert run(server, 3, "camera", truncated=True) is None, "what a cut snapshot lacks may be there"
     assert run(server, 4, "planner", "camera") == told
