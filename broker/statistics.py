@@ -6,15 +6,14 @@ Other brokers do not publish these statistics, which is not an error.
 
 import contextlib
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Self
+from typing import Self
+
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from broker.access import BROKER_DROPPED, BROKER_FIGURES, BROKER_MEMORY, BROKER_STORED
 from broker.bus import BusEvent, Delivery, Disconnected, Identity, Subscription
 from broker.client import MqttBus
 from broker.options import BrokerOptions
-
-if TYPE_CHECKING:
-    from prometheus_client import Metric
 
 
 class BrokerStatistics:
@@ -35,10 +34,8 @@ class BrokerStatistics:
         """Disconnect."""
         self._bus.stop(drain_s=0)
 
-    def collect(self) -> "Iterator[Metric]":
+    def collect(self) -> Iterator[Metric]:
         """The metric families. A family has no sample if the broker does not publish its value."""
-        from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
-
         yield CounterMetricFamily(
             "piriscale_broker_dropped_messages",
             "Messages that the broker accepted and then dropped since its start; only Mosquitto reports this",

@@ -40,6 +40,12 @@ class Bench:
             retry_after_s=(0.0,) * len(RETRY_AFTER_S),
         )
 
+    def counted(self, name: str) -> dict[str, float]:
+        """The series of a counter that are above 0, by their last label."""
+        families = self.dispatcher.counters.collect(self.bus.counts, {})
+        samples = (one for family in families for one in family.samples if one.name == f"piriscale_{name}_total")
+        return {[*one.labels.values()][-1]: one.value for one in samples if one.value}
+
     def pass_time(self, seconds: float) -> None:
         self.time = Instant(self.time.monotonic + seconds, self.time.epoch_ms + int(seconds * 1000))
 

@@ -30,7 +30,7 @@ def test_what_nobody_can_use_becomes_a_dead_letter_counted_by_reason(
     assert isinstance(letter, DeadLetter)
     assert (letter.topic, letter.reason) == (topic, reason)
     assert bench.bus.frames[0].topic == "deadletter/resource_manager"
-    assert bench.dispatcher.counters.rejected == {reason: 1}
+    assert bench.counted("messages_rejected") == {reason: 1}
     assert len(bench.bus.acked) == 1
     assert bench.probe.handled == []
 
@@ -52,8 +52,8 @@ def test_who_deletes_a_retained_request_as_the_dead_letter_says_gets_no_other_le
     bench.dispatcher.delivered(delivery(address, b"", packet_id=2))
     assert bench.bus.said == [letter]
     assert bench.probe.handled == []
-    assert bench.dispatcher.counters.received == 2
-    assert bench.dispatcher.counters.rejected == {"invalid": 1}
+    assert bench.counted("messages")["in"] == 2
+    assert bench.counted("messages_rejected") == {"invalid": 1}
     assert len(bench.bus.acked) == 2
 
 
@@ -62,7 +62,7 @@ def test_nothing_on_a_topic_that_nobody_uses_is_still_told() -> None:
 
     bench.dispatcher.delivered(delivery("no/such/topic", b""))
 
-    assert bench.dispatcher.counters.rejected == {"unknown_topic": 1}
+    assert bench.counted("messages_rejected") == {"unknown_topic": 1}
 
 
 def test_a_flood_of_rubbish_does_not_become_a_flood_of_dead_letters() -> None:
@@ -73,8 +73,8 @@ def test_a_flood_of_rubbish_does_not_become_a_flood_of_dead_letters() -> None:
 
     assert len(bench.bus.frames) == BURST
     assert len(bench.bus.acked) == 1000
-    assert bench.dispatcher.counters.rejected == {"undecodable": 1000}
-    assert bench.dispatcher.counters.dead_letters_withheld == 1000 - BURST
+    assert bench.counted("messages_rejected") == {"undecodable": 1000}
+    assert bench.counted("messages_dropped")["out"] == 1000 - BURST
 
     bench.pass_time(1.0)
     bench.dispatcher.delivered(delivery("resources/validate", b"\xc1"))

@@ -114,7 +114,7 @@ def test_a_handler_that_fails_three_times_is_tried_again_and_answers() -> None:
 
     assert isinstance(bench.bus.said[0], ValidateReply)
     assert len(bench.probe.handled) == 4
-    assert bench.dispatcher.counters.rejected == {}
+    assert bench.counted("messages_rejected") == {}
 
 
 def test_a_handler_that_keeps_failing_lets_the_component_answer_and_the_message_is_acknowledged() -> None:
@@ -130,7 +130,7 @@ def test_a_handler_that_keeps_failing_lets_the_component_answer_and_the_message_
     assert isinstance(reply, ValidateReply)
     assert (reply.reason, reply.message) == (Reason.STORAGE_ERROR, "disk is full")
     assert len(bench.bus.acked) == 1
-    assert bench.dispatcher.counters.rejected == {"handler_failed": 1}
+    assert bench.counted("messages_rejected") == {"handler_failed": 1}
 
 
 @pytest.mark.parametrize("answer_fails", [False, True])
@@ -191,7 +191,7 @@ def test_a_message_too_large_to_send_is_counted_and_the_others_still_go_out() ->
     bench.dispatcher.delivered(delivery("resources/validate", VALIDATE))
 
     assert [type(said) for said in bench.bus.said] == [NodeCapacity]
-    assert bench.dispatcher.counters.rejected == {"unsendable": 2}
+    assert bench.counted("messages_rejected") == {"unsendable": 2}
     assert len(bench.bus.acked) == 1
 
 
@@ -201,8 +201,8 @@ def test_a_frame_above_the_brokers_limit_is_counted_and_not_fatal() -> None:
     bench.bus.packet_bytes_max = 10
     bench.dispatcher.delivered(delivery("resources/validate", VALIDATE))
 
-    assert bench.dispatcher.counters.rejected == {"unsendable": 1}
-    assert bench.dispatcher.counters.sent == 0
+    assert bench.counted("messages_rejected") == {"unsendable": 1}
+    assert bench.counted("messages").get("out", 0) == 0
 
 
 def test_what_is_no_message_at_all_is_counted_and_the_others_still_go_out() -> None:

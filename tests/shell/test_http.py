@@ -17,7 +17,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from broker.access import Principal
 from broker.certificates import BenchAuthority
-from components.common.shell.counters import CertificateCollector, new_registry
+from components.common.shell.exposition import CertificateCollector, new_registry
 from components.common.shell.http import CONNECTIONS_MAX, HealthServer, PortTakenError
 from components.common.shell.shell import Shell
 from schemas.topics import Role
@@ -34,9 +34,12 @@ class Numbers(Shell):
         super().__init__(lambda _post: Probe(Role(role)), RecordingBus)
         self.up, self.problem = up, problem
         own, bus = self.counters, self.bus.counts
-        own.received, own.sent, own.rejected["invalid"] = 3, 2, 1
-        own.posts_dropped, own.dead_letters_withheld, bus.dropped_out = 5, 2, 4
-        bus.connections, bus.negative_acks = 8, 8
+        own.received.inc(3)
+        own.sent.inc(2)
+        own.rejected["invalid"].inc()
+        own.posts_dropped.inc(5)
+        own.dead_letters_withheld.inc(2)
+        bus.dropped_out, bus.connections, bus.negative_acks = 4, 8, 8
         bus.thinned.note("metrics/n/app/x")
 
     def samples(self) -> list[Metric]:

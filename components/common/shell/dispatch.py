@@ -136,7 +136,7 @@ class Dispatcher:
 
         `came` is the arrival time to pass to the component; None: now.
         """
-        self.counters.received += 1
+        self.counters.received.inc()
         if self._status.held or delivery.topic == self._status.topic:
             self._came = came
             self._take(delivery)
@@ -209,11 +209,11 @@ class Dispatcher:
                 return
             item = delivery if self._component.raw else item
         if isinstance(item, Malformed):
-            self.counters.rejected[item.reason] += 1
+            self.counters.rejected[item.reason].inc()
             self._bury(item)
             return
         if isinstance(item, BadRequest):
-            self.counters.rejected["bad_request"] += 1
+            self.counters.rejected["bad_request"].inc()
         with about(action_id=_action_of(item)):
             _log.debug("received", extra={"topic": delivery.topic})
             self._handle(item, delivery)
@@ -236,7 +236,7 @@ class Dispatcher:
         return work()
 
     def _give_up(self, item: object, delivery: Delivery | None, error: Exception) -> list[Output]:
-        self.counters.rejected[RejectReason.HANDLER_FAILED] += 1
+        self.counters.rejected[RejectReason.HANDLER_FAILED].inc()
         text = f"{type(item).__name__} cannot be handled: {_words(error)}"
         _log.error("gave up: %s", text, exc_info=error)
         try:
@@ -257,7 +257,7 @@ class Dispatcher:
         self._letters_left = min(BURST, self._letters_left + max(0.0, now - self._letter_at) * LETTERS_PER_S)
         self._letter_at = now
         if self._letters_left < 1:
-            self.counters.dead_letters_withheld += 1
+            self.counters.dead_letters_withheld.inc()
             return
         self._letters_left -= 1
         topic, reason = malformed.topic, malformed.reason

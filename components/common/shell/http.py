@@ -9,10 +9,10 @@ from collections.abc import Callable
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-if TYPE_CHECKING:
-    from prometheus_client import CollectorRegistry
+from prometheus_client import CollectorRegistry
+from prometheus_client.exposition import choose_encoder
 
 _log = logging.getLogger(__name__)
 
@@ -41,7 +41,7 @@ class HealthServer(ThreadingTCPServer):
     request_queue_size = 4 * CONNECTIONS_MAX
 
     def __init__(
-        self, port: int, registry: "CollectorRegistry", problems: Callable[[], list[str]], *, host: str = LOOPBACK
+        self, port: int, registry: CollectorRegistry, problems: Callable[[], list[str]], *, host: str = LOOPBACK
     ) -> None:
         """Listen on `port` (0: a free one) of an IPv4 address. Raises PortTakenError."""
         try:
@@ -72,8 +72,6 @@ class HealthServer(ThreadingTCPServer):
 
     def answer(self, request: Any, path: str, accept: str) -> tuple[HTTPStatus, bytes, str]:
         """Status, body and content type for a complete request."""
-        from prometheus_client.exposition import choose_encoder
-
         with self._lock:
             if request in self._open:
                 self._open[request] = (True, self._open[request][1])

@@ -2,12 +2,11 @@
 
 import logging
 import os
-from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass, field
 
 from broker.bus import Bus, Delivery
 from components.common.component import Call, Clock, Component, Output
+from components.common.shell.counters import Counters
 from schemas.codec import Cleared, Frame, clear, encode
 from schemas.message import Message, Wire
 
@@ -15,19 +14,6 @@ _log = logging.getLogger(__name__)
 
 Log = Callable[[Message, str], None]
 """Logs a message that was sent, with its topic."""
-
-
-@dataclass
-class Counters:
-    """What a shell counts. Plain numbers, so that only a process that serves metrics loads prometheus_client."""
-
-    received: int = 0
-    sent: int = 0
-    rejected: Counter[str] = field(default_factory=Counter)
-    """By reason: those of dead letters, and `bad_request`, `unsendable`."""
-    dead_letters_withheld: int = 0
-    """Not published, because there were too many."""
-    posts_dropped: int = 0
 
 
 class Outbox:
@@ -42,7 +28,7 @@ class Outbox:
         now: Clock,
         log: Log | None,
     ) -> None:
-        self.counters = Counters()
+        self.counters = Counters(component.role)
         self.outputs: list[Output] = []
         self.handled: list[Delivery] = []
         self._component = component
@@ -77,9 +63,10 @@ class Outbox:
         """Returns the topic. What cannot be sent has none; it is logged and counted."""
         try:
             frame = self._frame_of(output)
-            self.counters.sent += self._bus.publish(frame)
+            if self._bus.publish(frame):
+                self.counters.sent.inc()
         except Exception as error:
-            self.counters.rejected["unsendable"] += 1
+            self.counters.rejected["unsendable"].inc()
             bug = not isinstance(error, ValueError)
             _log.error("cannot be sent: %s", error, exc_info=bug, extra={"type": type(output).__name__})
             return None

@@ -6,17 +6,16 @@ import queue
 import time
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from prometheus_client.registry import Collector
 
 from components.common.component import Component
-from components.common.shell.counters import new_registry
+from components.common.shell.exposition import new_registry
 from components.common.shell.http import LOOPBACK, HealthServer
 from components.common.shell.outbox import Log
 from components.common.shell.shell import Build, Connect, Shell
 from schemas.message import Wire
-
-if TYPE_CHECKING:
-    from prometheus_client.registry import Collector
 
 _log = logging.getLogger(__name__)
 
@@ -42,7 +41,7 @@ class Process:
         wire: Wire = Wire.MSGPACK,
         metrics_port: int | None = None,
         metrics_host: str = LOOPBACK,
-        collectors: Iterable["Collector"] = (),
+        collectors: Iterable[Collector] = (),
         configuration: str | None = None,
         new_log: Callable[[], Log | None] = lambda: None,
         also: Callable[[], str | None] = lambda: None,

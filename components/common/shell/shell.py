@@ -7,7 +7,9 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
+
+from prometheus_client import Metric
 
 from broker.bus import Bus, BusEvent, Connected, Delivery, Disconnected, Identity
 from broker.loop import apart, loop, on_loop, soon
@@ -21,9 +23,6 @@ from components.common.shell.status import OwnStatus, identity_of
 from schemas.enums import ConnectionState
 from schemas.message import Wire
 from schemas.topics import Role
-
-if TYPE_CHECKING:
-    from prometheus_client import Metric
 
 _log = logging.getLogger(__name__)
 
@@ -129,7 +128,7 @@ class Shell:
         wrong = self._disconnected or self._status.contest or self._dispatcher.problem or self._denial()
         return f"{self.name}: {wrong}" if wrong else None
 
-    def samples(self) -> "Iterable[Metric]":
+    def samples(self) -> Iterable[Metric]:
         """The component's own metric families; none while it is busy, or if they cannot be read."""
         if not self._started or self._stopping:
             return []
@@ -147,7 +146,7 @@ class Shell:
     def post(self, item: object) -> None:
         """Give the component an item, from any thread. It is dropped and counted when too many wait."""
         if self._posts >= POSTED_MAX:
-            self.counters.posts_dropped += 1
+            self.counters.posts_dropped.inc()
         else:
             self._posts += 1
             soon(self._turn, self._posted, item)

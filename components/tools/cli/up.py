@@ -18,7 +18,7 @@ from broker.configuration import MosquittoConfiguration
 from broker.options import BrokerOptions
 from broker.statistics import BrokerStatistics
 from components.common.settings import Settings, state_directory
-from components.common.shell.counters import CertificateCollector
+from components.common.shell.exposition import CertificateCollector
 from components.common.shell.http import PortTakenError
 from components.common.shell.logs import start_logging
 from components.common.shell.run import Process

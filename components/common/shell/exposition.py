@@ -1,0 +1,78 @@
+"""The metrics of all components of a process, for Prometheus."""
+
+import contextlib
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+
+from prometheus_client import CollectorRegistry, Metric, ProcessCollector
+from prometheus_client.registry import Collector
+
+from components.common.metrics import gauges
+from components.common.shell.shell import Shell
+
+
+class ShellCollector:
+    """A Prometheus collector over all components of this process."""
+
+    def __init__(self, shells: Iterable[Shell]) -> None:
+        self._shells = shells
+
+    def collect(self) -> Iterator[Metric]:
+        """All families, each name once. Components with the same role share their series."""
+        shells = tuple(self._shells)
+        counted = (family for one in shells for family in one.counters.collect(one.bus.counts, one.noise.named))
+        yield from map(_summed, _joined(counted))
+        roles = {(one.role,): [shell for shell in shells if shell.role == one.role] for one in shells}
+        up = ((role, all(shell.up for shell in members)) for role, members in roles.items())
+        yield gauges("piriscale_component_up", "1 while the component runs and is connected", ["component"], up)
+        healthy = ((role, all(shell.problem is None for shell in members)) for role, members in roles.items())
+        text = "1 while nothing is wrong; /healthz describes the problem"
+        yield gauges("piriscale_component_healthy", text, ["component"], healthy)
+        yield from _joined(family for shell in shells for family in shell.samples())
+
+
+def _joined(families: Iterable[Metric]) -> Iterable[Metric]:
+    """The first family of each name, with the samples of all."""
+    first: dict[str, Metric] = {}
+    for family in families:
+        if first.setdefault(family.name, family) is not family:
+            first[family.name].samples += family.samples
+    return first.values()
+
+
+def _summed(family: Metric) -> Metric:
+    """Add up a counter's samples that have the same labels."""
+    sums = Counter[tuple[tuple[str, str], ...]]()
+    for sample in family.samples:
+        sums[tuple(sample.labels.items())] += int(sample.value)
+    family.samples = [family.samples[0]._replace(labels=dict(key), value=total) for key, total in sums.items()]
+    return family
+
+
+class CertificateCollector:
+    """A Prometheus collector over the certificates with which the components of this process connect."""
+
+    def __init__(self, certificates: Mapping[str, Path]) -> None:
+        """`certificates` has the file of each component. The map and the files may change later."""
+        self._certificates = certificates
+
+    def collect(self) -> Iterator[Metric]:
+        """One family. A component whose certificate cannot be read has no sample."""
+        from broker.certificates import CertificateError, read_certificate  # noqa: PLC0415 - it takes megabytes
+
+        ends = []
+        for component, file in tuple(self._certificates.items()):
+            with contextlib.suppress(CertificateError):
+                ends.append(([component], read_certificate(file).until.timestamp()))
+        text = "When the certificate with which the component connects expires, in seconds of Unix time"
+        yield gauges("piriscale_certificate_expires_timestamp_seconds", text, ["component"], ends)
+
+
+def new_registry(shells: Iterable[Shell], *others: Collector) -> CollectorRegistry:
+    """A separate registry with the metrics of the components, the process, and the `others`."""
+    registry = CollectorRegistry(auto_describe=False)
+    for each in (ShellCollector(shells), *others):
+        registry.register(each)
+    ProcessCollector(registry=registry)
+    return registry
