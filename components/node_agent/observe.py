@@ -1,6 +1,7 @@
 """Observes containers: lists them, and reads each one from the kernel. All of it blocks."""
 
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from components.node_agent.runtime import (
@@ -63,12 +64,12 @@ class Observer:
             return self.some(self.runtime.containers(fresh=True)) if stale and not fresh else observation
         except ContainerRuntimeError as error:
             problem = f"cannot tell which containers there are: {error}"
-        try:
-            observation = self.some(self.runtime.containers(fresh=False))
-        except ContainerRuntimeError:
-            raise QueryFailedError(problem) from None
-        living = tuple(sample for sample in observation.samples if sample.reading is not None)
-        return replace(observation, samples=living, problem=problem, complete=False)
+        with suppress(ContainerRuntimeError):
+            if cached := self.runtime.cached():
+                observation = self.some(cached)
+                living = tuple(sample for sample in observation.samples if sample.reading is not None)
+                return replace(observation, samples=living, problem=problem, complete=False)
+        raise QueryFailedError(problem)
 
     def some(self, containers: Iterable[Container]) -> Observation:
         """These containers, as they were seen last. One that is gone has no reading."""

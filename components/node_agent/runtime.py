@@ -245,9 +245,12 @@ class ContainerRuntime(Protocol):
     def containers(self, *, fresh: bool) -> Sequence[Container]:
         """All containers, stopped ones too.
 
-        Unless `fresh`, the last seen list is returned if it is still valid, or if the runtime cannot be asked.
-        Raises ContainerRuntimeError.
+        Unless `fresh`, the last list is returned if it is still valid. Raises ContainerRuntimeError.
         """
+
+    def cached(self) -> Sequence[Container]:
+        """The containers that were seen last, for when the runtime does not answer. Some may be missing."""
+        return self.containers(fresh=False)
 
     def resolve(self, workload: str) -> Container:
         """The container with this exact name, else with this full id, as it is now.

@@ -203,6 +203,10 @@ class PodmanRuntime(ContainerRuntime):
         """All containers, stopped ones too."""
         return self._catalog.listed(fresh=fresh)
 
+    def cached(self) -> Sequence[Container]:
+        """The containers that were seen last."""
+        return self._catalog.all()
+
     def resolve(self, workload: str) -> Container:
         """The container with this exact name, else full id. Podman is not asked if it is known and runs."""
         known = self._catalog.find(workload)

@@ -17,6 +17,7 @@ from components.node_agent.runtime import (
     Container,
     ContainerRuntimeError,
     ContainerState,
+    RuntimeUnavailableError,
     UnknownContainerError,
     workload_name,
 )
@@ -26,8 +27,8 @@ _log = logging.getLogger(__name__)
 
 CLOSE_LOOKS_MAX: Final = 200
 """The most containers inspected for their exact start in one listing. Other starts are known to the second."""
-ASK_AGAIN_S: Final = 5.0
-"""After Podman failed to list its containers, the cached list is used for this long where possible."""
+RETRY_S: Final = 5.0
+"""After Podman failed to list its containers, only a fresh listing asks it again within this time."""
 
 _STATES: Final = {
     "running": ContainerState.RUNNING,
@@ -115,7 +116,7 @@ class Catalog:
 
     def __init__(self, rest: PodmanRest) -> None:
         self._rest = rest
-        self._ask_again_at = 0.0
+        self._failure, self._retry_at = "", 0.0
         self._changes = 0
         """Grows whenever something happened to a container."""
         self._containers: dict[str, Container] = {}
@@ -141,18 +142,18 @@ class Catalog:
         return next(named, self._containers.get(workload))
 
     def listed(self, *, fresh: bool) -> Sequence[Container]:
-        """All containers. Unless `fresh`, from the cache if no event reported a change or Podman is down."""
-        known = [] if fresh else self.all()
-        if not fresh and (self.complete or (known and time.monotonic() < self._ask_again_at)):
-            return known
+        """All containers. Unless `fresh`, from the cache if no event reported a change since the last listing."""
+        if not fresh and self.complete:
+            return self.all()
+        if not fresh and self._containers and time.monotonic() < self._retry_at:
+            raise RuntimeUnavailableError(self._failure)
         changes = self._changes
         try:
             rows = self._rest.get("/containers/json", all="true")
-        except ContainerRuntimeError:
-            self._ask_again_at = time.monotonic() + ASK_AGAIN_S
-            if known:
-                return known
+        except ContainerRuntimeError as error:
+            self._failure, self._retry_at = str(error), time.monotonic() + RETRY_S
             raise
+        self._retry_at = 0.0
         containers = self._with_exact_starts([container for container in map(from_list, rows) if container.name])
         with self._lock:
             self._containers = {container.id: container for container in containers}
