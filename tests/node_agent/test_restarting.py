@@ -250,7 +250,9 @@ OPTIONS = ("--restart", "always", "--memory-swap", "24m", "--shm-size", "200m")
 
 @pytest.fixture
 def loop(own_podman: FaultyPodman) -> Box:
-    script = "dd if=/dev/zero of=/dev/shm/x bs=60M count=2 && sleep 1000000"
+    """Each run lasts 20 ms longer than the last: on a busy machine, Podman's update outlasts the first runs."""
+    script = "echo >> /runs; usleep $((20000 * ($(wc -l < /runs) - 1))); "
+    script += "dd if=/dev/zero of=/dev/shm/x bs=60M count=2 && sleep 1000000"
     box = Box(own_podman, "loop", own_podman.run("loop", "sh", "-c", script, memory_mib=24, options=OPTIONS))
     wait_for(lambda: int(str(own_podman.inspect("loop")["RestartCount"])) > 1, "it was started again", 30.0)
     return box
