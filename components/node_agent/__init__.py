@@ -36,7 +36,7 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
         clock=time.monotonic,
         watch=partial(runtime.watch, post),
         release=release,
-        outlive=store.outlive,
+        store_boot=store.store_boot,
         machine=machine_id(),
     )
 

@@ -14,7 +14,7 @@ from components.node_agent.observe import Observation, Observer
 from components.node_agent.reporter import Reporter
 from components.node_agent.runtime import ContainerRuntime, ContainersChanged, RuntimeFound, RuntimeLost
 from components.node_agent.sampling import Bursts, Sampler
-from components.node_agent.snapshots import DEBOUNCE_S, Questions, Snapshots
+from components.node_agent.snapshots import DEBOUNCE_S, Snapshots, StatusRequests
 from components.node_agent.store import IntentStore
 from components.node_agent.telemetry import Info
 from components.node_agent.turns import ACTIVE_MAX, Settling
@@ -27,7 +27,7 @@ from schemas.node import StatusRequest, UpdateRequest
 from schemas.resources import credible
 from schemas.topics import Role
 
-HEEDS_AFTER_S: Final = 10.0
+RESTART_AFTER_S: Final = 10.0
 """The agent runs this long before a later boot id can restart it, so that repeated claims cannot block it."""
 OTHER_CALLS: Final = 7
 """Concurrent calls besides writes: snapshot, metrics, fast sampling, bursts, info, orphans, one status or more."""
@@ -52,13 +52,13 @@ class NodeAgent(Component):
         clock: Callable[[], float],
         watch: Callable[[], None] = lambda: None,
         release: Callable[[], None] = lambda: None,
-        outlive: Callable[[int], bool] = lambda _boot_id: False,
+        store_boot: Callable[[int], bool] = lambda _boot_id: False,
         machine: str | None = None,
     ) -> None:
         """`node_use` measures the node's usage. `clock` gives calls the seconds of `Instant.monotonic`.
 
         `watch` subscribes to changes in the runtime. `release` closes what the agent uses.
-        `outlive` makes the next boot_id larger than the given one, and returns whether that was stored.
+        `store_boot` makes the next boot_id larger than the given one, and returns whether that was stored.
         """
         mine = settings.node_agent
         self.instance = mine.node
@@ -67,9 +67,9 @@ class NodeAgent(Component):
         self.machine = machine
         self._watch = watch
         self._release = release
-        self._outlive = outlive
+        self._store_boot = store_boot
         self.renewal: str | None = None
-        self._heeds_from = math.inf
+        self._may_restart_at = math.inf
         self._lost: str | None = None
 
         stamp = itertools.count(1).__next__
@@ -87,12 +87,12 @@ class NodeAgent(Component):
         self._snapshots = Snapshots(
             here, observer, self._reporter, mine.sync_interval_s, self._seen_all, self._commands.unseen
         )
-        self._questions = Questions(here, observer, self._reporter)
+        self._status_requests = StatusRequests(here, observer, self._reporter)
         self._sampler = Sampler(mine, observer, self._reporter, node_use, self._seen)
         self._info = Info(here, runtime, mine.sync_interval_s, self._snapshots.start)
         self.handlers = {
             UpdateRequest: self._commands.request,
-            StatusRequest: self._questions.request,
+            StatusRequest: self._status_requests.request,
             BadRequest: self._answer_bad,
             Done: lambda done, now: done.then(now),
             CallFailed: lambda failed, now: failed.call.run.failed(failed.error, now),
@@ -103,24 +103,24 @@ class NodeAgent(Component):
 
     @property
     def problem(self) -> str | None:
-        """What keeps the agent from knowing or changing what runs."""
+        """Why the agent cannot observe or change containers; None: it can."""
         return self._lost or self._snapshots.problem or self._info.problem
 
     def start(self, now: Instant) -> list[Output]:
         """Start watching. Ask for the node's size first, then its containers: room is judged by the size."""
-        self._heeds_from = now.monotonic + HEEDS_AFTER_S
+        self._may_restart_at = now.monotonic + RESTART_AFTER_S
         self._commands.start(now)
         self._watch()
         return [*self._info.tick(now), *self._sampler.tick(now)]
 
     def connected(self, now: Instant) -> list[Output]:
         """Publish the retained messages again."""
-        return [said for said in (self._info.last, self._snapshots.last) if said is not None]
+        return [message for message in (self._info.last, self._snapshots.last) if message is not None]
 
     def handle(self, item: Any, now: Instant) -> list[Output]:
         """React to a request, to the result of a call, or to news from the runtime."""
         if isinstance(item, UpdateRequest | StatusRequest):
-            self._heed(item.boot_id, now)
+            self._restart_if_behind(item.boot_id, now)
         return super().handle(item, now)
 
     def tick(self, now: Instant) -> list[Output]:
@@ -134,22 +134,22 @@ class NodeAgent(Component):
             case UpdateRequest():
                 return [self._commands.failed(item, error)]
             case StatusRequest():
-                return [self._questions.failed(item, error)]
+                return [self._status_requests.failed(item, error)]
         return None
 
     def close(self) -> None:
         """Close connections and files."""
         self._release()
 
-    def _heed(self, known: int | None, now: Instant) -> None:
-        """Restart with a higher boot id if others know a later one: our state was lost, and the clock fell."""
+    def _restart_if_behind(self, known: int | None, now: Instant) -> None:
+        """Restart with a higher boot id if others know a later one: our state was lost and the clock went back."""
         if known is None or known <= self.boot_id or not credible(known, now.epoch_ms):
             return
-        if now.monotonic >= self._heeds_from and self.renewal is None and self._outlive(known):
-            self.renewal = f"boot {known} of this agent is known, this one is only {self.boot_id}"
+        if now.monotonic >= self._may_restart_at and self.renewal is None and self._store_boot(known):
+            self.renewal = f"others know boot {known} of this agent, but this is only boot {self.boot_id}"
 
     def _answer_bad(self, bad: BadRequest, _now: Instant) -> list[Output]:
-        return [self._commands.bad(bad) if bad.request is UpdateRequest else self._questions.bad(bad)]
+        return [self._commands.bad(bad) if bad.request is UpdateRequest else self._status_requests.bad(bad)]
 
     # News from the runtime.
 
@@ -165,14 +165,14 @@ class NodeAgent(Component):
         self._lost = notice.text
         return []
 
-    # What follows from an observation, or requires one.
+    # Callbacks of the parts: they request an observation, or pass one on.
 
     def _changed(self, now: Instant) -> list[Output]:
         """An update has written."""
         return self._snapshots.want(SnapshotTrigger.UPDATE, now, fresh=False)
 
     def _settled(self, now: Instant) -> list[Output]:
-        """A call that lost its caller is over. Whether the runtime answers again is worth knowing, too."""
+        """A call that lost its caller has ended. A fresh snapshot also shows whether the runtime answers."""
         return self._snapshots.want(SnapshotTrigger.UPDATE, now)
 
     def _seen_all(self, seen: Observation, now: Instant) -> list[Output]:

@@ -23,7 +23,7 @@ OBSERVATION_S: Final = 120.0
 ANSWERS_KEPT: Final = 512
 """How many answers to manual changes are kept for repeats. Answers to commands are kept with their fence."""
 NAMES_MAX: Final = 65_536
-"""Fences are never forgotten, so strangers that invent names must not fill the memory."""
+"""Fences are never forgotten, so their number is bounded: a sender may invent names."""
 
 _HandKey = tuple[str, str, str]
 
@@ -100,16 +100,16 @@ class Commands:
         if request.limits.empty:
             text = f"no limit is named; give one of {', '.join(KINDS)}"
             return [self._answer(write, _refused(Reason.INVALID_TARGET, text))]
-        gives_way = self.turns.queue(write)
-        if gives_way is write:
-            text = "too many updates are waiting, or a command for this container is; send a new request later"
+        displaced = self.turns.queue(write)
+        if displaced is write:
+            text = "too many updates wait, or a command for this container waits; send a new request later"
             return [self._answer(write, _refused(Reason.OVERLOADED, text))]
         text = "a newer request for this container came before this one had its turn"
-        superseded = [self._answer(gives_way, _refused(Reason.SUPERSEDED, text))] if gives_way else []
+        superseded = [self._answer(displaced, _refused(Reason.SUPERSEDED, text))] if displaced else []
         return [*superseded, *self._begin()]
 
     def _name_of(self, workload: str) -> str:
-        """Resolve a name or full id to the container's name. An unknown value is returned as it is."""
+        """The name under which a container is fenced and queued. An unknown name or id is returned as it is."""
         if workload in self._ids:
             return workload
         return next((name for name, full_id in self._ids.items() if full_id == workload), workload)
@@ -171,7 +171,7 @@ class Commands:
             self._ids[result.container.name] = result.container.id
             if result.broken:
                 self._settling.begin(result.container.id, now.monotonic)
-        outputs = [self._answer(write, result), *self._begin(), *self._settling.ask(now, self.tick)]
+        outputs = [self._answer(write, result), *self._begin(), *self._settling.poll(now, self.tick)]
         return [*outputs, *self._changed(now)] if result.wrote else outputs
 
     def _crashed(self, write: Write, error: Exception, now: Instant) -> list[Output]:
@@ -196,7 +196,7 @@ class Commands:
         for write in self.turns.expired(now.monotonic):
             text = f"{write.name} was busy until the deadline; nothing was begun"
             outputs.append(self._answer(write, _refused(Reason.RUNTIME_TIMEOUT, text)))
-        outputs += [*self._begin(), *self._settling.ask(now, self.tick)]
+        outputs += [*self._begin(), *self._settling.poll(now, self.tick)]
         return [*outputs, *self._settled(now)] if settled else outputs
 
     def seen(self, containers: Sequence[Container]) -> None:
@@ -214,8 +214,8 @@ class Commands:
 
     def bad(self, bad: BadRequest) -> UpdateReply:
         """The answer to an invalid request."""
-        asked: dict[str, Any] = {**bad.identity, "attempt": 0, "wire": bad.wire}
-        request = UpdateRequest.model_construct(**asked)
+        fields: dict[str, Any] = {**bad.identity, "attempt": 0, "wire": bad.wire}
+        request = UpdateRequest.model_construct(**fields)
         return self._reply(request, _refused(bad.reason, bad.text), self._name_of(request.workload_id))
 
     def failed(self, request: UpdateRequest, error: Exception) -> UpdateReply:

@@ -6,13 +6,16 @@ from functools import partial
 from typing import Final
 
 from schemas.labels import OwnPolicy
-from schemas.units import read_cpu, read_memory
+from schemas.limits import SETTINGS
+from schemas.units import read_cpu
 
 PULLPIRI: Final = "io.pullpiri."
 OURS: Final = "piriscale."
 LABELS_MAX: Final = 16
 LENGTH_MAX: Final = 256
 WHY_MAX: Final = 200
+_BOUNDED: Final = {key: read for key, read in SETTINGS.values() if f"{key}_max" in OwnPolicy.model_fields}
+"""The limits that labels can bound, each with the function that reads its value."""
 
 
 def pullpiris(labels: Mapping[str, str]) -> dict[str, str] | None:
@@ -24,20 +27,20 @@ def pullpiris(labels: Mapping[str, str]) -> dict[str, str] | None:
 def own_policy(labels: Mapping[str, str]) -> OwnPolicy | None:
     """The policy in our labels; None: there are none. An unreadable label is ignored, and listed with a reason."""
     ours = sorted(key for key in labels if key.startswith(OURS) and len(key) <= LENGTH_MAX)
-    said: dict[str, object] = {}
+    values: dict[str, object] = {}
     unreadable: dict[str, str] = {}
     for key in ours[:LABELS_MAX]:
         name = key.removeprefix(OURS).replace("-", "_")
         try:
-            said[name] = _READ.get(key, _unknown)(str(labels[key])[:LENGTH_MAX].strip())
+            values[name] = _READ.get(key, _unknown)(str(labels[key])[:LENGTH_MAX].strip())
         except ValueError as error:
             unreadable[repr(key)[1:-1]] = str(error)[:WHY_MAX]  # people read it on terminals
-    for kind in ("cpu", "memory"):
-        least, most = said.get(f"{kind}_min"), said.get(f"{kind}_max")
+    for kind in _BOUNDED:
+        least, most = values.get(f"{kind}_min"), values.get(f"{kind}_max")
         if isinstance(least, int) and isinstance(most, int) and least > most:
-            del said[f"{kind}_min"]
+            del values[f"{kind}_min"]
             unreadable[f"{OURS}{kind}-min"] = f"above {OURS}{kind}-max"
-    return OwnPolicy.model_validate(said | {"unreadable": unreadable or None}) if ours else None
+    return OwnPolicy.model_validate(values | {"unreadable": unreadable or None}) if ours else None
 
 
 def _unknown(_text: str) -> object:
@@ -69,10 +72,7 @@ def _number(text: str, above: float, most: float) -> float:
 _READ: Final[Mapping[str, Callable[[str], object]]] = {
     "piriscale.enabled": _switch,
     "piriscale.latency-ms": partial(_number, above=0, most=86_400_000),
-    "piriscale.cpu-min": read_cpu,
-    "piriscale.cpu-max": read_cpu,
-    "piriscale.memory-min": read_memory,
-    "piriscale.memory-max": read_memory,
+    **{f"{OURS}{key}-{end}": read for key, read in _BOUNDED.items() for end in ("min", "max")},
     "piriscale.factor": partial(_number, above=1, most=100),
     "piriscale.priority": _priority,
     "piriscale.lend": _switch,

@@ -11,7 +11,7 @@ from schemas.metrics import Strain
 from schemas.units import BYTES_PER_MIB
 
 SHORTEST_SPAN_S: Final = 0.08
-"""Readings closer together are useless: the kernel counts CPU time in steps of some milliseconds."""
+"""Readings closer together are useless: the kernel counts CPU time in steps of a few milliseconds."""
 PERIOD_S: Final = 0.2
 """A busy container completes a CPU period (usually 0.1 s) within this time. Periods are counted at their end."""
 YOUNGEST_AGE_MS: Final = 2000
@@ -154,16 +154,16 @@ class StrainMeter:
             span_s, counts = at - last.at, counters.cpu_periods != last.counters.cpu_periods
             if not deaths and (span_s < SHORTEST_SPAN_S or (span_s < PERIOD_S and not counts)):
                 return last.rates
-            told = _since(counters, last.counters, span_s * 1_000_000)
+            strain = _since(counters, last.counters, span_s * 1_000_000)
         elif last is not None or (container.started_at and epoch_ms - container.started_at <= YOUNG_MS):
-            told = Strain(memory_limit_hits=_hits(counters, NOT_COUNTED), oom_kills=counters.oom_kills)
+            strain = Strain(memory_limit_hits=_hits(counters, NOT_COUNTED), oom_kills=counters.oom_kills)
         else:
-            told = Strain()
+            strain = Strain()
         if deaths:
-            told = told.model_copy(update={"oom_kills": deaths + (told.oom_kills or 0)})
-        rates = told.model_copy(update=dict.fromkeys(("cpu_throttled_ms", "memory_limit_hits", "oom_kills")))
+            strain = strain.model_copy(update={"oom_kills": deaths + (strain.oom_kills or 0)})
+        rates = strain.model_copy(update=dict.fromkeys(("cpu_throttled_ms", "memory_limit_hits", "oom_kills")))
         self._last[container.id] = _Last(container.pid, at, counters, rates)
-        return told
+        return strain
 
     def keep_only(self, container_ids: set[str]) -> None:
         """Forget containers that are gone."""

@@ -60,7 +60,7 @@ class Observer:
         If the runtime cannot be asked, the containers that were seen last are still read from the kernel.
         """
         try:
-            observation, stale = self._look(self.runtime.containers(fresh=fresh))
+            observation, stale = self._read(self.runtime.containers(fresh=fresh))
             return self.some(self.runtime.containers(fresh=True)) if stale and not fresh else observation
         except ContainerRuntimeError as error:
             problem = f"cannot tell which containers there are: {error}"
@@ -73,7 +73,7 @@ class Observer:
 
     def some(self, containers: Iterable[Container]) -> Observation:
         """These containers, as they were seen last. One that is gone has no reading."""
-        return self._look(containers)[0]
+        return self._read(containers)[0]
 
     def one(self, workload: str) -> Observation:
         """One container, by exact name or full id."""
@@ -82,7 +82,7 @@ class Observer:
             raise QueryFailedError(observation.problem)
         return observation
 
-    def _look(self, containers: Iterable[Container]) -> tuple[Observation, bool]:
+    def _read(self, containers: Iterable[Container]) -> tuple[Observation, bool]:
         """Read each live container. Also returns whether any was dead although the runtime listed it as alive."""
         seq, at = self.stamp(), self.clock()
         samples, stale, problem = [], False, None

@@ -64,15 +64,15 @@ class Reporter:
         return replace(seen, samples=tuple(sample for sample in seen.samples if sample.container.id in running))
 
     def reports(
-        self, seen: Observation, asked_at: float, epoch_ms: int, wire: Wire | None = None
+        self, seen: Observation, began_at: float, epoch_ms: int, wire: Wire | None = None
     ) -> tuple[tuple[ContainerReport, ...], bool]:
         """A report for each container, living ones first, then by name. Also returns whether all fit."""
         samples = sorted(seen.samples, key=lambda sample: (not sample.container.alive, sample.container.name))
-        reports = [self._report(sample, seen.at, asked_at, epoch_ms) for sample in samples]
+        reports = [self._report(sample, seen.at, began_at, epoch_ms) for sample in samples]
         fitting = self._fitting(reports, wire)
         return tuple(fitting), len(fitting) == len(reports)
 
-    def _report(self, sample: ContainerSample, at: float, asked_at: float, epoch_ms: int) -> ContainerReport:
+    def _report(self, sample: ContainerSample, at: float, began_at: float, epoch_ms: int) -> ContainerReport:
         container, reading = sample.container, sample.reading
         report = ContainerReport(
             workload_id=container.name,
@@ -82,7 +82,7 @@ class Reporter:
             running=container.alive or container.restarting,
             restarting=container.restarting or None,
             fence=self._fence_of(container.name),
-            busy=self._was_busy(container.name, container.id, asked_at),
+            busy=self._was_busy(container.name, container.id, began_at),
             created_with=container.created_with,
             labels=pullpiris(container.labels),
             policy=own_policy(container.labels),

@@ -9,6 +9,7 @@ from enum import StrEnum
 from types import MappingProxyType
 from typing import ClassVar, Final, NamedTuple, Protocol
 
+from components.common.component import Refusal
 from schemas.enums import Reason
 from schemas.limits import Amount, Limits, ranges, rooms
 from schemas.message import is_name
@@ -94,7 +95,7 @@ class Counters:
 NOT_COUNTED: Final = Counters()
 
 
-class Glance(NamedTuple):
+class QuickReading(NamedTuple):
     """The earliest signs that a container is short of CPU or memory; 0: not known."""
 
     throttled: int = 0
@@ -184,9 +185,14 @@ Notice = ContainersChanged | RuntimeFound | RuntimeLost
 
 
 class ContainerRuntimeError(Exception):
-    """The runtime could not do what it was asked. The text says what to do."""
+    """A call to the runtime failed. The text says what to do."""
 
     reason: ClassVar[Reason] = Reason.RUNTIME_ERROR
+
+    @property
+    def refusal(self) -> Refusal:
+        """The error as data."""
+        return Refusal(self.reason, str(self))
 
 
 class UnknownContainerError(ContainerRuntimeError):
@@ -239,8 +245,8 @@ class ContainerRuntime(Protocol):
     def host(self) -> Host:
         """The machine as the kernel shows it. Cheap. Raises QueryFailedError."""
 
-    def watch(self, tell: Callable[[Notice], None]) -> None:
-        """Report changes to `tell`, from a separate thread, until the runtime is closed."""
+    def watch(self, notify: Callable[[Notice], None]) -> None:
+        """Report changes to `notify`, from a separate thread, until the runtime is closed."""
 
     def containers(self, *, fresh: bool) -> Sequence[Container]:
         """All containers, stopped ones too.
@@ -261,9 +267,9 @@ class ContainerRuntime(Protocol):
     def read(self, container: Container) -> Enforced:
         """What the kernel enforces now. Raises NotRunningError, or QueryFailedError."""
 
-    def glance(self, container: Container, *, memory: bool = False) -> Glance:
+    def read_quickly(self, container: Container, *, memory: bool = False) -> QuickReading:
         """The earliest signs that a limit is too low. Much cheaper than `read`. `memory`: read memory too."""
-        return Glance()
+        return QuickReading()
 
     def oom_deaths(self) -> Mapping[str, int]:
         """How often an OOM kill ended each container since the last call, by full id.
@@ -272,8 +278,8 @@ class ContainerRuntime(Protocol):
         """
         return {}
 
-    def hindrance(self, container: Container, changes: Limits) -> str | None:
-        """Describes what inside the container forbids these limits, and the remedy; None: nothing known."""
+    def refuse_changes(self, container: Container, changes: Limits) -> Refusal | None:
+        """Refuse limits that something inside the container forbids."""
         return None
 
     def update(self, container: Container, changes: Limits) -> None:
@@ -294,7 +300,7 @@ class ContainerRuntime(Protocol):
         """
         raise NotRunningError(f"{container.name} does not run; start it first")
 
-    def lives_on(self, container: Container) -> bool:
+    def keeps_running(self, container: Container) -> bool:
         """Whether a container keeps running after it was given limits. The check takes a moment."""
         return True
 
@@ -302,7 +308,7 @@ class ContainerRuntime(Protocol):
         """Whether all updates of this origin that have lost their caller have ended for this container.
 
         False: one may still take effect, or that is unknown.
-        Takes some milliseconds. Never raises ContainerRuntimeError.
+        Takes a few milliseconds. Never raises ContainerRuntimeError.
         """
         return False
 

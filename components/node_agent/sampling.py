@@ -1,8 +1,8 @@
 """The periodic metrics: a regular sample of all containers each second, and fast samples of some in between.
 
-A container at its limit is sampled ten times a second for a while. A glance finds such containers: it reads how
-often the kernel throttled each one, and how quickly its memory fills. For containers that may lend room, the peak
-CPU usage is measured too.
+A container at its limit is sampled ten times a second for a while. A quick check finds such containers.
+It reads how often the kernel throttled each one, and how quickly its memory fills. For containers that may lend
+room, the peak CPU usage is measured too.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -16,14 +16,14 @@ from components.common.settings import NodeAgentSettings
 from components.node_agent.meters import REMEMBERED_S, Highest
 from components.node_agent.observe import Observation, Observer
 from components.node_agent.reporter import Reporter
-from components.node_agent.runtime import Container, ContainerRuntimeError, Glance
+from components.node_agent.runtime import Container, ContainerRuntimeError, QuickReading
 from components.node_agent.work import Poller, Take, next_period
 from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.units import BYTES_PER_MIB
 
-GLANCE_S: Final = 0.2
-LOOK_S: Final = 0.1
+CHECK_S: Final = 0.2
+FAST_S: Final = 0.1
 CALM_S: Final = 1.0
 """Fast sampling of a container ends after this long without a sign of shortage."""
 LONGEST_S: Final = 10.0
@@ -41,6 +41,8 @@ HALF: Final = 0.5
 SIGN_PERCENT: Final = 1.0
 """This much throttling or memory pressure is a sign of shortage. CPU pressure needs ten times as much."""
 
+_Readings = Mapping[str, QuickReading]
+
 
 @dataclass(slots=True)
 class _Memory:
@@ -50,12 +52,12 @@ class _Memory:
     """The memory that the kernel could not reclaim, at that observation."""
     limit: int
     in_use: int = 0
-    """All memory in use, at the first glance after that observation."""
+    """All memory in use, at the first check after that observation."""
 
     def fills(self, before: int, now: int) -> bool:
-        """Whether memory will reach the limit within a second, at the rate between the last two glances."""
+        """Whether memory will reach the limit within a second, at the rate between the last two checks."""
         self.in_use = self.in_use or now
-        return 0 < before < now and self.used + now - self.in_use + (now - before) / GLANCE_S >= self.limit
+        return 0 < before < now and self.used + now - self.in_use + (now - before) / CHECK_S >= self.limit
 
 
 @dataclass(slots=True)
@@ -63,7 +65,7 @@ class _Sampled:
     container: Container
     limits: Limits
     until: float
-    hurt_at: float
+    short_at: float
 
 
 class Sampler:
@@ -83,16 +85,16 @@ class Sampler:
         self._reporter = reporter
         self._node_use = node_use
         self._seen = seen
-        self._there: dict[str, Container] = {}
+        self._running: dict[str, Container] = {}
         self._limited: tuple[Container, ...] = ()
         """The containers that may reach a limit before the next regular observation."""
-        self._glances: Mapping[str, Glance] = {}
+        self._readings: _Readings = {}
         self._memory: dict[str, _Memory] = {}
         self._fast: dict[str, _Sampled] = {}
         self._rests: dict[str, float] = {}
         """When fast sampling may resume for containers that had it for LONGEST_S, by id."""
-        self._glance_at = self._look_at = 0.0
-        self._regular, self._between = Poller("metrics"), Poller("closer look")
+        self._check_at = self._sample_at = 0.0
+        self._regular, self._between = Poller("metrics"), Poller("fast sample")
 
     def tick(self, now: Instant) -> list[Output]:
         """Begin what is due."""
@@ -128,74 +130,76 @@ class Sampler:
             if 0 < (limit := (kernel.limits.memory_limit or 0) * BYTES_PER_MIB) <= kernel.memory_bytes / HALF
         }
         self._limited = tuple(one for one, kernel in read if kernel.limits.cpu_limit or one.id in self._memory)
-        self._there = {container.id: container for container, _ in read}
+        self._running = {container.id: container for container, _ in read}
         self._rests = {key: until for key, until in self._rests.items() if until > now.monotonic}
-        self._heed(chain.from_iterable(batches), now.monotonic)
+        self._track(chain.from_iterable(batches), now.monotonic)
         metrics = [ContainerMetrics(node=self._node, containers=batch) for batch in batches]
         return [node, *metrics, *self._seen(seen, now)]
 
     # Between two regular samples.
 
     def _begin_between(self, now: Instant) -> list[Output]:
-        """Begin a sample of the containers near a limit, or a glance at all that may get there, or both."""
-        if not (LOOK_S < self._interval_s <= USUAL_MAX_S and (self._fast or self._limited)):
+        """Begin a sample of the containers near a limit, or a quick check of all that may get there, or both."""
+        if not (FAST_S < self._interval_s <= USUAL_MAX_S and (self._fast or self._limited)):
             return []
-        look, glance = bool(self._fast) and now.monotonic >= self._look_at, now.monotonic >= self._glance_at
-        if not self._between.due(now) or not (look or glance):
+        sample, check = bool(self._fast) and now.monotonic >= self._sample_at, now.monotonic >= self._check_at
+        if not self._between.due(now) or not (sample or check):
             return []
-        self._look_at = next_period(self._look_at, now, LOOK_S) if look else self._look_at
-        self._glance_at = now.monotonic + GLANCE_S if glance else self._glance_at
-        fast = tuple(one.container for one in self._fast.values()) if look else ()
-        glanced, fills = self._limited if glance else (), self._memory.keys()
+        self._sample_at = next_period(self._sample_at, now, FAST_S) if sample else self._sample_at
+        self._check_at = now.monotonic + CHECK_S if check else self._check_at
+        fast = tuple(one.container for one in self._fast.values()) if sample else ()
+        checked, fills = self._limited if check else (), self._memory.keys()
 
-        def read() -> tuple[Observation | None, Mapping[str, Glance]]:
-            glances = {one.id: self._observer.runtime.glance(one, memory=one.id in fills) for one in glanced}
-            return self._observer.some(fast) if fast else None, glances
+        def read() -> tuple[Observation | None, _Readings]:
+            runtime = self._observer.runtime
+            readings = {one.id: runtime.read_quickly(one, memory=one.id in fills) for one in checked}
+            return self._observer.some(fast) if fast else None, readings
 
         return self._between.poll(read, lambda found, now: self._publish_some(*found, now))
 
-    def _publish_some(self, seen: Observation | None, glances: Mapping[str, Glance], now: Instant) -> list[Output]:
+    def _publish_some(self, seen: Observation | None, readings: _Readings, now: Instant) -> list[Output]:
         """Publish the fast samples, and decide which containers are sampled fast from now on."""
-        at, said = now.monotonic, list[Output]()
+        at, metrics = now.monotonic, list[Output]()
         if seen is not None:
             for batch in self._reporter.uses(self._reporter.still_running(seen), now.epoch_ms, {}):
-                self._heed(batch, at)
-                said += [ContainerMetrics(node=self._node, containers=batch)] if batch else []
-        for key, glance in glances.items():
-            before, memory = self._glances.get(key, glance), self._memory.get(key)
-            fills = memory is not None and memory.fills(before.memory_bytes, glance.memory_bytes)
-            if (glance.throttled > before.throttled or fills) and key in self._there:
-                self._enter(self._there[key], Limits(), at)
-        self._glances = glances or self._glances
+                self._track(batch, at)
+                metrics += [ContainerMetrics(node=self._node, containers=batch)] if batch else []
+        for key, reading in readings.items():
+            before, memory = self._readings.get(key, reading), self._memory.get(key)
+            fills = memory is not None and memory.fills(before.memory_bytes, reading.memory_bytes)
+            if (reading.throttled > before.throttled or fills) and key in self._running:
+                self._enter(self._running[key], Limits(), at)
+        self._readings = readings or self._readings
         self._leave(at)
-        return said
+        return metrics
 
-    def _heed(self, uses: Iterable[ContainerUse], at: float) -> None:
+    def _track(self, uses: Iterable[ContainerUse], at: float) -> None:
+        """Begin or prolong the fast sampling of containers that show a shortage."""
         for use in uses:
             sampled = self._fast.get(use.runtime_id)
             if sampled is not None and sampled.limits != use.limits:
                 sampled.limits, sampled.until = use.limits, at + LONGEST_S
-            if hurts(use) and use.runtime_id in self._there:
+            if shows_shortage(use) and use.runtime_id in self._running:
                 if sampled is not None:
-                    sampled.hurt_at = at
+                    sampled.short_at = at
                 else:
-                    self._enter(self._there[use.runtime_id], use.limits, at)
+                    self._enter(self._running[use.runtime_id], use.limits, at)
 
     def _enter(self, container: Container, limits: Limits, at: float) -> None:
         free = len(self._fast) < AT_ONCE_MAX and container.id not in self._fast
         if free and self._rests.get(container.id, at) <= at:
             self._fast[container.id] = _Sampled(container, limits, at + LONGEST_S, at)
-            self._look_at = min(self._look_at, at)
+            self._sample_at = min(self._sample_at, at)
 
     def _leave(self, at: float) -> None:
         for key, sampled in list(self._fast.items()):
             if at >= sampled.until:
                 self._rests[key] = at + REST_S
-            if at >= sampled.until or at - sampled.hurt_at > CALM_S:
+            if at >= sampled.until or at - sampled.short_at > CALM_S:
                 del self._fast[key]
 
 
-def hurts(use: ContainerUse) -> bool:
+def shows_shortage(use: ContainerUse) -> bool:
     """Whether a sample shows that a limit may be too low."""
     limits = use.limits.numbers
     return bool(
@@ -242,21 +246,21 @@ class Bursts:
         """Begin when due."""
         if not self._lenders or not self._poller.due(now):
             return []
-        self._poller.due_at = next_period(self._poller.due_at, now, LOOK_S)
-        return self._poller.poll(partial(self._look, self._lenders), self._read)
+        self._poller.due_at = next_period(self._poller.due_at, now, FAST_S)
+        return self._poller.poll(partial(self._read_cpu_times, self._lenders), self._record)
 
-    def _look(self, lenders: tuple[Container, ...]) -> tuple[float, Mapping[tuple[str, int], int]]:
+    def _read_cpu_times(self, lenders: tuple[Container, ...]) -> tuple[float, Mapping[tuple[str, int], int]]:
         """The time of reading, and the total CPU time of each container run in microseconds. Blocks."""
-        times = {(one.id, one.pid): self._observer.runtime.glance(one).cpu_time_us for one in lenders}
+        times = {(one.id, one.pid): self._observer.runtime.read_quickly(one).cpu_time_us for one in lenders}
         return self._observer.clock(), times
 
-    def _read(self, found: tuple[float, Mapping[tuple[str, int], int]], _now: Instant) -> list[Output]:
+    def _record(self, found: tuple[float, Mapping[tuple[str, int], int]], _now: Instant) -> list[Output]:
         at, times = found
         for run, cpu_time_us in times.items():
             known = self._seen.get(run)
             if known is None or 0 < cpu_time_us < known.cpu_time_us:
                 self._seen[run] = _Burst(at, cpu_time_us, at)
-            elif cpu_time_us and at - known.at >= LOOK_S / 2:
+            elif cpu_time_us and at - known.at >= FAST_S / 2:
                 millicores = round((cpu_time_us - known.cpu_time_us) / (at - known.at) / 1000)
                 known.cpu_time_us, known.at = cpu_time_us, at
                 known.most = known.highest.add(millicores, at)

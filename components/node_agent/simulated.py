@@ -1,7 +1,4 @@
-"""A container runtime that exists in memory only, for whoever has no Podman at hand.
-
-It says so: `simulated` in NodeInfo, and in its version.
-"""
+"""A container runtime in memory, for machines without Podman. NodeInfo marks it as `simulated`."""
 
 import threading
 import time
@@ -16,10 +13,10 @@ from components.node_agent.runtime import (
     ContainerState,
     Counters,
     Enforced,
-    Glance,
     Host,
     Notice,
     NotRunningError,
+    QuickReading,
     RuntimeInfo,
     UnknownContainerError,
     workload_name,
@@ -92,14 +89,14 @@ class SimulatedRuntime(ContainerRuntime):
             total_memory=self.total.memory * BYTES_PER_MIB,
         )
 
-    def watch(self, tell: Callable[[Notice], None]) -> None:
+    def watch(self, notify: Callable[[Notice], None]) -> None:
         """Nothing changes by itself."""
 
     def close(self) -> None:
         """Nothing to close."""
 
     def info(self) -> RuntimeInfo:
-        """A simulated runtime, which says so."""
+        """The version and the size of the simulated runtime."""
         return RuntimeInfo(version="simulated", total=self.total, cgroup_version=2, simulated=True)
 
     def host(self) -> Host:
@@ -129,11 +126,11 @@ class SimulatedRuntime(ContainerRuntime):
                 counters=Counters(cpu_periods=round(one.periods), cpu_throttled=round(one.throttled)),
             )
 
-    def glance(self, container: Container, *, memory: bool = False) -> Glance:
+    def read_quickly(self, container: Container, *, memory: bool = False) -> QuickReading:
         """The earliest signs that the container is short of CPU or memory."""
         with self._lock:
             one = self._counted(container)
-            return Glance(int(one.throttled), int(one.cpu_time_us), one.usage.memory * BYTES_PER_MIB)
+            return QuickReading(int(one.throttled), int(one.cpu_time_us), one.usage.memory * BYTES_PER_MIB)
 
     def update(self, container: Container, changes: Limits) -> None:
         """Change limits at once."""

@@ -1,4 +1,4 @@
-"""What is in force on the node: published as a snapshot of all containers, and reported to whoever asks."""
+"""What is in force on the node: published as a snapshot of all containers, and sent in status replies."""
 
 import logging
 import math
@@ -86,26 +86,26 @@ class Snapshots:
         """Request a snapshot if a later observation shows other limits than reported: no event may announce it."""
         if self.last is None or seen.seq <= self.last.seq:
             return []
-        told = {report.runtime_id: report.actual for report in self.last.containers}
+        reported = {report.runtime_id: report.actual for report in self.last.containers}
         for sample in seen.samples:
             limits = None if sample.reading is None else sample.reading.limits
-            if sample.container.id in told and told[sample.container.id] != limits:
+            if sample.container.id in reported and reported[sample.container.id] != limits:
                 return self.want(SnapshotTrigger.UPDATE, now, fresh=False)
         return []
 
     def _begin(self, now: Instant) -> list[Output]:
         if not self._started or self._wanted is None or not self._poller.due(now):
             return []
-        trigger, look = self._wanted, partial(self._observer.all, fresh=self._wanted_fresh)
+        trigger, read = self._wanted, partial(self._observer.all, fresh=self._wanted_fresh)
         self._wanted, self._wanted_fresh = None, False
-        return self._poller.poll(look, partial(self._read, trigger, now.monotonic), partial(self._failed, trigger))
+        return self._poller.poll(read, partial(self._read, trigger, now.monotonic), partial(self._failed, trigger))
 
-    def _read(self, trigger: SnapshotTrigger, asked_at: float, seen: Observation, now: Instant) -> list[Output]:
+    def _read(self, trigger: SnapshotTrigger, began_at: float, seen: Observation, now: Instant) -> list[Output]:
         """Publish what was seen, and begin the next if one was asked for meanwhile."""
         if seen.problem is not None and seen.problem != self.problem:
             _log.warning("%s", seen.problem)
         self.problem = seen.problem
-        reports, whole = self._reporter.reports(seen, asked_at, now.epoch_ms)
+        reports, whole = self._reporter.reports(seen, began_at, now.epoch_ms)
         if not whole:
             _log.warning("snapshot cut to %d of %d containers", len(reports), len(seen.samples))
         self.last = NodeSnapshot(
@@ -116,9 +116,9 @@ class Snapshots:
             truncated=not (whole and seen.complete),
             containers=reports,
         )
-        told = self._seen(seen, now)
+        consequences = self._seen(seen, now)
         again = self._begin(now) if seen.complete else self.want(trigger, now, after_s=RETRY_S)
-        return [self.last, *again, *told]
+        return [self.last, *again, *consequences]
 
     def _failed(self, trigger: SnapshotTrigger, error: Exception, now: Instant) -> list[Output]:
         """Publish nothing, since an empty snapshot would mean that all containers are gone. Retry soon."""
@@ -129,7 +129,7 @@ class Snapshots:
         return [*self.want(trigger, now, after_s=RETRY_S), *self._unseen(text)]
 
 
-class Questions:
+class StatusRequests:
     """Answers status requests. An observation changes nothing, so a repeated request may get a fresh answer."""
 
     def __init__(self, here: Mapping[str, Any], observer: Observer, reporter: Reporter) -> None:
@@ -148,18 +148,16 @@ class Questions:
             return [self._reply(request, Reason.OVERLOADED, text)]
         self._open.add(request.id)
         workload, observer = request.workload_id, self._observer
-        look = partial(observer.all, fresh=True) if workload is None else partial(observer.one, workload)
-        read, failed = partial(self._read, request, now.monotonic), partial(self._unread, request)
-        return [call("status", look, read, failed)]
+        observe = partial(observer.all, fresh=True) if workload is None else partial(observer.one, workload)
+        read, failed = partial(self._read, request, now.monotonic), partial(self._read_failed, request)
+        return [call("status", observe, read, failed)]
 
-    def _read(self, request: StatusRequest, asked_at: float, seen: Observation, now: Instant) -> list[Output]:
+    def _read(self, request: StatusRequest, began_at: float, seen: Observation, now: Instant) -> list[Output]:
         self._open.discard(request.id)
-        reports, whole = self._reporter.reports(seen, asked_at, now.epoch_ms, request.wire)
+        reports, whole = self._reporter.reports(seen, began_at, now.epoch_ms, request.wire)
         text, status = seen.problem or "", None
         if not whole:
-            text = (
-                f"only {len(reports)} of {len(seen.samples)} containers fit into one message; ask for single ones"
-            )
+            text = f"only {len(reports)} of {len(seen.samples)} containers fit into one message; ask for each one"
         if request.workload_id is not None and reports:
             (report,) = reports
             limits = report.actual.only(ROOMS).by_name if report.actual else {}
@@ -168,7 +166,7 @@ class Questions:
                 text = f"{report.workload_id} does not run, so no limits are in force"
         return [self._reply(request, None, text, seq=seen.seq, containers=reports, status=status)]
 
-    def _unread(self, request: StatusRequest, error: Exception, _now: Instant) -> list[Output]:
+    def _read_failed(self, request: StatusRequest, error: Exception, _now: Instant) -> list[Output]:
         self._open.discard(request.id)
         return [self.failed(request, error)]
 
@@ -179,8 +177,8 @@ class Questions:
 
     def bad(self, bad: BadRequest) -> StatusReply:
         """The answer to an invalid request."""
-        asked: dict[str, Any] = {**bad.identity, "wire": bad.wire}
-        return self._reply(StatusRequest.model_construct(**asked), bad.reason, bad.text)
+        fields: dict[str, Any] = {**bad.identity, "wire": bad.wire}
+        return self._reply(StatusRequest.model_construct(**fields), bad.reason, bad.text)
 
     def _reply(self, request: StatusRequest, reason: Reason | None, text: str, **found: Any) -> StatusReply:
         return StatusReply(

@@ -127,10 +127,10 @@ class FileStore:
             _log.error("%s: %s; counting from the clock", path, error)
             last = 0
         boot = boot_after(last, epoch_s)
-        self.outlive(boot)
+        self.store_boot(boot)
         return boot
 
-    def outlive(self, boot: int) -> bool:
+    def store_boot(self, boot: int) -> bool:
         """Store a boot id, so that the next one is larger. Logs a failure, and returns False then."""
         path = self._directory / "boot"
         try:
@@ -169,8 +169,9 @@ def machine_id(root: Path = Path("/")) -> str | None:
     cards = [device.parent for device in (root / "sys/class/net").glob("*/device")]
     built_in = sorted(_read(card / "address") for card in cards if _read(card / "addr_assign_type") == b"0")
     serial = _read(root / "sys/firmware/devicetree/base/serial-number")
-    told = built_in[:CARDS_MAX] or [serial or _read(root / "etc/machine-id")]
-    return "-".join(hashlib.sha256(b"piriscale" + one).hexdigest()[:MACHINE_LENGTH] for one in told if one) or None
+    sources = built_in[:CARDS_MAX] or [serial or _read(root / "etc/machine-id")]
+    hashes = (hashlib.sha256(b"piriscale" + one).hexdigest()[:MACHINE_LENGTH] for one in sources if one)
+    return "-".join(hashes) or None
 
 
 def _read(path: Path) -> bytes:

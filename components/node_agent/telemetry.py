@@ -79,7 +79,7 @@ class Info:
     def tick(self, now: Instant) -> list[Output]:
         """Begin when due."""
         if self.last is not None and now.monotonic >= self._again_at:
-            return self._say(self.last, now)
+            return self._publish(self.last, now)
         if not self._wanted or not self._poller.due(now):
             return []
         self._wanted = False
@@ -87,8 +87,8 @@ class Info:
 
     def _read(self, found: RuntimeInfo, now: Instant) -> list[Output]:
         """Publish the info if it has changed."""
-        self.problem, news = None, self._message(found)
-        return [*(self._say(news, now) if news != self.last else ()), *self._known(now)]
+        self.problem, info = None, self._message(found)
+        return [*(self._publish(info, now) if info != self.last else ()), *self._known(now)]
 
     def _failed(self, error: Exception, now: Instant) -> list[Output]:
         missed = self._wanted  # the runtime may have started while it was asked
@@ -96,7 +96,7 @@ class Info:
         self._wanted, self.problem = True, explain(error)
         return self._known(now)
 
-    def _say(self, info: NodeInfo, now: Instant) -> list[Output]:
+    def _publish(self, info: NodeInfo, now: Instant) -> list[Output]:
         self.last = info
         self._again_at = now.monotonic + self._interval_s
         return [info]

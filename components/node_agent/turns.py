@@ -15,7 +15,7 @@ from schemas.node import UpdateRequest
 ACTIVE_MAX: Final = 8
 """Writes at once, over all containers."""
 WAITING_MAX: Final = 256
-ASK_EVERY_S: Final = 0.1
+POLL_S: Final = 0.1
 """How often the runtime is asked whether a call that lost its caller has ended."""
 
 
@@ -139,7 +139,7 @@ class Settling:
         self._until: dict[str, float] = {}
         self._elsewhere: set[str] = set()
         """Containers whose call has another origin than this agent's, so that its end cannot be known."""
-        self._asker = Poller("orphans")
+        self._poller = Poller("orphans")
 
     def start(self, now: float) -> None:
         """Mark the containers as busy that an earlier agent was writing to when it died."""
@@ -153,7 +153,7 @@ class Settling:
         """A call on this container lost its caller."""
         self._until[container_id] = now + self._settle_s
         self._elsewhere.discard(container_id)
-        self._asker.due_at = now
+        self._poller.due_at = now
 
     def __contains__(self, container_id: object) -> bool:
         """Whether the container is busy."""
@@ -163,18 +163,18 @@ class Settling:
         """Whether any container is busy."""
         return bool(self._until)
 
-    def ask(self, now: Instant, then: Callable[[Instant], list[Output]]) -> list[Output]:
+    def poll(self, now: Instant, then: Callable[[Instant], list[Output]]) -> list[Output]:
         """Ask the runtime which calls have ended, when that is due; `then` is called after the answer."""
         breaks = {key: until for key, until in self._until.items() if key not in self._elsewhere}
-        if not breaks or not self._asker.due(now):
+        if not breaks or not self._poller.due(now):
             return []
-        self._asker.due_at = now.monotonic + ASK_EVERY_S
+        self._poller.due_at = now.monotonic + POLL_S
 
         def answered(ended: frozenset[str], now: Instant) -> list[Output]:
             self._end(ended, breaks, now.monotonic)
             return then(now)
 
-        return self._asker.poll(partial(self._ended, breaks), answered)
+        return self._poller.poll(partial(self._ended, breaks), answered)
 
     def _ended(self, breaks: Mapping[str, float]) -> frozenset[str]:
         """The containers whose call is known to have ended. Blocks."""

@@ -6,7 +6,6 @@ that it is given. So a simulation can run it step by step.
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import Any
 
 from components.common.component import Refusal
 from components.node_agent.labels import own_policy
@@ -23,6 +22,7 @@ from components.node_agent.runtime import (
 )
 from components.node_agent.store import IntentStore, StoreError
 from schemas.enums import Reason
+from schemas.kinds import Value
 from schemas.limits import KINDS, ROOMS, Limits, mismatches
 from schemas.wording import difference
 
@@ -32,7 +32,7 @@ class UpdateOrder:
     """What is to be done to one container."""
 
     workload: str
-    """Exact name or full id."""
+    """Exact name or full id, as requested. An id stays an id: its name may belong to another container by now."""
     target: Limits
     deadline: float
     """No write begins after this time, in seconds of the clock."""
@@ -64,9 +64,9 @@ class Updated:
     restarted: bool = False
     """Whether the container restarted by itself during the write. `container` is then its new run."""
 
-    def but(self, reason: Reason, message: str) -> "Updated":
-        """A copy with the reason for the failure."""
-        return replace(self, reason=reason, message=message)
+    def failed(self, why: Refusal) -> "Updated":
+        """A copy that reports a failure."""
+        return replace(self, reason=why.reason, message=why.message)
 
 
 class UpdateProcedure:
@@ -95,17 +95,16 @@ class UpdateProcedure:
     def run(self, order: UpdateOrder) -> Updated:
         """Check, write, read back, compare. Errors of the runtime become part of the result."""
         if self._clock() > order.deadline:
-            return _too_late(order, Updated())
+            return Updated().failed(_too_late(order))
         try:
             container = self._runtime.resolve(order.workload)
         except ContainerRuntimeError as error:
-            return Updated(reason=error.reason, message=str(error))
-        refusal = refuse_container(container, order.runtime_id)
-        if refusal is not None:
-            return Updated(container=container).but(refusal.reason, refusal.message)
+            return Updated().failed(error.refusal)
+        if refusal := refuse_container(container, order.runtime_id):
+            return Updated(container=container).failed(refusal)
         if self._writing.setdefault(container.id, order) is not order:
             text = f"{container.name} is being written to under another name; try again"
-            return Updated(container=container).but(Reason.OVERLOADED, text)
+            return Updated(container=container).failed(Refusal(Reason.OVERLOADED, text))
         try:
             return self._update_across_restarts(order, container)
         finally:
@@ -115,7 +114,7 @@ class UpdateProcedure:
         """Update the container. If it restarts by itself, try again at each start until it survives."""
         wrote = False
         while True:
-            result = self._once(order, container, wrote=wrote)
+            result = self._update_one_run(order, container, wrote=wrote)
             wrote, ran = result.wrote, result.container or container
             if result.success:
                 self._runtime.lift(ran, order.lifted)
@@ -124,62 +123,59 @@ class UpdateProcedure:
             try:
                 now = self._runtime.resolve(order.workload)
             except ContainerRuntimeError as error:
-                return result.but(error.reason, _unknown(str(error), None))
+                return result.failed(_unknown(error.refusal, None))
             # Podman may not know yet that the container ended.
             dead = result.reason is Reason.NOT_RUNNING and (ran.restarting or ran.restarts)
             ended = dead or result.restarted or now.restarting or now.pid != ran.pid
             if not ended or refuse_container(now, order.runtime_id) is not None:
                 return result
             if self._clock() > order.deadline:
-                text = f"{now.name} restarts by itself and waits for a start that it survives: {result.message}"
-                return result.but(Reason.RUNTIME_TIMEOUT, text)
+                text = f"{now.name} restarts by itself, and no run lasted long enough: {result.message}"
+                return result.failed(Refusal(Reason.RUNTIME_TIMEOUT, text))
             container = replace(now, state=ContainerState.RESTARTING)
 
-    def _once(self, order: UpdateOrder, container: Container, *, wrote: bool) -> Updated:
+    def _update_one_run(self, order: UpdateOrder, container: Container, *, wrote: bool) -> Updated:
         """Update one run of the container. A container that restarts by itself must survive this run."""
         try:
             if container.restarting:
                 container = self._runtime.await_start(container, order.deadline - self._clock())
-            result = self._update(order, container, Updated(container=container, wrote=wrote))
-            if not result.success or result.broken or self._runtime.lives_on(container):
+            result = self._update(order, container, wrote=wrote)
+            if not result.success or result.broken or self._runtime.keeps_running(container):
                 return result
-            text = f"{container.name} ended once more right after it was given its limits"
-            return Updated(reason=Reason.NOT_RUNNING, message=text, container=container, wrote=result.wrote)
+            text = f"{container.name} ended again right after it got its limits"
+            return Updated(container=container, wrote=result.wrote).failed(Refusal(Reason.NOT_RUNNING, text))
         except ContainerRuntimeError as error:
-            return Updated(reason=error.reason, message=str(error), container=container, wrote=wrote)
+            return Updated(container=container, wrote=wrote).failed(error.refusal)
 
-    def _update(self, order: UpdateOrder, container: Container, seen: Updated) -> Updated:
+    def _update(self, order: UpdateOrder, container: Container, *, wrote: bool) -> Updated:
         """Raises ContainerRuntimeError when the container cannot be read; then nothing was written."""
         seq = self._stamp()
         present = self._runtime.read(container)
-        seen = replace(seen, actual=present.limits, seq=seq)
+        seen = Updated(container=container, actual=present.limits, seq=seq, wrote=wrote)
         resend = container.id in self._interrupted
-        changes = order.target if resend else order.target.only(set(mismatches(order.target, present.limits)))
+        changes = order.target if resend else order.target.only(mismatches(order.target, present.limits))
         if changes.empty:
             message = f"{container.name} already has {_in_force(order.target, present.limits)}; nothing to do"
             return replace(seen, success=True, message=message)
         refusal = refuse_target(order.target, changes, present, self._runtime.host(), self._margin_mib)
-        if refusal is not None:
-            return seen.but(refusal.reason, refusal.message)
-        hindrance = self._runtime.hindrance(container, changes)
-        if hindrance is not None:
-            return seen.but(Reason.UNSUPPORTED, f"{container.name}: {hindrance}")
+        if refusal := refusal or self._runtime.refuse_changes(container, changes):
+            return seen.failed(refusal)
         try:
             self._intents.begin(container.id, self._runtime.origin)
         except StoreError as error:
-            return seen.but(Reason.STORAGE_ERROR, f"nothing was written: {error}")
+            return seen.failed(Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}"))
         if self._clock() > order.deadline:
             self._intents.end(container.id)
-            return _too_late(order, seen)
+            return seen.failed(_too_late(order))
         failure = self._write(container, steps(changes, present.limits))
         broken = isinstance(failure, RuntimeTimeoutError)
         if not broken:
             self._intents.end(container.id)
         done = Updated(container=container, wrote=True, broken=broken)
         try:
-            return self._verify(order, changes, failure, done, container)
+            return self._verify(order.target, changes, failure, done, container)
         except ContainerRuntimeError as unread:
-            return done.but(unread.reason, _unknown(str(unread), failure))
+            return done.failed(_unknown(unread.refusal, failure))
 
     def _write(self, container: Container, calls: list[Limits]) -> ContainerRuntimeError | None:
         """Call the runtime, and return its error if any. If lowering one limit fails, no other limit is raised.
@@ -197,27 +193,21 @@ class UpdateProcedure:
         return None
 
     def _verify(
-        self,
-        order: UpdateOrder,
-        changes: Limits,
-        failure: ContainerRuntimeError | None,
-        done: Updated,
-        container: Container,
+        self, target: Limits, changes: Limits, failure: ContainerRuntimeError | None, done: Updated, ran: Container
     ) -> Updated:
         """Read back, and let the kernel decide. Raises ContainerRuntimeError when it cannot be read."""
         seq = self._stamp()
         try:
-            actual = self._runtime.read(container).limits
+            actual = self._runtime.read(ran).limits
         except NotRunningError:
             # Gone, stopped, or started again meanwhile.
-            now = self._runtime.resolve(container.name)
-            refusal = refuse_container(now, container.id)
-            if refusal is not None:
-                return done.but(refusal.reason, _unknown(refusal.message, failure))
-            restarted = now.restarts and now.pid != container.pid
+            now = self._runtime.resolve(ran.name)
+            if refusal := refuse_container(now, ran.id):
+                return done.failed(_unknown(refusal, failure))
+            restarted = now.restarts and now.pid != ran.pid
             seq, done = self._stamp(), replace(done, container=now, restarted=restarted)
             actual = self._runtime.read(now).limits
-        return judge(order.target, changes, failure, replace(done, seq=seq), actual)
+        return judge(target, changes, failure, replace(done, seq=seq), actual)
 
 
 def steps(changes: Limits, present: Limits) -> list[Limits]:
@@ -239,7 +229,7 @@ def judge(
 ) -> Updated:
     """The result of an update. `changes` is the part of `target` that was not in force before.
 
-    What the kernel enforces afterwards decides, whatever the runtime said.
+    What the kernel enforces afterwards decides, whatever the runtime answered.
     """
     done = replace(done, actual=actual)
     wrong = mismatches(target, actual)
@@ -247,30 +237,29 @@ def judge(
         name = "" if done.container is None else done.container.name
         text = f"{name} has {actual.only(target.by_name)}"
         return replace(done, success=True, message=text if error is None else f"{text}, although: {error}")
-    told = difference(target, actual, wrong)
-    cause = "" if error is None else f". {error}"
+    shown, cause = difference(target, actual, wrong), "" if error is None else f". {error}"
     if not set(changes.by_name) <= set(wrong):
-        return replace(done, partial=True).but(Reason.PARTIAL, f"only a part took: {told}{cause}")
+        return replace(done, partial=True).failed(Refusal(Reason.PARTIAL, f"only a part changed: {shown}{cause}"))
     if error is not None:
-        return done.but(error.reason, f"{told}{cause}")
-    text = f"the runtime says it is done, but the kernel shows that {told}; look at the container's cgroup"
-    return done.but(Reason.VERIFY_FAILED, text)
+        return done.failed(Refusal(error.reason, f"{shown}{cause}"))
+    text = f"the runtime reports success, but the kernel shows that {shown}; look at the container's cgroup"
+    return done.failed(Refusal(Reason.VERIFY_FAILED, text))
 
 
 def _in_force(target: Limits, present: Limits) -> str:
     """Describe the limits in force for a target that needs no change, and the requested values if they differ."""
-    held = present.only(set(target.by_name))
-    near = target.only({name for name, wanted in target.by_name.items() if getattr(held, name) != wanted})
+    held, near = present.only(target.by_name), target.unlike(present)
     return str(held) if near.empty else f"{held}, which counts as the {near} asked for"
 
 
-def _unknown(text: str, error: ContainerRuntimeError | None) -> str:
-    return f"{text}; what is in force is not known" + ("" if error is None else f". {error}")
+def _unknown(why: Refusal, error: ContainerRuntimeError | None) -> Refusal:
+    cause = "" if error is None else f". {error}"
+    return Refusal(why.reason, f"{why.message}; what is in force is not known{cause}")
 
 
-def _too_late(order: UpdateOrder, seen: Updated) -> Updated:
+def _too_late(order: UpdateOrder) -> Refusal:
     text = f"the deadline passed before {order.workload} could be written to; nothing was begun"
-    return seen.but(Reason.RUNTIME_TIMEOUT, text)
+    return Refusal(Reason.RUNTIME_TIMEOUT, text)
 
 
 def refuse_container(container: Container, runtime_id: str | None) -> Refusal | None:
@@ -300,12 +289,12 @@ def refuse_target(
     for name, wanted in target.by_name.items():
         if name in changes.by_name or KINDS[name].within:  # a limit that others cap may change with them
             refuse = CGROUP_KINDS[name].refuse
-            if refusal := _refuse_for_others(name, wanted, present, host) or refuse(target, present, margin_mib):
+            if refusal := _refuse_too_much(name, wanted, present, host) or refuse(target, present, margin_mib):
                 return refusal
     return None
 
 
-def _refuse_for_others(name: str, wanted: Any, present: Enforced, host: Host) -> Refusal | None:
+def _refuse_too_much(name: str, wanted: Value, present: Enforced, host: Host) -> Refusal | None:
     """Refuse more than the machine has, or than the container's pod or slice allows."""
     kind, whole, allowed = KINDS[name], getattr(host.limits, name), getattr(present.parents, name)
     text = f"{name} {kind.show(wanted)} is more than the"

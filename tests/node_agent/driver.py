@@ -47,14 +47,14 @@ class Driver:
             boot_id,
             node_use=self.runtime.node_use,
             clock=self.clock,
-            outlive=self._outlive,
+            store_boot=self._store_boot,
         )
         self.outlived: list[int] = []
         """Boots that the next one has to be above."""
         self.store_is_broken = False
         self._ids = 0
 
-    def _outlive(self, boot_id: int) -> bool:
+    def _store_boot(self, boot_id: int) -> bool:
         self.outlived.append(boot_id)
         return not self.store_is_broken
 

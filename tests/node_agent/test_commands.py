@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.node_agent.agent import HEEDS_AFTER_S
+from components.node_agent.agent import RESTART_AFTER_S
 from components.node_agent.runtime import ContainersChanged
 from schemas.codec import BadRequest, decode
 from schemas.enums import Reason, UpdateState
@@ -132,6 +132,13 @@ def test_name_and_full_id_share_one_fence(driver: Driver) -> None:
     driver.update(driver.command(5, cpu_limit=2000))
     full_id = driver.runtime.resolve("app").id
     assert driver.update(driver.command(4, workload=full_id)).reason is Reason.SUPERSEDED
+
+
+def test_a_full_id_never_reaches_another_container_that_took_its_name(driver: Driver) -> None:
+    full_id = driver.runtime.resolve("app").id
+    driver.runtime.remove("app")
+    driver.runtime.add("app", FIRST)
+    assert driver.update(driver.command(5, workload=full_id)).reason is Reason.UNKNOWN_WORKLOAD
 
 
 def test_fences_of_different_containers_are_apart(driver: Driver) -> None:
@@ -299,19 +306,19 @@ def of_a_later_boot(driver: Driver, asked: str, boot_id: int) -> Message:
 @pytest.mark.parametrize("asked", ["a question", "a command"])
 def test_an_agent_that_hears_of_a_later_boot_of_itself_begins_anew_above_it(driver: Driver, asked: str) -> None:
     driver.give(of_a_later_boot(driver, asked, 9_000))
-    driver.advance(HEEDS_AFTER_S)
+    driver.advance(RESTART_AFTER_S)
     driver.give(of_a_later_boot(driver, asked, 7))
     assert driver.agent.renewal is None, "whoever says so all the time would keep it from its work"
 
     driver.give(of_a_later_boot(driver, asked, 9_000))
 
     assert driver.outlived == [9_000]
-    assert driver.agent.renewal == "boot 9000 of this agent is known, this one is only 7"
+    assert driver.agent.renewal == "others know boot 9000 of this agent, but this is only boot 7"
 
 
 @pytest.mark.parametrize("asked", ["a question", "a command"])
 def test_it_does_not_when_it_could_not_come_above_it(driver: Driver, asked: str) -> None:
-    driver.advance(HEEDS_AFTER_S)
+    driver.advance(RESTART_AFTER_S)
     driver.give(of_a_later_boot(driver, asked, 2**53))
     assert driver.agent.renewal is None
 

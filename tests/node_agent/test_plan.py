@@ -3,9 +3,9 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from components.node_agent.podman.formats import Weights, linear_weight, logarithmic_weight
 from components.node_agent.podman.kinds import CGROUP_KINDS, OwnValues
 from components.node_agent.podman.rest import before, full_set, resources_for
+from components.node_agent.podman.weights import Weights, linear_weight, logarithmic_weight
 from components.node_agent.runtime import Enforced, Host
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, Amount, Limits, mismatches
 
@@ -122,7 +122,7 @@ class TestWeights:
     def test_shares_that_were_asked_for_are_recognized(self, shares: int, formula: object) -> None:
         assert callable(formula)
         weights = Weights()
-        weights.asked("id", shares)
+        weights.remember("id", shares)
         assert weights.shares("id", formula(shares)) == shares
 
     @given(st.integers(64, CPU_SHARES_MAX), st.sampled_from(["crun", "runc"]), st.booleans())

@@ -125,9 +125,13 @@ LIST_OF_KID = ("cpuset", "cpuset.cpus", "1")
         (
             CPUS_OF_KID,
             {"cpu_limit": 500, "cpu_shares": 512},
-            "cpu_limit 500m is below the 800m of the cgroup kid in it",
+            "cpu_limit 500m is below the 800m of the cgroup kid inside the container",
         ),
-        (LIST_OF_KID, {"cpuset_cpus": "0"}, "cpuset_cpus 0 lacks CPUs of 1, those of the cgroup kid in it"),
+        (
+            LIST_OF_KID,
+            {"cpuset_cpus": "0"},
+            "cpuset_cpus 0 is too narrow: the cgroup kid inside the container uses CPUs 1",
+        ),
     ],
 )
 def test_a_cgroup_in_the_container_that_has_more_is_named(

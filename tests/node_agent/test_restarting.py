@@ -64,7 +64,7 @@ class TestSimulated:
     def test_until_its_deadline_and_then_it_may_be_tried_again(self, crashing: Driver) -> None:
         reply = crashing.update(crashing.command(5, memory_limit=256, deadline_ms=3000))
         assert reply.reason is Reason.RUNTIME_TIMEOUT
-        assert "app restarts by itself and waits for a start" in reply.message
+        assert "app restarts by itself, and no run lasted" in reply.message
 
     def test_one_that_is_stopped_for_good_meanwhile_does_not_run(self, crashing: Driver) -> None:
         sleep = crashing.runtime._sleep
@@ -83,7 +83,7 @@ class TestSimulated:
         resolve = crashing.runtime.resolve
         crashing.runtime.resolve = lambda workload: replace(resolve(workload), restarts=True)  # type: ignore[method-assign]
         lives = [False, False, True]
-        crashing.runtime.lives_on = lambda container: lives.pop(0)  # type: ignore[method-assign]
+        crashing.runtime.keeps_running = lambda container: lives.pop(0)  # type: ignore[method-assign]
         reply = crashing.update(crashing.command(5, memory_limit=256))
         assert (reply.success, lives) == (True, []), reply.message
 

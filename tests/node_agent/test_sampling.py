@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from components.common.component import CallFailed
-from components.node_agent.sampling import AT_ONCE_MAX, LONGEST_S, REST_S, _Memory, hurts
+from components.node_agent.sampling import AT_ONCE_MAX, LONGEST_S, REST_S, _Memory, shows_shortage
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
 from tests.node_agent.driver import Driver
@@ -134,7 +134,7 @@ def test_a_look_that_fails_by_a_bug_is_not_the_last() -> None:
     made = driver()
     made.runtime.set_usage("app-1", BUSY)
     made.advance(0.3)
-    (call,) = [call for call in made.waiting if call.name == "closer look"]
+    (call,) = [call for call in made.waiting if call.name == "fast sample"]
     made.waiting.remove(call)
     made.give(CallFailed(call, ZeroDivisionError("oops")))
     assert alone(samples(made, 1)) > 5
@@ -145,8 +145,8 @@ def test_what_a_sign_is() -> None:
         usage = Amount(cpu=cpu, memory=memory)
         return ContainerUse.model_validate({"workload_id": "app", "usage": usage, "limits": LIMITED, **signs})
 
-    assert not hurts(use())
-    assert not hurts(ContainerUse(workload_id="app", usage=BUSY)), "unlimited"
-    assert hurts(use(cpu=160)) and hurts(use(memory=80))
-    assert hurts(use(cpu_throttled_percent=2)) and hurts(use(memory_pressure_percent=2))
-    assert hurts(use(memory_limit_hits=1)) and hurts(use(oom_kills=1))
+    assert not shows_shortage(use())
+    assert not shows_shortage(ContainerUse(workload_id="app", usage=BUSY)), "unlimited"
+    assert shows_shortage(use(cpu=160)) and shows_shortage(use(memory=80))
+    assert shows_shortage(use(cpu_throttled_percent=2)) and shows_shortage(use(memory_pressure_percent=2))
+    assert shows_shortage(use(memory_limit_hits=1)) and shows_shortage(use(oom_kills=1))

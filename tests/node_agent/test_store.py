@@ -108,7 +108,7 @@ def test_ending_what_never_began_is_nothing(tmp_path: Path) -> None:
 def test_the_next_boot_is_above_one_that_others_know_of(tmp_path: Path) -> None:
     store = FileStore(tmp_path)
     assert store.next_boot(10) == 10
-    assert store.outlive(2_000)
+    assert store.store_boot(2_000)
     store.close()
 
     again = FileStore(tmp_path)

@@ -10,11 +10,11 @@ from components.node_agent.runtime import (
     Container,
     ContainerRuntime,
     Enforced,
-    Glance,
     Host,
     Notice,
     NotRunningError,
     QueryFailedError,
+    QuickReading,
     RuntimeInfo,
     RuntimeRefusedError,
     RuntimeTimeoutError,
@@ -207,13 +207,13 @@ class Kernel(ContainerRuntime):
         if truth is not None:
             truth.limits = truth.limits.only(set(truth.limits.by_name) - names)
 
-    def glance(self, container: Container, *, memory: bool = False) -> Glance:
+    def read_quickly(self, container: Container, *, memory: bool = False) -> QuickReading:
         """What it used so far; nothing ever falls short."""
         truth = self._truth(container)
         if truth is None or not truth.running:
-            return Glance()
+            return QuickReading()
         self._meter(truth)
-        return Glance(cpu_time_us=int(truth.cpu_time_us))
+        return QuickReading(cpu_time_us=int(truth.cpu_time_us))
 
     def await_start(self, container: Container, within_s: float) -> Container:
         """Look now and then."""
@@ -237,7 +237,7 @@ class Kernel(ContainerRuntime):
             self._takes(0.5)
         return ended
 
-    def watch(self, tell: Callable[[Notice], None]) -> None:
+    def watch(self, notify: Callable[[Notice], None]) -> None:
         """Changes are told to the agent directly."""
 
     def close(self) -> None:

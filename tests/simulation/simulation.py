@@ -84,7 +84,7 @@ def _prepare() -> None:
     _replace(drift, AGAIN_WITHIN_S=CONTEST_S[0], QUIET_S=CONTEST_S[1])
     _replace(meters, REMEMBERED_S=LENT_AFTER_S)
     # Nothing here falls short between two usual looks.
-    _replace(sampling, REMEMBERED_S=LENT_AFTER_S, LOOK_S=1.0, USUAL_MAX_S=0.0)
+    _replace(sampling, REMEMBERED_S=LENT_AFTER_S, FAST_S=1.0, USUAL_MAX_S=0.0)
 
 
 def _replace(module: ModuleType, **names: object) -> None:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from components.common.component import Refusal
 from components.node_agent.podman.catalog import Catalog
 from components.node_agent.podman.deaths import OomDeaths
 from components.node_agent.podman.events import EventWatcher
@@ -20,10 +21,10 @@ from components.node_agent.runtime import (
     ContainerRuntime,
     ContainerRuntimeError,
     Enforced,
-    Glance,
     Host,
     Notice,
     NotRunningError,
+    QuickReading,
     RuntimeInfo,
     RuntimeRefusedError,
     RuntimeTimeoutError,
@@ -36,10 +37,10 @@ _log = logging.getLogger(__name__)
 FIRST_WITH_UPDATE: Final = (4, 3)
 FIRST_THAT_STORES: Final = (5, 1)
 FIRST_THAT_MERGES: Final = (5, 4)
-START_LOOK_S: Final = 0.01
-"""How often to check whether a restarting container has started; it may crash some milliseconds later."""
-LIVES_S: Final = 0.3
-"""For how long a container that restarts by itself has to run with new limits."""
+START_POLL_S: Final = 0.01
+"""How often to check whether a restarting container has started; it may crash a few milliseconds later."""
+SURVIVAL_S: Final = 0.3
+"""A container that restarts by itself must run this long with its new limits."""
 YOUNG_MS: Final = 2_000
 """A container that started less than this long ago may be in a crash loop."""
 
@@ -57,9 +58,9 @@ class PodmanRuntime(ContainerRuntime):
         self._catalog = Catalog(self._rest)
         self._watcher: EventWatcher | None = None
 
-    def watch(self, tell: Callable[[Notice], None]) -> None:
+    def watch(self, notify: Callable[[Notice], None]) -> None:
         """Subscribe to Podman's events."""
-        self._watcher = EventWatcher(self._rest, self._catalog, self._deaths, tell)
+        self._watcher = EventWatcher(self._rest, self._catalog, self._deaths, notify)
 
     def close(self) -> None:
         """End watching, close connections."""
@@ -69,9 +70,9 @@ class PodmanRuntime(ContainerRuntime):
 
     # An update.
 
-    def hindrance(self, container: Container, changes: Limits) -> str | None:
-        """Describes a cgroup inside the container that has more than `changes` allow, if any."""
-        return self._kernel.hindrance(container, changes)
+    def refuse_changes(self, container: Container, changes: Limits) -> Refusal | None:
+        """Refuse limits below those of a cgroup inside the container."""
+        return self._kernel.refuse_changes(container, changes)
 
     def update(self, container: Container, changes: Limits) -> None:
         """Raise the CPU limit in the kernel, make one REST call, then write the limits that Podman lacks."""
@@ -86,7 +87,7 @@ class PodmanRuntime(ContainerRuntime):
         stores = self._rest.numbers >= FIRST_THAT_STORES
         shown = self._kernel.read(container).limits if stores else changes
         body = self._complete(container, resources_for(changes, own), own)
-        lowered = self._kernel.make_way(container, changes, body)
+        lowered = self._kernel.lower_first(container, changes, body)
         raised = {} if container.restarting else self._kernel.write_ahead(container, changes)
         try:
             self._rest.update(container.id, body)
@@ -127,24 +128,19 @@ class PodmanRuntime(ContainerRuntime):
         If that fails too, raises RuntimeTimeoutError for an unknown outcome, else RuntimeRefusedError.
         """
         try:
-            lost = changes.only(set(mismatches(changes, self._kernel.read(container).limits)))
+            lost = changes.only(mismatches(changes, self._kernel.read(container).limits))
             if not lost.empty:
                 body = before(lost, own, shown, self._kernel.host())
-                self._rest.update(
-                    container.id, self._complete(container, body, self._kernel.own_values(container))
-                )
-                unlimited = (
-                    name for name in lost.by_name if (exact := CGROUP_KINDS[name].exact) and not exact(own)
-                )
-                self.lift(container, frozenset(unlimited))
+                body = self._complete(container, body, self._kernel.own_values(container))
+                self._rest.update(container.id, body)
+                lifted = (name for name in lost.by_name if (exact := CGROUP_KINDS[name].exact) and not exact(own))
+                self.lift(container, frozenset(lifted))
         except NotRunningError:
             return
         except ContainerRuntimeError as error:
             _log.warning("%s: Podman may have stored limits that it refused to apply: %s", container.name, error)
-            text = (
-                f"{cause}; and Podman did not take back the refused values ({error}), so a restart may bring them"
-            )
-            if isinstance(error, RuntimeTimeoutError):  # the old values may still be on their way into force
+            text = f"{cause}; Podman did not take back the refused values ({error}), so a restart may bring them"
+            if isinstance(error, RuntimeTimeoutError):  # the old values may still take effect
                 raise RuntimeTimeoutError(text) from cause
             raise RuntimeRefusedError(text) from cause
 
@@ -163,23 +159,23 @@ class PodmanRuntime(ContainerRuntime):
                 raise NotRunningError(f"{container.name} does not run; start it first")
             if time.monotonic() >= give_up:
                 raise NotRunningError(f"{container.name} did not start within {within_s:.1f} s")
-            time.sleep(START_LOOK_S)
+            time.sleep(START_POLL_S)
 
-    def lives_on(self, container: Container) -> bool:
+    def keeps_running(self, container: Container) -> bool:
         """Whether the container keeps running. A young one with a restart policy is watched for a moment."""
         young = container.restarts and time.time() * 1000 - container.started_at < YOUNG_MS
-        give_up = time.monotonic() + (LIVES_S if container.restarting or young else 0.0)
+        give_up = time.monotonic() + (SURVIVAL_S if container.restarting or young else 0.0)
         while time.monotonic() < give_up:
             if not self._kernel.cgroups.alive(container):
                 return False
-            time.sleep(LIVES_S / 30)
+            time.sleep(SURVIVAL_S / 30)
         return True
 
     def has_ended(self, container_id: str) -> bool:
         """Ask the kernel. This needs Podman's /proc: it must show the first process of some container."""
         return any(map(self._kernel.cgroups.alive, self._catalog.all())) and self._orphans.ended(container_id)
 
-    # What there is.
+    # Reading.
 
     def info(self) -> RuntimeInfo:
         """Podman's version, what it may change, and the machine. Takes about 0.3 s: Podman measures CPU use."""
@@ -227,9 +223,9 @@ class PodmanRuntime(ContainerRuntime):
         self._deaths.read((container.id, container.pid), reading.counters)
         return reading
 
-    def glance(self, container: Container, *, memory: bool = False) -> Glance:
+    def read_quickly(self, container: Container, *, memory: bool = False) -> QuickReading:
         """The earliest signs that the container is short of CPU or memory."""
-        return self._kernel.glance(container, memory=memory)
+        return self._kernel.read_quickly(container, memory=memory)
 
     def oom_deaths(self) -> Mapping[str, int]:
         """Containers that the kernel ended for lack of memory."""

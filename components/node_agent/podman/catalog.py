@@ -25,7 +25,7 @@ from schemas.limits import Limits
 
 _log = logging.getLogger(__name__)
 
-CLOSE_LOOKS_MAX: Final = 200
+INSPECTIONS_MAX: Final = 200
 """The most containers inspected for their exact start in one listing. Other starts are known to the second."""
 RETRY_S: Final = 5.0
 """After Podman failed to list its containers, only a fresh listing asks it again within this time."""
@@ -38,7 +38,7 @@ _STATES: Final = {
     "initialized": ContainerState.RESTARTING,
     "restarting": ContainerState.RESTARTING,
 }
-"""Between two runs Podman says "stopped", and "initialized"; one that stays stopped is "exited" soon after."""
+"""Between two runs Podman reports "stopped" or "initialized". If no run follows, it soon reports "exited"."""
 
 
 def from_list(row: Mapping[str, Any]) -> Container:
@@ -163,19 +163,19 @@ class Catalog:
 
     def _with_exact_starts(self, containers: list[Container]) -> list[Container]:
         """A restart within one second of the last would go unnoticed if starts were known to the second only."""
-        looks = CLOSE_LOOKS_MAX
+        inspections_left = INSPECTIONS_MAX
         exact = []
         for container in containers:
             known = self._precise_start(container)
-            if (known is None and container.alive and looks > 0) or container.restarting:
-                looks -= 1
+            if (known is None and container.alive and inspections_left > 0) or container.restarting:
+                inspections_left -= 1
                 try:
                     known = self.inspect(container.id)
                 except UnknownContainerError:
                     continue  # removed meanwhile
                 except ContainerRuntimeError as error:
                     _log.warning("cannot inspect %s: %s", container.name, error)
-                    looks = 0
+                    inspections_left = 0
             exact.append(known or container)
         return exact
 

@@ -1,4 +1,4 @@
-"""Where a container's limits lie in the kernel: cgroup v1, v2, and hybrids of both.
+"""Where a container's limits are in the kernel: cgroup v1, v2, and hybrids of both.
 
 The paths come from /proc. Podman's own cgroup path ends at systemd's scope, and is empty for a stopped container.
 """
@@ -33,7 +33,7 @@ class Levels:
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """Where one container lies, per controller. Under cgroup v2 all controllers share one place."""
+    """Where one container is, per controller. Under cgroup v2 all controllers share one place."""
 
     version: int
     levels: Mapping[str, Levels]
@@ -69,7 +69,7 @@ def read_text(path: str) -> str:
 
 
 class Cgroups:
-    """The mounted cgroup hierarchies, and where containers lie in them. Thread-safe.
+    """The mounted cgroup hierarchies, and where containers are in them. Thread-safe.
 
     `root` is "/" except in tests, which bring a tree of files.
     """
@@ -114,7 +114,7 @@ class Cgroups:
         return None if mount is None else mount.directory
 
     def of(self, container: Container) -> Placement:
-        """Where the runtime made the container's cgroups, found once for each run of it.
+        """Where the runtime made the container's cgroups, found once for each run.
 
         Its process's membership is read each time: pids are used again, and a process can be moved elsewhere.
         Raises NotRunningError when it does not run, QueryFailedError when its cgroup cannot be seen from here.
@@ -174,7 +174,7 @@ class Cgroups:
         return started
 
     def _place(self, container_id: str, memberships: str) -> Placement:
-        """Where the container lies, from the text of its first process's /proc/PID/cgroup."""
+        """Where the container is, from the text of its first process's /proc/PID/cgroup."""
         paths: dict[str, str] = {}
         for line in memberships.splitlines():
             _, controllers, path = line.split(":", 2)
@@ -195,9 +195,7 @@ class Cgroups:
 
 def _levels(container_id: str, mount: _Mount, path: str) -> Levels:
     if path.startswith("/.."):
-        raise QueryFailedError(
-            f"the container's cgroup {path} lies outside of what is seen here; {NAMESPACE_REMEDY}"
-        )
+        raise QueryFailedError(f"the container's cgroup {path} is outside the agent's view; {NAMESPACE_REMEDY}")
     if mount.root and not (path + "/").startswith(mount.root + "/"):
         raise QueryFailedError(f"the container's cgroup {path} is not mounted here; {NAMESPACE_REMEDY}")
     names = [name for name in path[len(mount.root) :].split("/") if name]

@@ -4,14 +4,12 @@ Memory is in bytes, time in microseconds. None: unlimited, or not reported. File
 OSError or ValueError.
 """
 
-import math
-import threading
-from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from components.node_agent.meters import MemoryUse
 from components.node_agent.podman.cgroups import read_text
+from components.node_agent.podman.weights import Weights
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Counters
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN
 
@@ -20,13 +18,6 @@ UNLIMITED_BYTES: Final = 2**60
 
 _FILE_CACHE: Final = ("active_file", "inactive_file")
 """Page cache of files. Files in memory (tmpfs) and locked ones are on other lists of the kernel."""
-
-WEIGHT_MIN: Final = 1
-WEIGHT_MAX: Final = 10_000
-REMEMBERED_MAX: Final = 10_000
-
-_FIRST_LOGARITHMIC: Final = {"crun": (1, 23), "runc": (1, 3, 2)}
-"""The first versions that convert CPU shares to a weight logarithmically. Older ones do it linearly."""
 
 
 class V1:
@@ -100,7 +91,7 @@ class V2:
     memory_file = "memory.current"
     no_limit = "max"
 
-    def __init__(self, weights: "Weights") -> None:
+    def __init__(self, weights: Weights) -> None:
         self.weights = weights
 
     def quota(self, directory: str) -> tuple[int | None, int]:
@@ -202,48 +193,3 @@ def _waited_us(path: str) -> int | None:
         return None
     line = next((line for line in text.splitlines() if line.startswith("some ")), None)
     return None if line is None else int(line.rpartition("total=")[2])
-
-
-def linear_weight(shares: int) -> int:
-    """The weight older runtimes make of shares."""
-    return 1 + ((shares - CPU_SHARES_MIN) * (WEIGHT_MAX - 1)) // (CPU_SHARES_MAX - CPU_SHARES_MIN)
-
-
-def logarithmic_weight(shares: int) -> int:
-    """The weight newer runtimes make of shares; 1024 becomes the kernel's default, 100."""
-    if shares <= CPU_SHARES_MIN:
-        return WEIGHT_MIN
-    if shares >= CPU_SHARES_MAX:
-        return WEIGHT_MAX
-    magnitude = math.log2(shares)
-    return math.ceil(10 ** ((magnitude * magnitude + 125 * magnitude) / 612 - 7 / 34))
-
-
-class Weights:
-    """Reads weights as shares. Thread-safe; remembers the shares last asked for, by the cgroup's directory."""
-
-    def __init__(self) -> None:
-        self._asked: dict[str, int] = {}
-        self._formula = linear_weight
-        self._lock = threading.Lock()
-
-    def runtime_is(self, name: str, version: tuple[int, ...]) -> None:
-        """Learn which formula the OCI runtime uses."""
-        first = _FIRST_LOGARITHMIC.get(name)
-        self._formula = linear_weight if first is None or version < first else logarithmic_weight
-
-    def asked(self, directory: str, shares: int) -> None:
-        """Remember what was asked for."""
-        with self._lock:
-            self._asked.pop(directory, None)
-            self._asked[directory] = shares
-            if len(self._asked) > REMEMBERED_MAX:
-                del self._asked[next(iter(self._asked))]
-
-    def shares(self, directory: str, weight: int) -> int:
-        """The shares that a weight stands for."""
-        asked = self._asked.get(directory)
-        # Implementations round differently, by one.
-        if asked and any(abs(weight - made(asked)) <= 1 for made in (linear_weight, logarithmic_weight)):
-            return asked
-        return bisect_left(range(CPU_SHARES_MAX), weight, lo=CPU_SHARES_MIN, key=self._formula)

@@ -11,21 +11,24 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
+from components.common.component import Refusal
 from components.node_agent.meters import MemoryUse, RecentPeaks
 from components.node_agent.podman.cgroups import Cgroups, Levels, Placement, read_text
-from components.node_agent.podman.formats import V1, V2, Format, Weights, number, throttling
+from components.node_agent.podman.formats import V1, V2, Format, number, throttling
 from components.node_agent.podman.kinds import CGROUP_KINDS, CONTROLLERS, CgroupKind, OwnValues, Resources
+from components.node_agent.podman.weights import Weights
 from components.node_agent.runtime import (
     DEFAULT_PERIOD_US,
     NOT_COUNTED,
     Container,
     Enforced,
-    Glance,
     Host,
     NotRunningError,
     QueryFailedError,
+    QuickReading,
     RuntimeRefusedError,
 )
+from schemas.enums import Reason
 from schemas.limits import KINDS, ROOMS, Amount, Limits, parse_cpuset
 from schemas.node import Parent
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
@@ -54,7 +57,7 @@ def no_file(kind: CgroupKind) -> str:
         return f"needs Linux {'.'.join(map(str, kind.since))} or newer, and cgroups that the agent may write to"
     return (
         f"the cgroup controller {kind.controller} is not delegated here; for rootless Podman: "
-        "`systemctl edit user@.service`, add [Service] Delegate=cpu cpuset io memory pids, and log in anew"
+        "`systemctl edit user@.service`, add [Service] Delegate=cpu cpuset io memory pids, and log in again"
     )
 
 
@@ -143,20 +146,20 @@ class Kernel:
             groups=_groups(form, placement),
         )
 
-    def glance(self, container: Container, *, memory: bool) -> Glance:
+    def read_quickly(self, container: Container, *, memory: bool) -> QuickReading:
         """The earliest signs of shortage, in the fewest reads. Empty for a container that was never read."""
         placement = self.cgroups.last_of(container)
         if placement is None:
-            return Glance()
+            return QuickReading()
         levels = placement.levels
         try:
-            return Glance(
+            return QuickReading(
                 throttled=throttling(levels["cpu"].own).get("nr_throttled", 0),
                 cpu_time_us=self._form.cpu_time_us(levels.get("cpuacct", levels["cpu"]).own[-1]),
                 memory_bytes=number(f"{levels['memory'].own[-1]}/{self._form.memory_file}") or 0 if memory else 0,
             )
         except (OSError, ValueError, IndexError):  # it is gone, or has no cgroup of its own
-            return Glance()
+            return QuickReading()
 
     def own_values(self, container: Container) -> OwnValues:
         """The values that the OCI runtime wrote for the container."""
@@ -173,16 +176,23 @@ class Kernel:
         except (OSError, ValueError) as error:
             raise _named(container, error) from error
 
-    def hindrance(self, container: Container, changes: Limits) -> str | None:
-        """Describes the cgroup inside the container that forbids `changes`, and the remedy; None: none known.
+    def refuse_changes(self, container: Container, changes: Limits) -> Refusal | None:
+        """Refuse limits below those of a cgroup inside the container. Only cgroup v1 forbids them.
 
-        Under cgroup v1 no cgroup may have less than one below it. Under v2 it may. The OCI runtime would only say
-        "invalid argument", in the log of Podman's service.
+        The OCI runtime would only report "invalid argument", in the log of Podman's service.
         """
-        with suppress(NotRunningError, QueryFailedError, OSError, ValueError):
+        if self.cgroups.version != 1:
+            return None
+        with suppress(NotRunningError, QueryFailedError, OSError, ValueError):  # a cgroup may vanish at any moment
             placement = self.cgroups.of(container)
-            if placement.version == 1:
-                return _too_much_inside(self._form, placement, changes)
+            for name, wanted in changes.by_name.items():
+                inside, top = CGROUP_KINDS[name].inside, next(iter(CGROUP_KINDS[name].own(placement)), None)
+                if inside is None or top is None:
+                    continue
+                for directory, _, _ in islice(os.walk(top), 1, CGROUPS_MAX):
+                    if why := inside(self._form, directory, wanted):
+                        text = f"{name} {KINDS[name].show(wanted)} {why.format(os.path.relpath(directory, top))}"
+                        return Refusal(Reason.UNSUPPORTED, f"{container.name}: {text}")
         return None
 
     # Writing.
@@ -198,7 +208,7 @@ class Kernel:
                 except (OSError, ValueError) as error:
                     raise RuntimeRefusedError(f"{name}: {file} cannot be written: {error}") from error
 
-    def make_way(self, container: Container, changes: Limits, body: Resources) -> Written:
+    def lower_first(self, container: Container, changes: Limits, body: Resources) -> Written:
         """Prepare for a request to Podman: lower the limits that would make the kernel refuse it.
 
         Returns the old values. Raises RuntimeRefusedError if that fails; then nothing is lowered.
@@ -263,19 +273,6 @@ def _write(texts: Mapping[str, str]) -> Written:
         put_back(before)
         raise
     return before
-
-
-def _too_much_inside(form: Format, placement: Placement, changes: Limits) -> str | None:
-    """Check the cgroups below the container's. One may vanish at any moment."""
-    for name, wanted in changes.by_name.items():
-        kind = CGROUP_KINDS[name]
-        if kind.inside is None:
-            continue
-        for top in list(kind.own(placement))[:1]:
-            for directory, _, _ in islice(os.walk(top), 1, CGROUPS_MAX):
-                if why := kind.inside(form, directory, wanted):
-                    return f"{name} {KINDS[name].show(wanted)} {why.format(os.path.relpath(directory, top))}"
-    return None
 
 
 def _groups(form: Format, placement: Placement) -> tuple[Parent, ...]:

@@ -13,7 +13,7 @@ from components.node_agent.podman.cgroups import Placement
 from components.node_agent.podman.formats import V2, Format, number
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Enforced
 from schemas.enums import Reason
-from schemas.limits import CPU_BURST, Limits, parse_cpuset
+from schemas.limits import CPU, CPU_BURST, MEMORY, Limits, parse_cpuset
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
 QUOTA_MIN_US: Final = 1000
@@ -74,7 +74,7 @@ class CgroupKind:
     refuse: Callable[[Limits, Enforced, int], Refusal | None] = lambda _target, _present, _margin_mib: None
     """Its own reason to refuse a target. The node, the pod and the slice are checked for every kind."""
     inside: Callable[[Format, str, Any], str | None] | None = None
-    """Says how a cgroup inside the container forbids a value, under cgroup v1. `{}` is that cgroup's name."""
+    """Describes how a cgroup inside the container forbids a value, under cgroup v1. `{}` is that cgroup's name."""
 
     # Writing.
     oci: Callable[[Any, OwnValues], Resources] | None = None
@@ -123,15 +123,16 @@ def _below_least_quota(target: Limits, present: Enforced, _margin_mib: int) -> R
     wanted, least = target.cpu_limit or 0, -(-QUOTA_MIN_US * MILLICORES_PER_CPU // present.period_us)
     if wanted >= least:
         return None
-    text = f"cpu_limit {wanted}m is below {least}m, the least in the container's period of {present.period_us} µs"
-    return Refusal(Reason.INVALID_TARGET, text)
+    text = f"cpu_limit {CPU.show(wanted)} is below {CPU.show(least)}, the least in the container's period"
+    return Refusal(Reason.INVALID_TARGET, f"{text} of {present.period_us} µs")
 
 
 def _quota_inside(form: Format, directory: str, wanted: int) -> str | None:
     quota, period = form.quota(directory)
     if quota is None or quota * MILLICORES_PER_CPU <= wanted * period:
         return None
-    return f"is below the {quota * MILLICORES_PER_CPU // period}m of the cgroup {{}} in it; lower that first"
+    inner = CPU.show(quota * MILLICORES_PER_CPU // period)
+    return f"is below the {inner} of the cgroup {{}} inside the container; lower that first"
 
 
 def _higher_quota(form: Format, directory: str, wanted: int) -> str | None:
@@ -154,8 +155,8 @@ def _below_use(target: Limits, present: Enforced, margin_mib: int) -> Refusal | 
     falls = limit is None or wanted < limit
     if falls and wanted < needed + margin_mib:
         text = (
-            f"memory_limit {wanted}Mi is below the {needed}Mi recently in use + {margin_mib}Mi margin; "
-            "free memory in the container and wait a minute, or ask for more"
+            f"memory_limit {MEMORY.show(wanted)} is below the {MEMORY.show(needed)} recently in use + "
+            f"{MEMORY.show(margin_mib)} margin; free memory in the container and wait a minute, or ask for more"
         )
         return Refusal(Reason.BELOW_USAGE, text)
     return None
@@ -185,14 +186,14 @@ def _exact_memory(own: OwnValues) -> Resources:
 def _remember_shares(form: Format, directory: str, shares: int) -> None:
     """Under cgroup v2 the kernel shows only a weight, and many shares have the same weight."""
     if isinstance(form, V2):
-        form.weights.asked(directory, shares)
+        form.weights.remember(directory, shares)
 
 
 def _cpus_inside(form: Format, directory: str, wanted: str) -> str | None:
     cpus = form.cpuset(directory)
     if not cpus or parse_cpuset(cpus) <= parse_cpuset(wanted):
         return None
-    return f"lacks CPUs of {cpus}, those of the cgroup {{}} in it; narrow that first"
+    return f"is too narrow: the cgroup {{}} inside the container uses CPUs {cpus}; narrow that first"
 
 
 def _above_quota(target: Limits, present: Enforced, _margin_mib: int) -> Refusal | None:
@@ -201,10 +202,10 @@ def _above_quota(target: Limits, present: Enforced, _margin_mib: int) -> Refusal
     in_force = (cpu_limit, target.cpu_burst) == (present.limits.cpu_limit, present.limits.cpu_burst)
     if cpu_limit is None or period == DEFAULT_PERIOD_US or in_force:
         return None
-    quota = _quota_us(cpu_limit, period)
-    if not CPU_BURST.exceeds(target.cpu_burst or 0, quota):
+    burst, quota = target.cpu_burst or 0, _quota_us(cpu_limit, period)
+    if not CPU_BURST.exceeds(burst, quota):
         return None
-    text = f"cpu_burst {target.cpu_burst}µs is above the quota, {quota} µs in a period of {period} µs"
+    text = f"cpu_burst {CPU_BURST.show(burst)} is above the quota, {quota} µs in a period of {period} µs"
     return Refusal(Reason.INVALID_TARGET, f"{text}; ask for a smaller burst")
 
 

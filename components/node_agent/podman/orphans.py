@@ -1,8 +1,8 @@
-"""Orphans: updates inside Podman whose caller is gone, so that nobody is told when they end.
+"""Orphans: updates inside Podman whose caller is gone, so nobody learns when they end.
 
-An orphan is (1) a request waiting in a socket of the service, (2) a handler in the service, or (3) an OCI runtime
-that the service started, and that may outlive it. Go's HTTP server closes its side of a connection only when the
-handler has returned, so while (1) or (2) lasts, the kernel shows a connection of the service whose client is gone.
+An orphan may be a request in the service's socket, or a handler in the service. The kernel then shows a connection
+whose client is gone, because Go's HTTP server closes its side only after the handler has returned.
+An orphan may also be an OCI runtime that the service started. That process may outlive the service.
 """
 
 import logging
@@ -61,12 +61,12 @@ class Orphans:
             return False
         try:
             # One query may miss a connection in the very moment in which it is accepted.
-            return not self._deserted() and not self._deserted() and not _runtime_at_work(container_id)
+            return not self._lost_client() and not self._lost_client() and not _runtime_at_work(container_id)
         except OSError as error:
             _log.debug("cannot tell whether calls to Podman have ended: %s", error)
             return False
 
-    def _deserted(self) -> bool:
+    def _lost_client(self) -> bool:
         """Whether the service has a connection without a client; also if its listener cannot be seen from here."""
         file = Path(self._path).stat().st_ino & 0xFFFF_FFFF
         sockets = list(_named_sockets())
@@ -113,11 +113,11 @@ class _Socket(NamedTuple):
 
 def _named_sockets() -> Iterator[_Socket]:
     """All named sockets of this network namespace, as `ss -x` gets them. Raises OSError if the kernel refuses."""
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, _SOCK_DIAG) as asked:
-        asked.settimeout(TIMEOUT_S)
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, _SOCK_DIAG) as netlink:
+        netlink.settimeout(TIMEOUT_S)
         body = _REQUEST.pack(socket.AF_UNIX, 0, 0, _ALL, 0, _SHOW, _ALL, _ALL)
-        asked.send(_HEADER.pack(_HEADER.size + len(body), _BY_FAMILY, _DUMP_REQUEST, 1, 0) + body)
-        for message in _messages(asked):
+        netlink.send(_HEADER.pack(_HEADER.size + len(body), _BY_FAMILY, _DUMP_REQUEST, 1, 0) + body)
+        for message in _messages(netlink):
             attributes = dict(_attributes(message[_MESSAGE.size :]))
             name, listens = attributes.get(_NAME, b"").rstrip(b"\0"), _MESSAGE.unpack_from(message)[2] == _LISTENS
             clients = attributes.get(_WAITING if listens else _PEER, b"")
@@ -126,16 +126,16 @@ def _named_sockets() -> Iterator[_Socket]:
                 yield _Socket(name, file, listens, struct.unpack(f"={len(clients) // 4}I", clients))
 
 
-def _messages(asked: socket.socket) -> Iterator[bytes]:
+def _messages(netlink: socket.socket) -> Iterator[bytes]:
     while True:
-        answer = asked.recv(_ANSWER_BYTES)
+        answer = netlink.recv(_ANSWER_BYTES)
         while answer:
             length, kind, _, _, _ = _HEADER.unpack_from(answer)
             if kind == _DONE:
                 return
             if kind == _ERROR:
                 code = -struct.unpack_from("=i", answer, _HEADER.size)[0]
-                raise OSError(code, f"the kernel tells no unix sockets: {os.strerror(code)}")
+                raise OSError(code, f"the kernel does not list Unix sockets: {os.strerror(code)}")
             yield answer[_HEADER.size : length]
             answer = answer[(length + 3) & ~3 :]
 

@@ -1,4 +1,4 @@
-"""Podman's REST API through podman-py's client: always with a time-out, and every failure named.
+"""Podman's REST API through podman-py's client: each call has a time-out, and each failure an error type.
 
 An update sends a bare OCI `LinuxResources`. Podman would ignore a wrapper around it, and still answer 201.
 The Docker-compatible update is never used: it exists since 5.1 only, ignores zeros, and resets the restart policy.
@@ -10,9 +10,8 @@ import re
 import socket
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import podman
 from podman.errors import APIError, NotFound, PodmanError
@@ -60,7 +59,7 @@ def default_url() -> str:
 
 
 def start_command(url: str) -> str:
-    """The command after which a service listens there."""
+    """The command that starts a Podman service at this URL."""
     if not Path("/run/systemd/system").is_dir() or url not in (ROOTFUL_URL, default_url()):
         folder = f"mkdir -p {Path(url.removeprefix('unix://')).parent} && " if url.startswith("unix://") else ""
         return f"{folder}podman system service --time 0 {url} &"
@@ -84,9 +83,7 @@ def before(changed: Limits, own: OwnValues, shown: Limits, host: Host) -> Resour
 
     "Unlimited" is written as all that the machine has, because some versions turn a quota of -1 into 1 %.
     """
-    rest = {
-        name: value for name, value in shown.only(changed.by_name).by_name.items() if not CGROUP_KINDS[name].exact
-    }
+    rest = shown.only([name for name in changed.by_name if not CGROUP_KINDS[name].exact]).by_name
     old = Limits(**{name: KINDS[name].none(host.total) for name in changed.by_name} | rest)
     return _merged([resources_for(old, own), *_exact(changed.by_name, own)])
 
@@ -120,7 +117,6 @@ class PodmanRest:
     def __init__(self, url: str, timeout_s: float) -> None:
         """Connects to nothing yet. Raises ValueError for a URL podman-py cannot use."""
         self.url = url
-        self._timeout = (timeout_s, timeout_s)
         self._timeout_s = timeout_s
         self._api = podman.PodmanClient(base_url=url, timeout=timeout_s).api
         self._version: tuple[int, ...] | None = None
@@ -133,47 +129,47 @@ class PodmanRest:
         try:
             return self._get(path, params)
         except RuntimeTimeoutError as error:
-            if not isinstance(error.__cause__, APIError) or _timed_out(error.__cause__):
+            if not isinstance(error.__cause__, APIError) or timed_out(error.__cause__):
                 raise
             return self._get(path, params)
 
     def _get(self, path: str, params: Mapping[str, str]) -> Any:
         try:
-            return self._ask(self._api.get, path, params=params).json()
+            return self._request(self._api.get, path, params=params).json()
         except ValueError as error:
             raise QueryFailedError(f"Podman at {self.url} answered {path} with no JSON: {error}") from error
 
-    def _ask(self, method: Callable[..., Any], path: str, **how: Any) -> Any:
+    def _request(self, method: Callable[..., Any], path: str, **how: Any) -> Any:
         """The response to one call. A failure raises the matching ContainerRuntimeError."""
         try:
-            response = method(path, **({"timeout": self._timeout} | how))
+            response = method(path, **({"timeout": (self._timeout_s, self._timeout_s)} | how))
             response.raise_for_status()
         except (APIError, PodmanError) as error:
-            raise self._named(error) from error
+            raise self._runtime_error(error) from error
         return response
 
     def version(self) -> str:
         """The service's version, such as "4.3.1". Raises ContainerRuntimeError."""
-        text = str(self._ask(self._api.get, "/_ping").headers.get("Libpod-Api-Version", ""))
+        text = str(self._request(self._api.get, "/_ping").headers.get("Libpod-Api-Version", ""))
         self._version = version_in(text)
         return text
 
     @property
     def numbers(self) -> tuple[int, ...]:
-        """The service's version as numbers, as it was when this was asked last. Raises ContainerRuntimeError."""
+        """The service's version as numbers, from the last query. Raises ContainerRuntimeError."""
         return self._version if self._version is not None else version_in(self.version())
 
     def update(self, container_id: str, resources: Resources) -> None:
-        """Give a container these resources; returns when Podman says it has them. Never repeated.
+        """Give a container these resources; returns when Podman confirms them. Never repeated.
 
         Raises RuntimeUnavailableError when nothing was sent, UnknownContainerError, RuntimeRefusedError,
         RuntimeTimeoutError when the outcome is unknown.
         """
         body, headers = json.dumps(resources), {"Content-Type": "application/json"}
-        self._ask(self._api.post, f"/containers/{container_id}/update", data=body, headers=headers)
+        self._request(self._api.post, f"/containers/{container_id}/update", data=body, headers=headers)
 
-    def open_events(self, actions: Sequence[str], since: float | None) -> "PodmanEvents":
-        """Events of containers from `since` (epoch seconds; None: from now) on; returns when the stream is open.
+    def open_events(self, actions: Sequence[str], since: float | None) -> Any:
+        """Open the stream of container events since `since` (epoch seconds; None: now). Returns the response.
 
         A new stream may mean another Podman, so its version is asked for again. Raises ContainerRuntimeError.
         """
@@ -183,14 +179,13 @@ class PodmanRest:
         if since is not None:
             params["since"] = str(int(since - EVENTS_OVERLAP_S))
         timeout = (self._timeout_s, EVENTS_IDLE_S)
-        response = self._ask(self._api.get, "/events", params=params, stream=True, timeout=timeout)
-        return PodmanEvents(response, self.url)
+        return self._request(self._api.get, "/events", params=params, stream=True, timeout=timeout)
 
     def close(self) -> None:
         """Close all connections."""
         self._api.close()
 
-    def _named(self, error: Exception) -> ContainerRuntimeError:
+    def _runtime_error(self, error: Exception) -> ContainerRuntimeError:
         if isinstance(error, NotFound):
             return UnknownContainerError(f"Podman has no such container: {_text_of(error)}")
         if isinstance(error, APIError) and error.status_code is not None:
@@ -201,56 +196,9 @@ class PodmanRest:
                 f"Podman cannot be reached at {self.url}: {_innermost(error)}; "
                 f"start it ({start_command(self.url)}), or set node_agent.podman_url"
             )
-        if _timed_out(error):
+        if timed_out(error):
             return RuntimeTimeoutError(f"Podman gave no answer within {self._timeout_s:g} s; outcome unknown")
         return RuntimeTimeoutError(f"the connection to Podman broke: {_innermost(error)}; outcome unknown")
-
-
-class PodmanEvent(NamedTuple):
-    """Something happened to a container. Events can be missed, and come twice."""
-
-    container_id: str
-    action: str
-    time_nano: int
-    exit_code: int | None
-    """Set for a container that died."""
-
-
-class PodmanEvents:
-    """A stream of container events, one JSON object a line."""
-
-    def __init__(self, response: Any, url: str) -> None:
-        self._response = response
-        self._url = url
-        self._closed = False
-
-    def __iter__(self) -> Iterator[PodmanEvent]:
-        """Wait for events; ends when closed or idle. Raises RuntimeUnavailableError when the connection breaks."""
-        try:
-            for line in self._response.iter_lines():
-                if line:
-                    event = json.loads(line)
-                    told = (event.get("Actor") or {}).get("Attributes") or {}
-                    code = str(told.get("containerExitCode", ""))
-                    yield PodmanEvent(
-                        str(event.get("id", "")),
-                        str(event["Action"]),
-                        int(event["timeNano"]),
-                        int(code) if code.isdigit() else None,
-                    )
-        except (OSError, ValueError, KeyError, AttributeError) as error:
-            if self._closed or _timed_out(error):
-                return
-            raise RuntimeUnavailableError(f"the event stream of Podman at {self._url} broke: {error}") from error
-        if not self._closed:
-            raise RuntimeUnavailableError(f"Podman at {self._url} ended its event stream")
-
-    def close(self) -> None:
-        """End the iteration, from whatever thread."""
-        self._closed = True
-        connection = self._response.raw.connection
-        with suppress(OSError, AttributeError):  # it may just be ending by itself
-            connection.sock.shutdown(socket.SHUT_RDWR)
 
 
 def _causes(error: BaseException) -> Iterator[BaseException]:
@@ -263,11 +211,8 @@ def _causes(error: BaseException) -> Iterator[BaseException]:
             continue
         seen.add(id(current))
         yield current
-        open_ += [
-            current.__cause__,
-            current.__context__,
-            *(a for a in current.args if isinstance(a, BaseException)),
-        ]
+        wrapped = (argument for argument in current.args if isinstance(argument, BaseException))
+        open_ += [current.__cause__, current.__context__, *wrapped]
 
 
 def _close_leaked(error: BaseException) -> None:
@@ -283,7 +228,8 @@ def _innermost(error: BaseException) -> str:
     return str(list(_causes(error))[-1])[:TEXT_MAX]
 
 
-def _timed_out(error: BaseException) -> bool:
+def timed_out(error: BaseException) -> bool:
+    """Whether a time-out caused the error."""
     return any(isinstance(cause, TimeoutError) for cause in _causes(error))
 
 

@@ -148,7 +148,7 @@ RULES: Final = (
         "observed-while-busy",
         "an observation that a write may have disturbed is told as settled",
         "components.node_agent.reporter:Reporter._report",
-        "self._was_busy(container.name, container.id, asked_at)",
+        "self._was_busy(container.name, container.id, began_at)",
         "False",
     ),
     rule(

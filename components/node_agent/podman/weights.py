@@ -1,0 +1,61 @@
+"""Converts between CPU shares and the CPU weight of cgroup v2."""
+
+import math
+import threading
+from bisect import bisect_left
+from typing import Final
+
+from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN
+
+WEIGHT_MIN: Final = 1
+WEIGHT_MAX: Final = 10_000
+REMEMBERED_MAX: Final = 10_000
+
+_FIRST_LOGARITHMIC: Final = {"crun": (1, 23), "runc": (1, 3, 2)}
+"""The first versions that convert CPU shares to a weight logarithmically. Older ones do it linearly."""
+
+
+def linear_weight(shares: int) -> int:
+    """The weight that older runtimes compute from shares."""
+    return 1 + ((shares - CPU_SHARES_MIN) * (WEIGHT_MAX - 1)) // (CPU_SHARES_MAX - CPU_SHARES_MIN)
+
+
+def logarithmic_weight(shares: int) -> int:
+    """The weight that newer runtimes compute from shares; 1024 becomes the kernel's default, 100."""
+    if shares <= CPU_SHARES_MIN:
+        return WEIGHT_MIN
+    if shares >= CPU_SHARES_MAX:
+        return WEIGHT_MAX
+    magnitude = math.log2(shares)
+    return math.ceil(10 ** ((magnitude * magnitude + 125 * magnitude) / 612 - 7 / 34))
+
+
+class Weights:
+    """Reads weights as shares. Thread-safe; remembers the last requested shares of each cgroup."""
+
+    def __init__(self) -> None:
+        self._requested: dict[str, int] = {}
+        self._formula = linear_weight
+        self._lock = threading.Lock()
+
+    def runtime_is(self, name: str, version: tuple[int, ...]) -> None:
+        """Learn which formula the OCI runtime uses."""
+        first = _FIRST_LOGARITHMIC.get(name)
+        self._formula = linear_weight if first is None or version < first else logarithmic_weight
+
+    def remember(self, directory: str, shares: int) -> None:
+        """Remember the shares that were requested for a cgroup."""
+        with self._lock:
+            self._requested.pop(directory, None)
+            self._requested[directory] = shares
+            if len(self._requested) > REMEMBERED_MAX:
+                del self._requested[next(iter(self._requested))]
+
+    def shares(self, directory: str, weight: int) -> int:
+        """The shares that a weight stands for."""
+        requested = self._requested.get(directory)
+        # Implementations round differently, by one.
+        formulas = (linear_weight, logarithmic_weight)
+        if requested and any(abs(weight - formula(requested)) <= 1 for formula in formulas):
+            return requested
+        return bisect_left(range(CPU_SHARES_MAX), weight, lo=CPU_SHARES_MIN, key=self._formula)
