@@ -121,21 +121,21 @@ def rights_of(principal: Principal) -> Rights:
     kind, scope = principal.kind, principal.scope
     if kind is Person.BRIDGE:
         return Rights((f"{scope[0]}/#",), (f"{scope[0]}/#",))
-    said = [_own(topic, principal) for topic in TOPICS if kind in topic.writers]
+    publish = [_own(topic, principal) for topic in TOPICS if kind in topic.writers]
     if kind is Role.APPLICATION:
         node, *workloads = scope
-        said = [topic_of(AppMetrics).filter(node=node, workload_id=workload) for workload in workloads]
+        publish = [topic_of(AppMetrics).filter(node=node, workload_id=workload) for workload in workloads]
     if kind is Person.ADMIN:
-        said = [_own(topic, principal) for topic in TOPICS if Role.CLI in topic.writers]
-        said += [topic.filter() for topic in TOPICS if Role.CLI in topic.deleters]
-    heard = [_of_node(topic, principal) for topic in TOPICS if kind in topic.readers or kind in OBSERVERS]
+        publish = [_own(topic, principal) for topic in TOPICS if Role.CLI in topic.writers]
+        publish += [topic.filter() for topic in TOPICS if Role.CLI in topic.deleters]
+    subscribe = [_of_node(topic, principal) for topic in TOPICS if kind in topic.readers or kind in OBSERVERS]
     if kind is Role.DEBUG_TAP:
-        said.append(EVERYTHING_OF_DEBUG)
+        publish.append(EVERYTHING_OF_DEBUG)
     elif kind in (Role.CLI, Person.ADMIN):
-        heard += [EVERYTHING_OF_DEBUG, BROKER_STATISTICS]
+        subscribe += [EVERYTHING_OF_DEBUG, BROKER_STATISTICS]
     elif kind is Role.MONITORING_SERVER:
-        heard += BROKER_FIGURES
-    return Rights(tuple(said), tuple(heard))
+        subscribe += BROKER_FIGURES
+    return Rights(tuple(publish), tuple(subscribe))
 
 
 def _own(topic: Topic, principal: Principal) -> str:
@@ -190,23 +190,23 @@ def acl_text(principals: Iterable[Principal], topic_prefixes: Iterable[str] = ("
     ]
     for principal in principals:
         rights = rights_of(principal)
-        said = spelled_out(principal, principals)
+        publish = spelled_out(principal, principals)
         below = _below(principal, prefixes)
-        both = [each for each in said if each in rights.subscribe]
+        both = [each for each in publish if each in rights.subscribe]
         lines += ["", f"user {principal}"]
         lines += _lines("readwrite", both, below)
-        lines += _lines("write", [each for each in said if each not in both], below)
+        lines += _lines("write", [each for each in publish if each not in both], below)
         lines += _lines("read", [each for each in rights.subscribe if each not in both], below)
     return "\n".join([*lines, ""])
 
 
 def spelled_out(principal: Principal, known: Iterable[Principal]) -> tuple[str, ...]:
     """The topics that an identity may publish on. For a `cli` user, each known node replaces the wildcard."""
-    said = rights_of(principal).publish
+    publish = rights_of(principal).publish
     if principal.kind is not Role.CLI:
-        return said
+        return publish
     nodes = [each.scope[0] for each in known if each.kind is Role.NODE_AGENT]
-    return tuple(each.replace("+", node) for each in said for node in (nodes if "+" in each else "-"))
+    return tuple(each.replace("+", node) for each in publish for node in (nodes if "+" in each else "-"))
 
 
 def _below(principal: Principal, prefixes: tuple[TopicPrefix, ...]) -> tuple[TopicPrefix, ...]:

@@ -105,7 +105,7 @@ class Identity:
     will: Frame | None = None
     birth: Frame | None = None
     """Published first on every connection."""
-    looks_first: bool = False
+    subscribes_first: bool = False
     """Whether to subscribe before the birth is published, to receive the retained message that it replaces."""
     principal: str = ""
     """The client's name in the broker's access rules (`broker.access`). If empty, the options decide."""

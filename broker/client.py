@@ -16,13 +16,13 @@ from broker.frames import TopicPrefix, check_frame
 from broker.loop import apart, loop, on_loop
 from broker.options import BrokerOptions
 from broker.takeover import TakeoverWatch, taken_over
-from broker.tls import ask_why
+from broker.tls import read_alert
 from broker.window import SendQueue
 from schemas.codec import Frame
 
 _log = logging.getLogger(__name__)
 
-LOOK_S: Final = 0.5
+WATCH_S: Final = 0.5
 """How long to watch for a second instance, which may be slow to publish."""
 DRAINED_S: Final = 0.005
 """How often a stopping client checks whether all frames are acknowledged."""
@@ -48,13 +48,13 @@ class MqttBus:
         self._announced: str | None = None
         self._connections = 0
         self._ended = False
-        self._life: asyncio.Task[None] | None = None
+        self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
         """Start to connect in the background. Call this only once."""
 
         def begin() -> None:
-            self._life = loop().create_task(self._live())
+            self._task = loop().create_task(self._stay_connected())
 
         on_loop(begin)
 
@@ -85,7 +85,7 @@ class MqttBus:
         asyncio.run_coroutine_threadsafe(self._leave(last, drain_s), loop()).result()
 
     def _publish(self, frame: Frame) -> bool:
-        self._takeover.said(frame)
+        self._takeover.published(frame)
         frame = self._prefix.add_to(frame)
         check_frame(frame, self._sending.packet_max)
         dropped = 1 if self._ended else self._sending.put(frame)
@@ -101,15 +101,15 @@ class MqttBus:
             self._publish(last)
         self._ended = True
         until = time.monotonic() + drain_s
-        while self._life is not None and not self._sending.idle and time.monotonic() < until:
+        while self._task is not None and not self._sending.idle and time.monotonic() < until:
             await asyncio.sleep(DRAINED_S)
         if self._connection is not None:
             self._connection.leave(with_will=not self._sending.idle)
         self.counts.dropped_out += self._sending.clear()
-        if self._life is not None:
-            self._life.cancel()
+        if self._task is not None:
+            self._task.cancel()
 
-    async def _live(self) -> None:
+    async def _stay_connected(self) -> None:
         """Stay connected until a fatal error occurs."""
         while True:
             end, granted_at = await self.connect_once()
@@ -119,7 +119,7 @@ class MqttBus:
                 self._takeover.granted(granted_at)
             if not end.silent:
                 self._takeover.explained()
-            elif self._takeover.ended_silently(now) and await self._another_speaks_for_us():
+            elif self._takeover.ended_silently(now) and await self._second_instance_publishes():
                 end = End(taken_over(self._identity.client_id), fatal=True, taken_over=True)
             if end.fatal:
                 self._ended = True
@@ -160,7 +160,7 @@ class MqttBus:
             connection.finish(End("stopped"))
             self.counts.dropped_out += self._sending.connection_lost()
         if self._tls is not None and end.unanswered:  # perhaps the broker refused our certificate
-            why = await apart(partial(ask_why, options.host, options.port, self._tls, LOOK_S))
+            why = await apart(partial(read_alert, options.host, options.port, self._tls, WATCH_S))
             end = refused(options, why) or end
         return end, connection.granted_at
 
@@ -184,16 +184,16 @@ class MqttBus:
             ssl_handshake_timeout=options.connect_timeout_s if self._tls else None,
         )
 
-    async def _another_speaks_for_us(self) -> bool:
+    async def _second_instance_publishes(self) -> bool:
         """Check under another client id whether a second instance publishes as us; see `broker.takeover`."""
         wanted = self._takeover.subscription
         if wanted is None:
             return False
-        heard: list[BusEvent] = []
-        onlooker = Identity(f"{self._identity.client_id}-{uuid.uuid4().hex[:8]}", (wanted,))
+        received: list[BusEvent] = []
+        watcher = Identity(f"{self._identity.client_id}-{uuid.uuid4().hex[:8]}", (wanted,))
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(MqttBus(self._options, onlooker, heard.append).connect_once(), LOOK_S)
-        return any(isinstance(event, Delivery) and self._takeover.is_foreign(event) for event in heard)
+            await asyncio.wait_for(MqttBus(self._options, watcher, received.append).connect_once(), WATCH_S)
+        return any(isinstance(event, Delivery) and self._takeover.is_foreign(event) for event in received)
 
 
 def _close(dialled: asyncio.Future[socket.socket]) -> None:

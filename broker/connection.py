@@ -10,9 +10,9 @@ from broker import packets
 from broker.bus import BusCounts, Connected, Deliver, Delivery, Identity
 from broker.frames import TopicPrefix
 from broker.options import BrokerOptions
-from broker.packets import REFUSED_FROM, Promises, reason_text
+from broker.packets import REFUSED_FROM, BrokerLimits, reason_text
 from broker.takeover import taken_over
-from broker.thinning import Sieve
+from broker.thinning import OverloadFilter
 from broker.tls import tls_trouble
 from broker.window import SUBSCRIPTION_ID, SendQueue
 
@@ -84,23 +84,23 @@ class Connection(asyncio.BufferedProtocol):
         self._deliver = deliver
         self._prefix = TopicPrefix(options.topic_prefix)
         self._splitter = packets.Splitter()
-        self._sieve = Sieve(counts.thinned)
-        self._promises = Promises()
+        self._filter = OverloadFilter(counts.thinned)
+        self._limits = BrokerLimits()
         self._answered = False
         self._session_present = False
         self._unacknowledged: set[int] = set()
-        self._said: list[bytes] = []
+        self._unwritten: list[bytes] = []
         self._in_a_row = 0
         self._read_at = 0.0
         self._congested = False
-        self._lives = True
+        self._received = True
         self._transport: asyncio.Transport | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Send CONNECT."""
         self._transport = cast("asyncio.Transport", transport)
         options, identity = self._options, self._identity
-        self._say(
+        self._send(
             packets.connect(
                 identity.client_id,
                 options,
@@ -109,7 +109,7 @@ class Connection(asyncio.BufferedProtocol):
                 will=self._prefix.add_to(identity.will) if identity.will else None,
             )
         )
-        self._timer = self._loop.call_later(options.connect_timeout_s, self._look_after)
+        self._timer = self._loop.call_later(options.connect_timeout_s, self._keep_alive)
 
     def get_buffer(self, sizehint: int) -> memoryview:
         """The buffer to read into."""
@@ -117,13 +117,13 @@ class Connection(asyncio.BufferedProtocol):
 
     def buffer_updated(self, nbytes: int) -> None:
         """Handle the bytes that were read. Invalid data ends this connection and has no other effect."""
-        self._lives = True
+        self._received = True
         try:
             read = self._splitter.split(bytes(_buffer[:nbytes]))
-            for head, body in self._sieve.sift(read) if nbytes == READ_BYTES else read:
-                self._heed(head, body)
+            for head, body in self._filter.keep(read) if nbytes == READ_BYTES else read:
+                self._on_packet(head, body)
         except (ValueError, LookupError) as error:
-            self.finish(End(f"the broker {self._options} says what is no MQTT 5: {error!r}"))
+            self.finish(End(f"the broker {self._options} sent invalid MQTT 5: {error!r}"))
         self.write()
         self._gather(full=nbytes > READ_BYTES // 2)
 
@@ -136,9 +136,9 @@ class Connection(asyncio.BufferedProtocol):
         if self._in_a_row >= GATHER_AFTER and self._transport is not None and not self.ended.done():
             self._read_at += GATHER_S
             self._transport.pause_reading()
-            self._loop.call_at(self._read_at, self._read_on)
+            self._loop.call_at(self._read_at, self._resume_reading)
 
-    def _read_on(self) -> None:
+    def _resume_reading(self) -> None:
         if self._transport is not None and not self.ended.done():
             self._transport.resume_reading()
 
@@ -162,18 +162,18 @@ class Connection(asyncio.BufferedProtocol):
             self.granted_at and not self._congested and not self.ended.done() and (taken := self._sending.take())
         ):
             frame, packet_id = taken
-            self._say(packets.publish(frame, packet_id))
+            self._send(packets.publish(frame, packet_id))
             self._counts.published += not frame.qos
 
     def ack(self, packet_id: int) -> None:
         """Acknowledge a delivery of this connection, once."""
         if packet_id in self._unacknowledged:
             self._unacknowledged.remove(packet_id)
-            self._say(packets.packet(packets.PUBACK, packets.short(packet_id)))
+            self._send(packets.packet(packets.PUBACK, packets.short(packet_id)))
 
     def leave(self, *, with_will: bool) -> None:
         """Send DISCONNECT. The broker then discards the will, or publishes it at once if `with_will`."""
-        self._say(packets.packet(packets.DISCONNECT, _WITH_WILL if with_will else b""))
+        self._send(packets.packet(packets.DISCONNECT, _WITH_WILL if with_will else b""))
         self.flush()
         self.finish(End("left"), LEAVE_S)
 
@@ -187,46 +187,46 @@ class Connection(asyncio.BufferedProtocol):
             self._transport.close()
             self._loop.call_later(within_s, self._transport.abort)
 
-    def _say(self, packet: bytes) -> None:
+    def _send(self, packet: bytes) -> None:
         """Buffer a packet. All packets of one loop iteration are written together."""
-        if not self._said:
+        if not self._unwritten:
             self._loop.call_soon(self.flush)
-        self._said.append(packet)
+        self._unwritten.append(packet)
 
     def flush(self) -> None:
         """Write all buffered packets together."""
-        said, self._said = self._said, []
-        if said and self._transport is not None and not self.ended.done():
-            self._transport.write(b"".join(said))
+        unwritten, self._unwritten = self._unwritten, []
+        if unwritten and self._transport is not None and not self.ended.done():
+            self._transport.write(b"".join(unwritten))
 
-    def _look_after(self) -> None:
+    def _keep_alive(self) -> None:
         """Disconnect if the handshake is unfinished or nothing arrived since the last check. Otherwise ping."""
-        if self.granted_at is None or not self._lives:
+        if self.granted_at is None or not self._received:
             self.finish(End(f"no answer from the broker {self._options}"))
             return
-        self._lives = False
-        self._say(packets.packet(packets.PINGREQ))
-        self._timer = self._loop.call_later(self._options.keepalive_s, self._look_after)
+        self._received = False
+        self._send(packets.packet(packets.PINGREQ))
+        self._timer = self._loop.call_later(self._options.keepalive_s, self._keep_alive)
 
-    def _heed(self, head: int, body: bytes) -> None:
+    def _on_packet(self, head: int, body: bytes) -> None:
         """Handle a packet. Raises ValueError or LookupError for an invalid one."""
         match head & 0xF0:
             case packets.PUBLISH:
-                self._hear(*packets.read_publish(head, body), retained=bool(head & 1))
+                self._on_publish(*packets.read_publish(head, body), retained=bool(head & 1))
             case packets.CONNACK:
-                self._welcomed(body)
+                self._on_connack(body)
             case packets.SUBACK:
-                self._subscribed(packets.granted(body))
+                self._on_suback(packets.granted(body))
             case packets.PUBACK:
-                self._acknowledged(body[0] << 8 | body[1], body[2] if len(body) > 2 else 0)
+                self._on_puback(body[0] << 8 | body[1], body[2] if len(body) > 2 else 0)
             case packets.DISCONNECT:
-                self._dismissed(body[0] if body else 0)
+                self._on_disconnect(body[0] if body else 0)
             case packets.PINGRESP:
                 pass
             case _:
                 raise ValueError(f"packet {head:#x}")
 
-    def _hear(self, whole_topic: str, packet_id: int, payload: bytes, *, retained: bool) -> None:
+    def _on_publish(self, whole_topic: str, packet_id: int, payload: bytes, *, retained: bool) -> None:
         self._in_a_row = 0 if packet_id else self._in_a_row + 1
         if packet_id:
             self._unacknowledged.add(packet_id)
@@ -236,7 +236,7 @@ class Connection(asyncio.BufferedProtocol):
         else:
             self._deliver(Delivery(topic, payload, retained, int(packet_id > 0), self.number, packet_id))
 
-    def _welcomed(self, body: bytes) -> None:
+    def _on_connack(self, body: bytes) -> None:
         code = body[1] if len(body) > 2 else _UNSUPPORTED_PROTOCOL  # older brokers send a shorter CONNACK
         if code >= REFUSED_FROM:
             why = reason_text(packets.CONNACK, code)
@@ -244,54 +244,50 @@ class Connection(asyncio.BufferedProtocol):
             self.finish(End(text, fatal=code in _FATAL_CONNACKS))
             return
         self._answered, self._session_present = True, bool(body[0] & 1)
-        self._promises = Promises.read(body[2:])
-        if not self._promises.qos_max:
+        self._limits = BrokerLimits.read(body[2:])
+        if not self._limits.qos_max:
             self.finish(End(f"the broker {self._options} has no QoS 1", fatal=True))
-        elif self._identity.looks_first:
+        elif self._identity.subscribes_first:
             self._subscribe()
-            self._say_birth()
+            self._send_birth()
         else:
-            self._say_birth()
+            self._send_birth()
             self._subscribe()
 
-    def _say_birth(self) -> None:
+    def _send_birth(self) -> None:
         if self._identity.birth is not None:
             birth = self._prefix.add_to(self._identity.birth)
-            self._say(packets.publish(birth, self._sending.sent_besides() if birth.qos else 0))
+            self._send(packets.publish(birth, self._sending.sent_besides() if birth.qos else 0))
 
     def _subscribe(self) -> None:
         wanted = [(self._prefix.add(each.filter), each.qos) for each in self._identity.subscriptions]
         if wanted:
-            self._say(packets.subscribe(SUBSCRIPTION_ID, wanted))
+            self._send(packets.subscribe(SUBSCRIPTION_ID, wanted))
         else:
             self._begin()
 
-    def _subscribed(self, codes: bytes) -> None:
+    def _on_suback(self, codes: bytes) -> None:
         for wanted, code in zip(self._identity.subscriptions, codes, strict=True):
             if not wanted.qos <= code < REFUSED_FROM:
-                asked = f"{wanted.filter} (QoS {wanted.qos}) of {self._identity.client_id}"
+                which = f"{wanted.filter} (QoS {wanted.qos}) of {self._identity.client_id}"
                 why = reason_text(packets.SUBACK, code)
-                text = f"the broker {self._options} refuses the subscription {asked}: {why}"
+                text = f"the broker {self._options} refuses the subscription {which}: {why}"
                 self.finish(End(text, fatal=True))
                 return
         self._begin()
 
     def _begin(self) -> None:
         """Start normal operation: the broker has accepted the client and granted all subscriptions."""
-        counts, promises = self._counts, self._promises
+        counts, limits = self._counts, self._limits
         self.granted_at = time.monotonic()
         counts.connections += 1
         counts.refused.clear()
-        if dropped := self._sending.connected(promises.receive_maximum, promises.packet_max):
+        if dropped := self._sending.connected(limits.receive_maximum, limits.packet_max):
             counts.dropped_out += dropped
-            _log.error(
-                "dropped %d messages of more than %s bytes, which the broker never takes",
-                dropped,
-                promises.packet_max,
-            )
+            _log.error("dropped %d messages above the broker's limit of %s bytes", dropped, limits.packet_max)
         self._deliver(Connected(self.number, self._session_present))
 
-    def _acknowledged(self, packet_id: int, code: int) -> None:
+    def _on_puback(self, packet_id: int, code: int) -> None:
         topic = self._sending.acknowledged(packet_id)
         if topic is None:
             return
@@ -314,11 +310,11 @@ class Connection(asyncio.BufferedProtocol):
         topic = self._identity.birth.topic if self._identity.birth else ""
         text = (
             f"the broker {self._options} does not let {who} publish on {topic}: {why}; its access rules "
-            "lack this identity, or the certificate or user is another's"
+            "lack this identity, or the certificate or user belongs to another one"
         )
         self.finish(End(text, fatal=True))
 
-    def _dismissed(self, code: int) -> None:
+    def _on_disconnect(self, code: int) -> None:
         if code == _SESSION_TAKEN_OVER:
             self.finish(End(taken_over(self._identity.client_id), fatal=True, taken_over=True))
             return

@@ -23,7 +23,7 @@ def ejabberd_text(principals: Iterable[Principal], topic_prefix: str = "") -> st
     Raises ValueError if two identities map to the same user.
     """
     prefix, users = TopicPrefix(topic_prefix), dict[str, Principal]()
-    said, heard = defaultdict[str, list[dict[str, str]]](list), defaultdict[str, list[dict[str, str]]](list)
+    publish, subscribe = defaultdict[str, list[dict[str, str]]](list), defaultdict[str, list[dict[str, str]]](list)
     principals = sorted(set(principals), key=str)
     for principal in principals:
         user = user_of(str(principal))
@@ -31,16 +31,16 @@ def ejabberd_text(principals: Iterable[Principal], topic_prefix: str = "") -> st
             raise ValueError(f"{users[user]} and {principal} would both be the user {user}")
         users[user] = principal
         for topic in spelled_out(principal, principals):
-            said[prefix.add(topic)].append({"allow": user})
+            publish[prefix.add(topic)].append({"allow": user})
         wanted = rights_of(principal).subscribe
         if principal.kind in OBSERVERS:  # ejabberd refuses a subscription that is wider than the rights
             wanted = ("#", *(topic for topic in wanted if topic.startswith("$")))
         for topic in wanted:
-            heard[prefix.add(topic)].append({"allow": user})
+            subscribe[prefix.add(topic)].append({"allow": user})
     # ejabberd accepts only quoted names as topics. JSON is valid YAML and quotes every name.
     module = {
-        "access_publish": said,
-        "access_subscribe": heard,
+        "access_publish": publish,
+        "access_subscribe": subscribe,
         "match_retained_limit": "infinity",  # with the default of 1,000, a late subscriber would miss states
         "max_queue": BrokerOptions.queue_frames,
         "session_expiry": "1 day",

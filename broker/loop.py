@@ -18,28 +18,28 @@ T = TypeVar("T")
 IDLE_S: Final = 2.0
 """How long a thread waits for more blocking work before it ends."""
 
-_beginning = threading.Lock()
+_starting = threading.Lock()
 _idle: list[queue.SimpleQueue[Callable[[], None]]] = []
 """The work queues of the idle threads."""
 
 
 def loop() -> asyncio.AbstractEventLoop:
     """The event loop. It runs in its own thread, from the first call until the process ends."""
-    with _beginning:
-        return _begun()
+    with _starting:
+        return _started_loop()
 
 
 @cache
-def _begun() -> asyncio.AbstractEventLoop:
-    begun = asyncio.new_event_loop()
-    threading.Thread(target=_serve, args=(begun,), name="loop", daemon=True).start()
-    return begun
+def _started_loop() -> asyncio.AbstractEventLoop:
+    started = asyncio.new_event_loop()
+    threading.Thread(target=_serve, args=(started,), name="loop", daemon=True).start()
+    return started
 
 
-def _serve(begun: asyncio.AbstractEventLoop) -> None:
+def _serve(started: asyncio.AbstractEventLoop) -> None:
     while True:
         try:
-            begun.run_forever()
+            started.run_forever()
         except BaseException:  # noqa: BLE001 - logged
             # Continue after any exception. Otherwise the process would look alive but do nothing.
             _log.exception("the loop failed and goes on")
@@ -52,7 +52,7 @@ def _is_here() -> bool:
 def soon(work: Callable[..., object], *given: object) -> None:
     """Schedule `work` on the loop, after the pending work. Thread-safe. `work` must not block."""
     if _is_here():
-        _begun().call_soon(work, *given)
+        _started_loop().call_soon(work, *given)
     else:
         loop().call_soon_threadsafe(work, *given)
 
@@ -86,19 +86,19 @@ async def apart(work: Callable[[], T]) -> T:
 def in_thread(work: Callable[[], None]) -> None:
     """Start blocking work at once, in an idle or new thread. The thread does not delay the process's exit."""
     try:
-        tray = _idle.pop()
+        jobs = _idle.pop()
     except IndexError:
-        tray = queue.SimpleQueue()
-        threading.Thread(target=_work, args=(tray,), name="apart", daemon=True).start()
-    tray.put(partial(contextvars.copy_context().run, work))
+        jobs = queue.SimpleQueue()
+        threading.Thread(target=_work, args=(jobs,), name="apart", daemon=True).start()
+    jobs.put(partial(contextvars.copy_context().run, work))
 
 
-def _work(tray: queue.SimpleQueue[Callable[[], None]]) -> None:
+def _work(jobs: queue.SimpleQueue[Callable[[], None]]) -> None:
     while True:
         try:
-            tray.get(timeout=IDLE_S)()
-            _idle.append(tray)
+            jobs.get(timeout=IDLE_S)()
+            _idle.append(jobs)
         except queue.Empty:
             with contextlib.suppress(ValueError):  # a caller just took this queue, so work is about to arrive
-                _idle.remove(tray)
+                _idle.remove(jobs)
                 return

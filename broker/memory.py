@@ -60,7 +60,7 @@ class _Session:
 
 
 class MemoryBroker:
-    """Serves `MemoryBus`es, and fails when told to. `packet_max` is in bytes, as in `check_frame`."""
+    """Serves `MemoryBus`es, and fails on demand. `packet_max` is in bytes, as in `check_frame`."""
 
     def __init__(self, packet_max: int | None = None) -> None:
         self.packet_max = packet_max
@@ -235,11 +235,11 @@ class MemoryBus:
         session.bus = self
         self._connection = number = self._connection + 1
         session.flow()
-        if not self.identity.looks_first:
-            self._say(self.identity.birth)
+        if not self.identity.subscribes_first:
+            self._send(self.identity.birth)
         broker.todo.append(lambda: self._subscribe(number))
-        if self.identity.looks_first:
-            self._say(self.identity.birth)
+        if self.identity.subscribes_first:
+            self._send(self.identity.birth)
         broker.todo.append(lambda: self._begin(number, session_present=present))
 
     def receive(self, frame: Frame, packet_id: int) -> None:
@@ -293,7 +293,7 @@ class MemoryBus:
                 self._sending.acknowledged(packet_id)
                 self.counts.published += 1
 
-    def _say(self, frame: Frame | None) -> None:
+    def _send(self, frame: Frame | None) -> None:
         if frame is not None:
             self._broker.accept(self._prefix.add_to(frame))
 
@@ -309,7 +309,7 @@ class MemoryBus:
         if not self.identity.persistent:
             del self._broker.sessions[self.identity.client_id]
         if with_will:
-            self._say(self.identity.will)
+            self._send(self.identity.will)
 
     def _end(self) -> None:
         self._ended = True

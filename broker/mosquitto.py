@@ -29,7 +29,7 @@ ANSWER_S: Final = 10.0
 """How long a started Mosquitto may take until its port answers."""
 END_S: Final = 5.0
 """How long Mosquitto may take to save its messages and exit."""
-ASK_AGAIN_S: Final = 0.5
+SIGNAL_AGAIN_S: Final = 0.5
 LOG_BYTES_MAX: Final = 5 * 1024 * 1024
 """Above this size the log is moved to `mosquitto.log.1`."""
 LOG_CHECK_S: Final = 60.0
@@ -127,7 +127,7 @@ class ManagedBroker:
             while not self._stopping.is_set():
                 began = time.monotonic()
                 try:
-                    self._live()
+                    self._run_once()
                 except OSError as error:  # such as a full disk, which somebody may clear later
                     _log.debug("mosquitto could not be started or watched", exc_info=True)
                     self.problem = str(error)
@@ -138,7 +138,7 @@ class ManagedBroker:
         finally:
             self._settled.set()
 
-    def _live(self) -> None:
+    def _run_once(self) -> None:
         """Run Mosquitto once, until it ends. `problem` then says why. Raises OSError. Leaves no process."""
         process = self._spawn()
         if process is None:
@@ -154,9 +154,9 @@ class ManagedBroker:
         saved = self._directory / "data" / "mosquitto.db"
         if self.problem.endswith(_UNREAD) and saved.exists():
             # The database may be too large for the memory limit. Our components republish what matters.
-            _log.error("mosquitto begins without what it had saved, which is set aside: %s", self.problem)
+            _log.error("mosquitto starts without its saved messages; their file is set aside: %s", self.problem)
             saved.replace(saved.with_suffix(".unusable"))
-            self._live()
+            self._run_once()
 
     def _spawn(self) -> subprocess.Popen[bytes] | None:
         self._trim_log()
@@ -250,7 +250,7 @@ def _end(process: subprocess.Popen[bytes]) -> None:
     while time.monotonic() < until:
         process.terminate()
         with suppress(subprocess.TimeoutExpired):
-            process.wait(ASK_AGAIN_S)
+            process.wait(SIGNAL_AGAIN_S)
             return
     _log.warning("mosquitto (pid %d) did not end within %s s and is killed", process.pid, END_S)
     process.kill()

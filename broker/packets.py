@@ -72,7 +72,7 @@ def subscribe(packet_id: int, filters: list[tuple[str, int]]) -> bytes:
 
 
 @dataclass(frozen=True)
-class Promises:
+class BrokerLimits:
     """The broker's limits from CONNACK. In MQTT 5 an absent property means the maximum, like the defaults here."""
 
     receive_maximum: int = 65_535
@@ -86,20 +86,20 @@ class Promises:
     """How long the broker keeps a session, or None if it accepted the requested time."""
 
     @classmethod
-    def read(cls, properties: bytes) -> "Promises":
+    def read(cls, properties: bytes) -> "BrokerLimits":
         """Read the limits from the properties of a CONNACK. Raises ValueError."""
-        told = Properties(PacketTypes.CONNACK)  # type: ignore[no-untyped-call] # paho has no types here
+        found = Properties(PacketTypes.CONNACK)  # type: ignore[no-untyped-call] # paho has no types here
         try:
-            told.unpack(properties)  # type: ignore[no-untyped-call] # likewise
+            found.unpack(properties)  # type: ignore[no-untyped-call] # likewise
         except (MQTTException, LookupError) as error:
-            raise ValueError(f"CONNACK that cannot be read: {error}") from error
+            raise ValueError(f"a CONNACK that cannot be read: {error}") from error
         return cls(
-            receive_maximum=getattr(told, "ReceiveMaximum", cls.receive_maximum),
-            packet_max=getattr(told, "MaximumPacketSize", None),
-            qos_max=getattr(told, "MaximumQoS", cls.qos_max),
-            retains=bool(getattr(told, "RetainAvailable", 1)),
-            wildcards=bool(getattr(told, "WildcardSubscriptionAvailable", 1)),
-            session_expiry_s=getattr(told, "SessionExpiryInterval", None),
+            receive_maximum=getattr(found, "ReceiveMaximum", cls.receive_maximum),
+            packet_max=getattr(found, "MaximumPacketSize", None),
+            qos_max=getattr(found, "MaximumQoS", cls.qos_max),
+            retains=bool(getattr(found, "RetainAvailable", 1)),
+            wildcards=bool(getattr(found, "WildcardSubscriptionAvailable", 1)),
+            session_expiry_s=getattr(found, "SessionExpiryInterval", None),
         )
 
 

@@ -14,7 +14,7 @@ from typing import Final
 from broker import packets
 from broker.frames import TopicPrefix
 from broker.options import BrokerOptions
-from broker.packets import REFUSED_FROM, Promises, reason_text
+from broker.packets import REFUSED_FROM, BrokerLimits, reason_text
 from broker.window import WINDOW
 from schemas.codec import Frame
 
@@ -43,7 +43,7 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
             if options.tls is not None:
                 self._socket = options.tls.context().wrap_socket(self._socket, server_hostname=options.host)
             self._send(packets.connect(client_id, options, session_expiry_s=session_expiry_s))
-            self.promises = self._await_connack()
+            self.limits = self._await_connack()
         except BaseException:
             self._socket.close()
             raise
@@ -67,7 +67,7 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
     @property
     def capacity(self) -> int:
         """How many topics one connection can test. 0 if the broker has no QoS 2."""
-        return min(self.promises.receive_maximum, WINDOW) if self.promises.qos_max == 2 else 0
+        return min(self.limits.receive_maximum, WINDOW) if self.limits.qos_max == 2 else 0
 
     def may_subscribe(self, filters: Sequence[str]) -> dict[str, int]:
         """The reason code for a subscription to each filter. A code below 3 is the granted QoS."""
@@ -76,16 +76,16 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
         self._send(packets.subscribe(1, [(self._prefix.add(each), 1) for each in filters]))
         return dict(zip(filters, packets.granted(self._await(packets.SUBACK)), strict=True))
 
-    def _await_connack(self) -> Promises:
+    def _await_connack(self) -> BrokerLimits:
         body = self._await(packets.CONNACK)
         if len(body) < 3:
             raise self._error("does not speak MQTT 5")
         if body[1] >= REFUSED_FROM:
             raise self._error(f"refuses: {reason_text(packets.CONNACK, body[1])}")
         try:
-            return Promises.read(body[2:])
+            return BrokerLimits.read(body[2:])
         except ValueError as error:
-            raise self._error(f"says {error}") from error
+            raise self._error(f"sent {error}") from error
 
     def _await(self, kind: int) -> bytes:
         """The body of the next packet of a kind; other packets are skipped."""

@@ -23,7 +23,7 @@ class BrokerStatistics:
         self.figures: dict[str, int] = {}
         """The values received on this connection, by topic."""
         wanted = tuple(Subscription(figure, qos=0) for figure in BROKER_FIGURES)
-        self._bus = MqttBus(options, Identity(client_id, wanted), self._heed)
+        self._bus = MqttBus(options, Identity(client_id, wanted), self._on_event)
 
     def __enter__(self) -> Self:
         """Connect, and stay connected, in the background."""
@@ -52,7 +52,7 @@ class BrokerStatistics:
             self.figures.get(BROKER_STORED),
         )
 
-    def _heed(self, event: BusEvent) -> None:
+    def _on_event(self, event: BusEvent) -> None:
         if isinstance(event, Delivery):
             with contextlib.suppress(ValueError):  # not a number
                 self.figures[event.topic] = int(event.payload)

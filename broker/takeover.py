@@ -14,7 +14,7 @@ from schemas.codec import Frame
 SETTLED_S: Final = 10.0
 """A client no longer counts as new this long after its first connection."""
 SILENT_ENDS_MAX: Final = 3
-WORDS_MAX: Final = 64
+PAYLOADS_MAX: Final = 64
 
 
 def taken_over(client_id: str) -> str:
@@ -31,7 +31,7 @@ class TakeoverWatch:
     def __init__(self, identity: Identity) -> None:
         birth = identity.birth
         self._topic = birth.topic if birth is not None and birth.retain else None
-        self._words = deque((each.payload for each in (birth, identity.will) if each), maxlen=WORDS_MAX)
+        self._payloads = deque((each.payload for each in (birth, identity.will) if each), maxlen=PAYLOADS_MAX)
         self._granted_first: float | None = None
         self._silent_ends = 0
 
@@ -40,10 +40,10 @@ class TakeoverWatch:
         """The subscription for the check, or None if there is no retained birth."""
         return Subscription(self._topic, qos=0) if self._topic is not None else None
 
-    def said(self, frame: Frame) -> None:
+    def published(self, frame: Frame) -> None:
         """Record a frame that we published. Its topic is without the prefix."""
         if frame.topic == self._topic:
-            self._words.append(frame.payload)
+            self._payloads.append(frame.payload)
 
     def granted(self, now: float) -> None:
         """Record that a connection is established, and so our birth is published."""
@@ -66,4 +66,4 @@ class TakeoverWatch:
 
     def is_foreign(self, delivery: Delivery) -> bool:
         """Whether another instance published this: it is not our message, not our will, and not a deletion."""
-        return bool(delivery.payload) and delivery.payload not in self._words
+        return bool(delivery.payload) and delivery.payload not in self._payloads

@@ -35,7 +35,7 @@ class Thinned:
             self.by_topic = Counter(dict(self.by_topic.most_common(TOPICS_KEPT)))
 
 
-class Sieve:
+class OverloadFilter:
     """Chooses which packets are kept while more data arrives than we can handle."""
 
     def __init__(self, thinned: Thinned) -> None:
@@ -44,7 +44,7 @@ class Sieve:
         self._per_topic = Counter[str]()
         self._per_sender = Counter[str]()
 
-    def sift(self, packets: list[Packet]) -> list[Packet]:
+    def keep(self, packets: list[Packet]) -> list[Packet]:
         """The packets to keep. Only QoS 0 messages that are not retained may be dropped."""
         per_topic, per_sender, now = self._per_topic, self._per_sender, time.monotonic()
         if now - self._began >= SHARE_S:

@@ -14,7 +14,7 @@ _ALERTS: Final = {
     "ALERT_CERTIFICATE_REVOKED": "our certificate is revoked",
     "ALERT_CERTIFICATE_REQUIRED": "it wants a certificate: cert_file and key_file",
     "ALERT_HANDSHAKE_FAILURE": "it wants a certificate, or other ciphers",
-    "ALERT_BAD_CERTIFICATE": "our certificate is no good to it",
+    "ALERT_BAD_CERTIFICATE": "it does not accept our certificate",
     "ALERT_UNSUPPORTED_CERTIFICATE": "our certificate is not for clients",
 }
 
@@ -28,7 +28,7 @@ def tls_trouble(error: BaseException | None) -> str | None:
     return f"{why} ({reason.lower().replace('_', ' ')})"
 
 
-def ask_why(host: str, port: int, context: ssl.SSLContext, within_s: float) -> OSError | None:
+def read_alert(host: str, port: int, context: ssl.SSLContext, within_s: float) -> OSError | None:
     """The error that ends a connection on which we send nothing. It may show that our certificate is refused.
 
     With TLS 1.3 the broker sends its alert after the handshake, while our CONNECT is on its way. The alert is then

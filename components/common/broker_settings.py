@@ -73,12 +73,8 @@ class BrokerSettings(Section):
 
     def of(self, identity: str) -> "BrokerSettings":
         """These settings for one identity: its name in the place of `{identity}`."""
-        return self.model_copy(
-            update={
-                "tls": self.tls and self.tls.model_copy(update=_filled(self.tls, identity)),
-                **_filled(self, identity),
-            }
-        )
+        tls = self.tls and self.tls.model_copy(update=_filled(self.tls, identity))
+        return self.model_copy(update={"tls": tls, **_filled(self, identity)})
 
     @property
     def names_identities(self) -> bool:

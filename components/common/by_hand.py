@@ -30,18 +30,18 @@ def action_of(written: Mapping[str, Any], action_id: str, cause: CauseType) -> S
 
     Values that are None or empty are ignored. Raises ValueError that says what to write.
     """
-    asked = {key: value for key, value in written.items() if value is not None and str(value).strip()}
-    if unknown := asked.keys() - _FIELDS.keys() - _LIMITS.keys():
+    given = {key: value for key, value in written.items() if value is not None and str(value).strip()}
+    if unknown := given.keys() - _FIELDS.keys() - _LIMITS.keys():
         raise ValueError(f"unknown key: {', '.join(sorted(unknown))}")
-    texts = {name: str(asked[key]).strip() for key, (name, _) in _LIMITS.items() if key in asked}
+    texts = {name: str(given[key]).strip() for key, (name, _) in _LIMITS.items() if key in given}
     if not texts:
         raise ValueError(f"say what to change: {', '.join(_LIMITS)}")
-    fields = {"node": "", "workload_id": "", **{_FIELDS[key][0]: asked[key] for key in _FIELDS if key in asked}}
+    fields = {"node": "", "workload_id": "", **{_FIELDS[key][0]: given[key] for key in _FIELDS if key in given}}
     try:
         return ScalingAction(action_id=action_id, target=read_limits(texts), cause=Cause(type=cause), **fields)
     except ValidationError as error:
         mistakes = ((_WRITE.get(str(one["loc"][-1]), one["msg"]), one["input"]) for one in error.errors())
-        raise ValueError("; ".join(f"{write}, not {said!r}" for write, said in mistakes)) from error
+        raise ValueError("; ".join(f"{write}, not {value!r}" for write, value in mistakes)) from error
 
 
 class OpenActions:
@@ -59,7 +59,7 @@ class OpenActions:
         self._until[action.action_id] = now + for_s
         return self._repeater.repeat(action.action_id, action, now)
 
-    def hear(self, status: ScalingStatus) -> bool:
+    def on_status(self, status: ScalingStatus) -> bool:
         """Whether the status is of an open action. A final status closes the action."""
         known = status.action_id in self._until
         if known and status.final:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class Instant(NamedTuple):
-    """The present moment, given to a component by whoever runs it."""
+    """The present moment. The shell passes it to the component."""
 
     monotonic: float
     """Seconds of a clock that never jumps; for deadlines."""
@@ -38,9 +38,9 @@ class Refusal:
 
 @dataclass(frozen=True)
 class Call:
-    """Blocking work to be done outside the loop; what `run` returns, unless None, comes back through `handle`.
+    """Blocking work, which runs outside the loop. The result of `run` comes back through `handle`, unless None.
 
-    `run` catches what it can name; an exception that escapes comes back as `CallFailed`.
+    `run` catches the errors that it expects. Any other exception comes back as `CallFailed`.
     """
 
     name: str
@@ -51,16 +51,16 @@ class Call:
 
 @dataclass(frozen=True)
 class CallFailed:
-    """A call that raised: a bug, or a runtime in a state nobody thought of."""
+    """A call that raised: a bug, or an unexpected state of the runtime."""
 
     call: Call
     error: Exception
 
 
 Input = Message | Cleared | BadRequest | Delivery
-"""What comes from the bus. `Delivery`, undecoded, only to a component that sets `raw`."""
+"""What comes from the bus. Only a component that sets `raw` receives an undecoded `Delivery`."""
 Output = Message | Cleared | Call | Frame
-"""What goes out. `Frame`, already encoded, only from a component with no messages of its own (debug_tap)."""
+"""What goes out. Only a component without messages of its own (debug_tap) sends an encoded `Frame`."""
 
 
 class Component:
@@ -75,12 +75,12 @@ class Component:
     only: Mapping[str, str] = {}
     """Narrows its subscriptions by fields of their topics."""
     instance: str = "main"
-    """The node's name for agents, the share of the nodes for one of several MonitoringServers."""
+    """For an agent: its node's name. For one of several MonitoringServers: its share of the nodes."""
     persistent: bool = False
     """Whether the broker keeps requests for the component while it is away."""
     raw: bool = False
     """Whether the component receives deliveries undecoded."""
-    onlooker: bool = False
+    observes_only: bool = False
     """Whether the component only observes. It then gets its messages a moment later, with their arrival times."""
     database: "Database | None" = None
     """The component's durable state."""
@@ -100,11 +100,11 @@ class Component:
 
     def subscriptions(self) -> Sequence[Subscription]:
         """The topics to subscribe to. Metrics use QoS 0: with QoS 1, a flood of them would delay all else."""
-        heard = [topic_of(kind) for kind in self.handlers if issubclass(kind, Message)]
-        return [Subscription(topic.filter(**self.only), topic.qos) for topic in heard]
+        topics = [topic_of(kind) for kind in self.handlers if issubclass(kind, Message)]
+        return [Subscription(topic.filter(**self.only), topic.qos) for topic in topics]
 
     def concerns(self, topic: str) -> bool:
-        """Whether a delivery on this topic is for this instance; asked before anything is decoded."""
+        """Whether a delivery on this topic is for this instance. Called before anything is decoded."""
         return True
 
     def start(self, now: Instant) -> list[Output]:

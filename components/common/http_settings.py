@@ -41,7 +41,7 @@ class DashboardSettings(Section):
     """Whether the page allows scaling; None: only if the broker does not use TLS."""
 
     @model_validator(mode="after")
-    def _strangers_only_look(self) -> "DashboardSettings":
+    def _form_needs_loopback(self) -> "DashboardSettings":
         if self.socket is None and self.scale_form is not False and not is_loopback(self.host):
             raise ValueError(f"on host {self.host!r} anyone could scale, so this needs scale_form = false")
         return self

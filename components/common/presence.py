@@ -34,9 +34,9 @@ def away(status: ComponentStatus) -> bool:
     return status.state in (ConnectionState.LOST, ConnectionState.DISCONNECTED)
 
 
-def is_rival(own: ComponentStatus, said: ComponentStatus) -> bool:
+def is_rival(own: ComponentStatus, received: ComponentStatus) -> bool:
     """Whether a component on another machine runs under our name."""
-    return not same_machine(own.machine, said.machine) and not away(said)
+    return not same_machine(own.machine, received.machine) and not away(received)
 
 
 def same_machine(one: str | None, other: str | None) -> bool:
@@ -51,7 +51,7 @@ def yields(own: ComponentStatus, rival: ComponentStatus) -> bool:
     return rival.state is ConnectionState.READY
 
 
-def supersedes(known: ComponentStatus | None, said: ComponentStatus) -> bool:
+def supersedes(known: ComponentStatus | None, received: ComponentStatus) -> bool:
     """Whether a received status replaces the known status of a component.
 
     The broker may publish the will of an earlier process run after the birth message of the current one. So a
@@ -59,6 +59,6 @@ def supersedes(known: ComponentStatus | None, said: ComponentStatus) -> bool:
     """
     if known is None:
         return True
-    if said.state is ConnectionState.LOST:
-        return said.boot_id == known.boot_id
-    return said.state is not ConnectionState.DISCONNECTED or said.boot_id >= known.boot_id
+    if received.state is ConnectionState.LOST:
+        return received.boot_id == known.boot_id
+    return received.state is not ConnectionState.DISCONNECTED or received.boot_id >= known.boot_id

@@ -236,8 +236,8 @@ class Settings(Section):
         """What the page's form may do. If the broker uses TLS, a page served on a port may do nothing."""
         if self.broker.tls is not None and self.dashboard.socket is None:
             return FormUse.NOTHING
-        asked_for = self.dashboard.scale_form
-        scales = asked_for if asked_for is not None else self.broker.tls is None
+        configured = self.dashboard.scale_form
+        scales = configured if configured is not None else self.broker.tls is None
         return FormUse.SCALE if scales else FormUse.ASK
 
     def kept_in(self, folder: Path) -> "Settings":

@@ -124,7 +124,7 @@ class Database:
                     source.rename(self.set_aside.with_name(self.set_aside.name + suffix))
         except OSError as error:
             raise StorageError(f"{self.path}: {why}, and it cannot be set aside: {error}") from error
-        _log.error("%s: %s; set aside as %s, beginning anew from what runs", self.path, why, self.set_aside)
+        _log.error("%s: %s; set aside as %s, the state is rebuilt from what runs", self.path, why, self.set_aside)
 
     @contextlib.contextmanager
     def transaction(self) -> Iterator[sqlite3.Connection]:

@@ -31,7 +31,7 @@ class Reporter:
         wire: Wire,
         most_cpu: Callable[[Container], int | None],
     ) -> None:
-        """`was_busy` tells, by name, id and moment, whether a write may have disturbed an observation.
+        """`was_busy(name, id, since)` returns whether a write may have disturbed an observation.
 
         `most_cpu` returns a container's recent peak in millicores; None: not known.
         """

@@ -100,8 +100,7 @@ class Turns:
 
     def drop_waiting(self) -> list[Write]:
         """Remove and return all waiting writes."""
-        dropped = list(self._waiting.values())
-        self._waiting.clear()
+        dropped, self._waiting = list(self._waiting.values()), {}
         return dropped
 
     def finished(self, write: Write, now: float) -> Write:

@@ -51,5 +51,5 @@ def has_no_delay(client: Client) -> bool:
 
 def ended(client: Client) -> bool:
     """Whether it will not try again."""
-    life = bus_of(client)._life
+    life = bus_of(client)._task
     return life is not None and life.done()

@@ -69,7 +69,7 @@ def kept(started: Started, broker: Ejabberd, sent: int, options: BrokerOptions, 
 def doctor(broker: Ejabberd) -> str:
     options = replace(OPTIONS, port=broker.port)
     with Probe(options, "doctor", WAIT_S, session_expiry_s=options.session_expiry_s) as probe:
-        return " ".join(one.text for one in judge(probe.promises))
+        return " ".join(one.text for one in judge(probe.limits))
 
 
 def test_requests_wait_until_the_session_expires(started: Started, ejabberd: Ejabberd) -> None:

@@ -141,8 +141,8 @@ class TestTakeoverWatch:
 
     def test_it_knows_its_own_words_from_those_of_another(self) -> None:
         watch = TakeoverWatch(Identity("unit", birth=self.BIRTH, will=Frame("me", b"lost", retain=True)))
-        watch.said(Frame("me", b"ready", retain=True))
-        watch.said(Frame("other", b"else", retain=True))
+        watch.published(Frame("me", b"ready", retain=True))
+        watch.published(Frame("other", b"else", retain=True))
         said = (b"born", b"lost", b"ready", b"else", b"")
         assert [word for word in said if watch.is_foreign(Delivery("me", word))] == [b"else"]
 

@@ -57,8 +57,8 @@ def test_what_would_be_refused_is_told(strict: RunningBroker) -> None:
 
 def test_what_the_broker_promises_is_read(strict: RunningBroker) -> None:
     with Probe(options_of(strict), "probe", WITHIN_S, session_expiry_s=3600) as probe:
-        assert (probe.promises.receive_maximum, probe.promises.packet_max) == (3, 100_000)
-        assert probe.promises.retains
+        assert (probe.limits.receive_maximum, probe.limits.packet_max) == (3, 100_000)
+        assert probe.limits.retains
         assert probe.may_subscribe(["a/#", "b"]) == {"a/#": 1, "b": 1}
 
 

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from broker.packets import PUBLISH, Packet, Splitter, read_publish
-from broker.thinning import PER_SENDER, PER_TOPIC, Sieve, Thinned
+from broker.thinning import PER_SENDER, PER_TOPIC, OverloadFilter, Thinned
 
 
 def packet(topic: str, payload: bytes, head: int = 0x30) -> bytes:
@@ -30,11 +30,11 @@ class Reader:
         self.messages: list[tuple[str, bytes]] = []
         self.others: list[Packet] = []
         self._splitter = Splitter()
-        self._sieve = Sieve(self.thinned)
+        self._filter = OverloadFilter(self.thinned)
 
     def read(self, data: bytes, *, more_waits: bool = False) -> None:
         read = self._splitter.split(data)
-        for head, body in self._sieve.sift(read) if more_waits else read:
+        for head, body in self._filter.keep(read) if more_waits else read:
             if head & 0xF0 == PUBLISH:
                 topic, _, payload = read_publish(head, body)
                 self.messages.append((topic, payload))

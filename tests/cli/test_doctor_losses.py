@@ -10,7 +10,7 @@ import pytest
 from broker.configuration import MosquittoConfiguration
 from broker.mosquitto import find_mosquitto
 from broker.options import BrokerOptions
-from broker.packets import Promises
+from broker.packets import BrokerLimits
 from broker.probe import Probe
 from components.common.broker_settings import BrokerSettings
 from components.tools.cli.doctor.broker import check_promises, judge
@@ -133,7 +133,7 @@ def test_of_folders_and_files_the_last_counts_as_it_does_for_mosquitto() -> None
     with including(*sizes) as broker:
         configured = running_at(broker.host, broker.port)
         with Probe(BrokerOptions(port=broker.port), "looks", within_s=10) as probe:
-            packet_max = probe.promises.packet_max
+            packet_max = probe.limits.packet_max
 
     assert configured is not None
     assert configured[1]["max_packet_size"] == str(packet_max) == "200003"
@@ -159,13 +159,13 @@ def test_of_a_broker_elsewhere_it_is_said_what_cannot_be_seen() -> None:
 
 
 @pytest.mark.parametrize(
-    ("promises", "remedy"),
+    ("limits", "remedy"),
     [
-        (Promises(qos_max=0), "max_qos 2"),
-        (Promises(wildcards=False), "allow them"),
-        (Promises(session_expiry_s=60), "keep sessions for a day"),
+        (BrokerLimits(qos_max=0), "max_qos 2"),
+        (BrokerLimits(wildcards=False), "allow them"),
+        (BrokerLimits(session_expiry_s=60), "keep sessions for a day"),
     ],
     ids=["no QoS 1", "no wildcards", "short sessions"],
 )
-def test_promises_that_mosquitto_cannot_be_told_to_make(promises: Promises, remedy: str) -> None:
-    assert remedy in only_wrong(judge(promises)).remedy
+def test_promises_that_mosquitto_cannot_be_told_to_make(limits: BrokerLimits, remedy: str) -> None:
+    assert remedy in only_wrong(judge(limits)).remedy

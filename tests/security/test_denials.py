@@ -100,7 +100,7 @@ def test_a_component_that_may_not_even_say_who_it_is_ends_with_the_reason(
         why = agent.wait()
     assert why is not None
     assert "does not let node_agent/a publish on component/node_agent/a: Not authorized" in why
-    assert "the certificate or user is another's" in why
+    assert "the certificate or user belongs to another one" in why
     assert why.partition(": ")[2] in caplog.text
 
 

@@ -9,7 +9,7 @@ import pytest
 from broker.access import COMPONENTS, Person
 from broker.certificates import DAYS, BenchAuthority
 from broker.options import TlsFiles
-from broker.tls import ask_why, tls_trouble
+from broker.tls import read_alert, tls_trouble
 from schemas.topics import TOPICS, Role, lookup
 from tests.security.secured import OBSERVER, Foreign, Secured, secured, until
 from tests.security.truth import CONTRACT, IDENTITIES, RIGHTS, hearable, sayable
@@ -190,4 +190,4 @@ class TestClientIds:
 def _refused(broker: Secured, identity: str, port: int) -> bool:
     folder = broker.certificates / identity
     context = TlsFiles(folder / "ca.pem", folder / "cert.pem", folder / "key.pem").context()
-    return "does not trust the authority" in (tls_trouble(ask_why("127.0.0.1", port, context, 5.0)) or "")
+    return "does not trust the authority" in (tls_trouble(read_alert("127.0.0.1", port, context, 5.0)) or "")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.common.shell.dispatch import BURST
+from components.common.shell.outbox import BURST
 from schemas.operations import DeadLetter
 from schemas.topics import TOPICS, Topic
 from tests.shell.bench import Bench
@@ -47,7 +47,7 @@ def test_who_deletes_a_retained_request_as_the_dead_letter_says_gets_no_other_le
     bench.dispatcher.delivered(delivery(address, b"{}", retained=True))
     (letter,) = bench.bus.said
     assert isinstance(letter, DeadLetter)
-    assert "delete it by publishing nothing to this topic" in letter.message
+    assert "To delete it, publish an empty retained message" in letter.message
 
     bench.dispatcher.delivered(delivery(address, b"", packet_id=2))
     assert bench.bus.said == [letter]

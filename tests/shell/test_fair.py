@@ -2,7 +2,7 @@
 
 from broker.bus import Delivery
 from broker.thinning import PER_TOPIC, TOPICS_MAX
-from components.common.shell.fair import CROWDED, LOOK_S, PER_SENDER, FairQueue, Noise
+from components.common.shell.fair import CHECK_S, CROWDED, PER_SENDER, FairQueue, Noise
 from tests.shell.doubles import delivery
 
 
@@ -54,15 +54,15 @@ def test_a_flood_on_many_topics_is_one_senders_still() -> None:
 def test_the_noisiest_are_named_for_as_long_as_they_are() -> None:
     waiting = FairQueue()
     noise = Noise(waiting.thinned)
-    assert noise.heed(0.0) is None
+    assert noise.report(0.0) is None
     for number in range(2000):
         waiting.put(sample("noisy", number=number))
-    said = noise.heed(LOOK_S)
+    said = noise.report(CHECK_S)
     assert said is not None
     assert said.startswith("1488 messages left out in 10 s")
     assert said.endswith("most: metrics/noisy/app/nav (1488)")
-    assert noise.heed(LOOK_S + 1) == said, "not anew before the next look"
-    assert noise.heed(2 * LOOK_S) is None
+    assert noise.report(CHECK_S + 1) == said, "not anew before the next look"
+    assert noise.report(2 * CHECK_S) is None
     assert noise.named == {"metrics/noisy/app/nav": 1488, "": 0}
 
 

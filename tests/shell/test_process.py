@@ -301,7 +301,7 @@ def test_one_that_cannot_be_made_anew_ends_the_process_and_says_why() -> None:
     asker = Asker(stage.broker)
     with stage.running():
         asker.ask(1)
-        assert stage.process.wait() == "resource_manager: cannot begin anew: the disk is gone"
+        assert stage.process.wait() == "resource_manager: cannot restart: the disk is gone"
 
 
 def test_one_that_is_made_anew_while_the_process_stops_ends_with_it() -> None:

@@ -11,7 +11,7 @@ import pytest
 from broker.loop import on_loop
 from components.common.component import Instant, Output
 from components.common.shell import shell
-from components.common.shell.shell import ONLOOKER_S
+from components.common.shell.shell import OBSERVER_DELAY_S
 from components.common.storage import Database, StorageError
 from schemas.enums import Phase, TaskState
 from schemas.scaling import ScalingStatus
@@ -84,11 +84,11 @@ def test_a_running_shell_takes_in_one_turn_what_arrived_together() -> None:
     assert [at - first for at in stage.bus.flushed_at if first < at <= first + 3] == [3]
 
 
-def test_an_onlooker_gets_a_message_later_with_the_time_at_which_it_came() -> None:
+def test_an_observer_gets_a_message_later_with_the_time_at_which_it_came() -> None:
     late_s = []
 
     class Onlooker(Probe):
-        onlooker = True
+        observes_only = True
 
         def handle(self, item: object, now: Instant) -> list[Output]:
             late_s.append(time.monotonic() - now.monotonic)
@@ -97,12 +97,12 @@ def test_an_onlooker_gets_a_message_later_with_the_time_at_which_it_came() -> No
     with running(Onlooker()) as stage:
         stage.bus.deliver(THREE[0])
         until(lambda: bool(late_s), "handled")
-    assert late_s[0] > ONLOOKER_S / 2
+    assert late_s[0] > OBSERVER_DELAY_S / 2
 
 
-def test_an_onlooker_does_not_wait_while_the_broker_would_stop_sending(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(shell, "ONLOOKER_S", 600)
+def test_an_observer_does_not_wait_while_the_broker_would_stop_sending(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(shell, "OBSERVER_DELAY_S", 600)
     with running(Probe()) as stage:
-        stage.probe.onlooker = True
+        stage.probe.observes_only = True
         on_loop(lambda: list(map(stage.bus.deliver, THREE * 20)))
         until(lambda: len(stage.bus.acked) == 60, "acknowledged")

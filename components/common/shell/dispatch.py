@@ -13,11 +13,11 @@ from broker.bus import Bus, Connected, Delivery
 from components.common.component import Call, Clock, Component, Instant, Output
 from components.common.shell.logs import about
 from components.common.shell.outbox import Log, Outbox
-from components.common.shell.status import OwnStatus, hears
+from components.common.shell.status import OwnStatus, subscribes_to
 from schemas.codec import HEAD_BYTES, BadRequest, Decoded, Malformed
 from schemas.codec import decode_once as _decode
 from schemas.enums import ConnectionState
-from schemas.message import NAME_LENGTH_MAX, Message, Wire
+from schemas.message import Message, Wire
 from schemas.operations import ComponentStatus, DeadLetter, RejectReason
 from schemas.topics import may_be_retained, topic_of
 
@@ -29,13 +29,9 @@ RETRY_AFTER_S: Final = (0.0, 0.01, 0.05)
 EARLY_MAX: Final = 64
 """The most deliveries held until the name is ours. Few, so that the broker still sends the status topic."""
 
-LETTERS_PER_S: Final = 10.0
-BURST: Final = 20.0
-"""Dead letters are limited to this rate after a burst, so that they cannot flood."""
-
-KEPT_BY_THE_BROKER: Final = (
-    "published with the retain flag, so it would come again at each connection: only those who hear it live carry "
-    "it out; delete it by publishing nothing to this topic, retained"
+WRONGLY_RETAINED: Final = (
+    "published with the retain flag, so it would come again at each connection and is ignored. "
+    "To delete it, publish an empty retained message on this topic"
 )
 
 
@@ -66,14 +62,13 @@ class Dispatcher:
         self.counters = self._outbox.counters
         self._in_turn = False
         self._status = status
-        self._wants_status = hears(component, status.topic)
+        self._wants_status = subscribes_to(component, status.topic)
         self._now = now
         self._retry_after_s = retry_after_s
         self._letters_topic = topic_of(DeadLetter).address({"component": component.role})
-        self._letters_left, self._letter_at = BURST, 0.0
         self._first_outputs: list[Output] | None = []
-        self._came: Instant | None = None
-        self._greeting = False
+        self._arrived_at: Instant | None = None
+        self._announce_due = False
         self._early: list[Delivery] = []
 
     def turn(self, work: Callable[..., object], *given: object) -> None:
@@ -93,55 +88,55 @@ class Dispatcher:
         """As soon as the name is ours, publish all retained state and then the ready status."""
         _log.info("connected to the broker", extra={"session_present": event.session_present})
         self._status.connected(self._now())
-        self._greeting = True
-        self._greet()
+        self._announce_due = True
+        self._announce()
 
-    def _greet(self) -> None:
-        if not (self._greeting and self._status.held):
+    def _announce(self) -> None:
+        if not (self._announce_due and self._status.held):
             return
-        self._greeting = False
+        self._announce_due = False
         early, self._early = self._early, []
         if self._first_outputs:
             self.publish(self._first_outputs)
         self._first_outputs = None
-        self.say_retained()
+        self.publish_retained()
         self.ready()
         for delivery in early:
             self._take(delivery)
 
     def disconnected(self) -> None:
-        """Tell the component that the connection is lost."""
+        """Notify the component that the connection is lost."""
         self._status.disconnected()
         self._early.clear()
         self._component.disconnected(self._now())
 
-    def say_retained(self) -> None:
+    def publish_retained(self) -> None:
         """Let the component publish its retained state and open requests."""
         try:
             outputs = self._attempt(lambda: self._component.connected(self._now()))
         except Exception:
-            _log.exception("cannot say what is retained")
+            _log.exception("cannot publish the retained state")
         else:
             self.publish(outputs)
 
     def ready(self, *, is_ready: bool = True) -> None:
-        """Tell everybody whether the component can do its work."""
+        """Publish whether the component can do its work."""
         if not self._status.held:
             return
         self._status.state = ConnectionState.READY if is_ready else ConnectionState.INIT
         self.publish([self._status.now()])
 
-    def delivered(self, delivery: Delivery, came: Instant | None = None) -> None:
+    def delivered(self, delivery: Delivery, arrived_at: Instant | None = None) -> None:
         """Handle a message and acknowledge it. Until the name is ours, the message waits or is dropped.
 
-        `came` is the arrival time to pass to the component; None: now.
+        `arrived_at` is the arrival time to pass to the component; None: now.
         """
         self.counters.received.inc()
         if self._status.held or delivery.topic == self._status.topic:
-            self._came = came
+            self._arrived_at = arrived_at
             self._take(delivery)
-            self._came = None
-            self._greet()
+            self._arrived_at = None
+            self._announce()
         else:
             self._early.append(delivery)
         while self._early and (self._status.contest is not None or len(self._early) > EARLY_MAX):
@@ -163,22 +158,22 @@ class Dispatcher:
             self._handle(item, None)
 
     def tick(self, beside: str | None = None) -> None:
-        """Let the component do what is due, and mend its status topic. `beside` is a problem outside of it."""
+        """Let the component do what is due, and correct its status topic. `beside` is a problem outside of it."""
         now = self._now()
         try:
             outputs = self._component.tick(now)
             self.problem = self._component.problem
         except Exception as error:
-            problem = f"tick failed: {_words(error)}"
+            problem = f"tick failed: {_describe(error)}"
             if self.problem != problem:
                 _log.exception("tick failed")
             self.problem = problem
         else:
             self.publish(outputs)
-        self._status.tell("problem", self.problem or beside)
-        self._status.tell("misread", self._component.misread(now))
+        self._status.report("problem", self.problem or beside)
+        self._status.report("misread", self._component.misread(now))
         self.publish(self._status.due(now))
-        self._greet()
+        self._announce()
 
     def publish(self, outputs: Iterable[Output]) -> None:
         """Send messages and begin calls. While the name is not ours, only the status is sent."""
@@ -199,18 +194,18 @@ class Dispatcher:
             return delivery
         if delivery.retained and not may_be_retained(delivery.topic):
             head = delivery.payload[:HEAD_BYTES].hex()
-            return Malformed(delivery.topic, RejectReason.INVALID, KEPT_BY_THE_BROKER, head)
+            return Malformed(delivery.topic, RejectReason.INVALID, WRONGLY_RETAINED, head)
         return _decode(delivery.topic, delivery.payload)
 
     def _route(self, item: Decoded | Delivery, delivery: Delivery) -> None:
         if delivery.topic == self._status.topic and not isinstance(item, Delivery):
-            self._status.heard(item, self._now(), retained=delivery.retained)
+            self._status.received(item, self._now(), retained=delivery.retained)
             if not self._wants_status:
                 return
             item = delivery if self._component.raw else item
         if isinstance(item, Malformed):
             self.counters.rejected[item.reason].inc()
-            self._bury(item)
+            self.publish(self._outbox.dead_letter(item))
             return
         if isinstance(item, BadRequest):
             self.counters.rejected["bad_request"].inc()
@@ -220,7 +215,7 @@ class Dispatcher:
 
     def _handle(self, item: object, delivery: Delivery | None) -> None:
         try:
-            outputs = self._attempt(lambda: self._component.handle(item, self._came or self._now()))
+            outputs = self._attempt(lambda: self._component.handle(item, self._arrived_at or self._now()))
         except Exception as error:
             outputs = self._give_up(item, delivery, error)
         self.publish(outputs)
@@ -237,7 +232,7 @@ class Dispatcher:
 
     def _give_up(self, item: object, delivery: Delivery | None, error: Exception) -> list[Output]:
         self.counters.rejected[RejectReason.HANDLER_FAILED].inc()
-        text = f"{type(item).__name__} cannot be handled: {_words(error)}"
+        text = f"{type(item).__name__} cannot be handled: {_describe(error)}"
         _log.error("gave up: %s", text, exc_info=error)
         try:
             answer = self._component.failed(item, error, self._now())
@@ -246,30 +241,10 @@ class Dispatcher:
             answer = None
         if answer is not None:
             return answer
-        if delivery is not None:
-            head = delivery.payload[:HEAD_BYTES].hex()
-            self._bury(Malformed(delivery.topic, RejectReason.HANDLER_FAILED, text, head))
-        return []
-
-    def _bury(self, malformed: Malformed) -> None:
-        """Report a message in a dead letter, unless there were too many recently."""
-        now = self._now().monotonic
-        self._letters_left = min(BURST, self._letters_left + max(0.0, now - self._letter_at) * LETTERS_PER_S)
-        self._letter_at = now
-        if self._letters_left < 1:
-            self.counters.dead_letters_withheld.inc()
-            return
-        self._letters_left -= 1
-        topic, reason = malformed.topic, malformed.reason
-        _log.warning("dead letter: %s", malformed.text, extra={"topic": topic, "reason": reason})
-        letter = DeadLetter(
-            component=self._component.role,
-            topic=topic[: 8 * NAME_LENGTH_MAX],
-            reason=reason,
-            message=malformed.text[:1024],
-            head=malformed.head,
-        )
-        self.publish([letter])
+        if delivery is None:
+            return []
+        head = delivery.payload[:HEAD_BYTES].hex()
+        return self._outbox.dead_letter(Malformed(delivery.topic, RejectReason.HANDLER_FAILED, text, head))
 
 
 def _only_deletes(delivery: Delivery) -> bool:
@@ -285,5 +260,5 @@ def _action_of(item: object) -> str | None:
     return action_id if isinstance(action_id, str) else None
 
 
-def _words(error: Exception) -> str:
+def _describe(error: Exception) -> str:
     return f"{type(error).__name__}: {error}"

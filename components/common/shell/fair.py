@@ -12,7 +12,7 @@ CROWDED: Final = 512
 """With this many messages waiting, each topic keeps only its newest ones."""
 PER_SENDER: Final = 1000
 """The most waiting messages of one sender. Retained messages are exempt, because they come only once."""
-LOOK_S: Final = 10.0
+CHECK_S: Final = 10.0
 """How often the losses are checked and reported."""
 LOSSES_MIN: Final = 100
 """Losses are reported if at least this many messages were left out between two checks."""
@@ -81,14 +81,14 @@ class Noise:
 
     def __init__(self, *sources: Thinned) -> None:
         self._sources = sources
-        self._look_at = 0.0
+        self._check_at = 0.0
         self._last = (0, Counter[str]())
         self._text: str | None = None
 
-    def heed(self, now: float) -> str | None:
+    def report(self, now: float) -> str | None:
         """The current report of losses (`now` in monotonic seconds); None: too few were lost to report."""
-        if now >= self._look_at:
-            self._look_at = now + LOOK_S
+        if now >= self._check_at:
+            self._check_at = now + CHECK_S
             (total, by_topic), (last_total, last_by_topic) = self._losses(), self._last
             self._text = _report(total - last_total, by_topic - last_by_topic)
             self._last = total, by_topic
@@ -110,4 +110,4 @@ def _report(count: int, by_topic: Counter[str]) -> str | None:
     if count < LOSSES_MIN:
         return None
     most = ", ".join(f"{topic} ({lost})" for topic, lost in by_topic.most_common(TOPICS_NAMED))
-    return f"{count} messages left out in {LOOK_S:.0f} s, since more came than can be handled; most: {most}"
+    return f"{count} messages left out in {CHECK_S:.0f} s, since more came than can be handled; most: {most}"

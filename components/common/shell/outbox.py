@@ -3,14 +3,20 @@
 import logging
 import os
 from collections.abc import Callable
+from typing import Final
 
 from broker.bus import Bus, Delivery
 from components.common.component import Call, Clock, Component, Output
 from components.common.shell.counters import Counters
-from schemas.codec import Cleared, Frame, clear, encode
-from schemas.message import Message, Wire
+from schemas.codec import Cleared, Frame, Malformed, clear, encode
+from schemas.message import NAME_LENGTH_MAX, Message, Wire
+from schemas.operations import DeadLetter
 
 _log = logging.getLogger(__name__)
+
+LETTERS_PER_S: Final = 10.0
+BURST: Final = 20.0
+"""Dead letters are limited to this rate after a burst, so that they cannot flood."""
 
 Log = Callable[[Message, str], None]
 """Logs a message that was sent, with its topic."""
@@ -38,11 +44,12 @@ class Outbox:
         self._now = now
         self._source = f"{component.role}/{component.instance}"
         self._log = log
+        self._letters_left, self._letter_at = BURST, 0.0
 
     def send(self) -> None:
         """One sync of the disk, then one write to the broker, then calls and the log.
 
-        Messages keep their order: PolicyManager must hear how an action ended before it hears of the next one.
+        Messages keep their order: PolicyManager must receive the end of an action before the start of the next.
         Raises StorageError when the disk fails; then nothing was sent.
         """
         outputs, handled, self.outputs, self.handled = self.outputs, self.handled, [], []
@@ -58,6 +65,26 @@ class Outbox:
                 self._submit(output)
             elif self._log and topic and isinstance(output, Message):
                 self._log(output, topic)
+
+    def dead_letter(self, malformed: Malformed) -> list[Output]:
+        """The dead letter that reports a message; none if there were too many recently."""
+        now = self._now().monotonic
+        self._letters_left = min(BURST, self._letters_left + max(0.0, now - self._letter_at) * LETTERS_PER_S)
+        self._letter_at = now
+        if self._letters_left < 1:
+            self.counters.dead_letters_withheld.inc()
+            return []
+        self._letters_left -= 1
+        topic, reason = malformed.topic, malformed.reason
+        _log.warning("dead letter: %s", malformed.text, extra={"topic": topic, "reason": reason})
+        letter = DeadLetter(
+            component=self._component.role,
+            topic=topic[: 8 * NAME_LENGTH_MAX],
+            reason=reason,
+            message=malformed.text[:1024],
+            head=malformed.head,
+        )
+        return [letter]
 
     def _publish(self, output: Message | Cleared | Frame) -> str | None:
         """Returns the topic. What cannot be sent has none; it is logged and counted."""

@@ -98,8 +98,8 @@ class Process:
             try:
                 fresh = self._made(build, needed=needed)
             except Exception as error:
-                _log.exception("%s cannot begin anew", shell.name)
-                self._ends.put(f"{shell.name}: cannot begin anew: {error}")
+                _log.exception("%s cannot restart", shell.name)
+                self._ends.put(f"{shell.name}: cannot restart: {error}")
                 return
             self.shells[self.shells.index(shell)] = fresh
             fresh.start()
@@ -132,7 +132,7 @@ class Process:
                 continue
 
     def stop(self) -> bool:
-        """Let all components finish what they do and say goodbye. False when one did not end in time."""
+        """Let all components finish their work and disconnect. False when one did not end in time."""
         self._stopping = True
         for shell in self.shells:
             shell.stop()

@@ -28,9 +28,9 @@ _log = logging.getLogger(__name__)
 
 TURN_S: Final = 0.005
 """A component handles waiting metrics for this long; then another component has its turn."""
-ONLOOKER_S: Final = 0.03
-"""Messages for an onlooker component wait this long. Most scalings have ended by then."""
-ONLOOKER_WAITING: Final = 50
+OBSERVER_DELAY_S: Final = 0.03
+"""Messages for a component that only observes wait this long. Most scalings have ended by then."""
+OBSERVER_WAITING_MAX: Final = 50
 """This many waiting messages are handled at once: the broker stops sending at 100 unacknowledged ones."""
 TICK_S: Final = 0.05
 IDLE_TICK_S: Final = 0.25
@@ -93,8 +93,8 @@ class Shell:
         self._next_tick: asyncio.TimerHandle | None = None
         self.busy_since: float | None = None
         self._started = self._stopping = False
-        self._has_voice = False
-        """Whether the shell may publish under its name: not before it starts, nor after it was expelled."""
+        self._may_publish = False
+        """Whether the shell may publish under its name: not before it starts, nor after it lost the name."""
         self._ending: asyncio.Task[None] | None = None
         self._ended = threading.Event()
         self._disconnected: str | None = "not connected to the broker yet"
@@ -152,7 +152,7 @@ class Shell:
             soon(self._turn, self._posted, item)
 
     def stop(self) -> None:
-        """Finish the message at hand, say goodbye, disconnect. Returns at once; see `join`."""
+        """Finish the current message, publish the last status, disconnect. Returns at once; see `join`."""
         self._stopping = True
         soon(self._end)
 
@@ -174,15 +174,15 @@ class Shell:
 
     def _begin(self) -> None:
         self._dispatcher.start()
-        self._has_voice = True
+        self._may_publish = True
         self.bus.start()
         self._tick_within(0)
 
     def _arrived(self, event: BusEvent) -> None:
-        later = self.component.onlooker
+        later = self.component.observes_only
         self._events.append((event, clock() if later else None))
-        self._want_turn(ONLOOKER_S if later else 0.0)
-        if later and len(self._events) == ONLOOKER_WAITING:
+        self._want_turn(OBSERVER_DELAY_S if later else 0.0)
+        if later and len(self._events) == OBSERVER_WAITING_MAX:
             soon(self._turn, self._take_all)
 
     def _want_turn(self, after_s: float) -> None:
@@ -194,16 +194,16 @@ class Shell:
     def _take_all(self) -> None:
         """Handle what has arrived, in its order. When the turn's time is over, QoS 0 messages wait."""
         self._turn_due = False
-        until = time.monotonic() + (ONLOOKER_S if self.component.onlooker else TURN_S)
+        until = time.monotonic() + (OBSERVER_DELAY_S if self.component.observes_only else TURN_S)
         for _ in range(len(self._events)):
-            event, came = self._events.popleft()
+            event, arrived_at = self._events.popleft()
             match event:
                 case _ if self._stopping:
                     pass  # what is not acknowledged comes again
                 case Delivery(qos=0) if self._metrics or time.monotonic() >= until:
                     self._metrics.put(event)
                 case Delivery():
-                    self._take(event, came)
+                    self._take(event, arrived_at)
                 case Connected():
                     self._disconnected = self._denied = None
                     self._dispatcher.connected(event)
@@ -219,11 +219,11 @@ class Shell:
                 return
             self._take(self._metrics.take())
 
-    def _take(self, delivery: Delivery, came: Instant | None = None) -> None:
-        self._dispatcher.delivered(delivery, came)
+    def _take(self, delivery: Delivery, arrived_at: Instant | None = None) -> None:
+        self._dispatcher.delivered(delivery, arrived_at)
         if self._status.gives_way is not None:
-            self._expel(self._status.gives_way, replaced=True)
-        self._took()
+            self._stop_for_good(self._status.gives_way, replaced=True)
+        self._after_item()
 
     def _posted(self, item: object) -> None:
         self._posts -= 1
@@ -232,15 +232,15 @@ class Shell:
 
     def _returned(self, item: object) -> None:
         self._dispatcher.returned(item)
-        self._took()
+        self._after_item()
 
-    def _took(self) -> None:
+    def _after_item(self) -> None:
         """Something may be due soon, or the component may have to restart."""
         self._pause_s = TICK_S
         self._tick_within(TICK_S)
         if self.component.renewal is not None and not self._stopping:
             self.renewal = self.component.renewal
-            _log.warning("begins anew: %s", self.renewal)
+            _log.warning("restarts: %s", self.renewal)
             self._end()
 
     def _tick_within(self, pause_s: float) -> None:
@@ -256,8 +256,8 @@ class Shell:
             return
         now = time.monotonic()
         self._dispatcher.tick(self._denial() or self.beside)
-        self._status.tell("noisy", self.noise.heed(now))
-        self._heed_denial(now)
+        self._status.report("noisy", self.noise.report(now))
+        self._check_denial(now)
         self._tick_within(self._pause_s)
         self._pause_s = min(self._pause_s * GROWTH, IDLE_TICK_S)
 
@@ -271,7 +271,7 @@ class Shell:
             return f"the broker withholds {self._status.topic} from it, and perhaps more: it may not read"
         return None
 
-    def _heed_denial(self, now: float) -> None:
+    def _check_denial(self, now: float) -> None:
         """Report the component as not ready while the broker denies it something. Try again now and then."""
         denied = self._denial() if self._disconnected is None else None
         if denied != self._denied:
@@ -282,18 +282,18 @@ class Shell:
             self._again_at = now + DENIED_AGAIN_S
         elif denied is not None and now >= self._again_at:
             self._again_at = now + DENIED_AGAIN_S
-            self._dispatcher.say_retained()
+            self._dispatcher.publish_retained()
 
     def _lost(self, event: Disconnected) -> None:
         self._disconnected = f"not connected to the broker: {event.reason}"
         self._dispatcher.disconnected()
         if event.fatal:
-            self._expel(event.reason, replaced=event.taken_over)
+            self._stop_for_good(event.reason, replaced=event.taken_over)
         else:
             _log.warning("disconnected: %s", event.reason)
 
-    def _expel(self, why: str, *, replaced: bool) -> None:
-        self.fatal, self.replaced, self._has_voice = why, replaced, False
+    def _stop_for_good(self, why: str, *, replaced: bool) -> None:
+        self.fatal, self.replaced, self._may_publish = why, replaced, False
         _log.error("stopping: %s", why)
         self._end()
 
@@ -306,12 +306,12 @@ class Shell:
     async def _finish(self) -> None:
         with about(component=self.name):
             await self._calls.end(CALLS_DRAIN_S if self.fatal is None else 0)
-            await apart(self._let_go)
+            await apart(self._close)
         self._ended.set()
 
-    def _let_go(self) -> None:
-        """Say goodbye, disconnect, close. Errors are only logged, since no caller is left to handle them."""
-        last = self._status.frame(ConnectionState.DISCONNECTED, self._wire) if self._has_voice else None
+    def _close(self) -> None:
+        """Publish the last status, disconnect, close. Errors are only logged: no caller is left to handle them."""
+        last = self._status.frame(ConnectionState.DISCONNECTED, self._wire) if self._may_publish else None
         for step in (partial(self.bus.stop, last), self.component.close):
             try:
                 step()

@@ -68,10 +68,10 @@ class OwnStatus:
         """Why this component gave up its name for good to another machine, in words."""
         self.contest: str | None = None
         """Describes the rival that may still hold the name."""
-        self._told: dict[str, str | None] = {}
+        self._problems: dict[str, str | None] = {}
         """Problem texts, by field of the status."""
         self._held_at = inf
-        self._untrue = False
+        self._outdated = False
         self._heal_from = 0.0
         self._echoed = False
         """Whether anything came on the status topic on this connection."""
@@ -79,7 +79,7 @@ class OwnStatus:
 
     def now(self, state: ConnectionState | None = None) -> ComponentStatus:
         """The status message; of the present state, unless another is given."""
-        return self._template.model_copy(update={"state": state or self.state, **self._told})
+        return self._template.model_copy(update={"state": state or self.state, **self._problems})
 
     def frame(self, state: ConnectionState, wire: Wire) -> Frame:
         """A status that the bus or the broker publishes for the component."""
@@ -105,46 +105,46 @@ class OwnStatus:
             self.held, self.state, self.contest = False, ConnectionState.INIT, None
             self._held_at = inf
 
-    def tell(self, field: Literal["problem", "noisy", "misread"], words: str | None) -> None:
+    def report(self, field: Literal["problem", "noisy", "misread"], text: str | None) -> None:
         """Note what is wrong, to be published in this field of the status; None: nothing."""
-        words = words and words[:PROBLEM_MAX]
-        if words != self._told.get(field):
-            self._told[field] = words
-            self._untrue = True
+        text = text and text[:PROBLEM_MAX]
+        if text != self._problems.get(field):
+            self._problems[field] = text
+            self._outdated = True
 
-    def heard(self, said: Decoded, now: Instant, *, retained: bool = False) -> None:
+    def received(self, status: Decoded, now: Instant, *, retained: bool = False) -> None:
         """Check a message on the own status topic. It is wrong unless it shows this process run as present."""
         self._echoed = True
-        if not isinstance(said, ComponentStatus):
-            self._untrue = True  # cleared, or unreadable, while we live
+        if not isinstance(status, ComponentStatus):
+            self._outdated = True  # cleared, or unreadable, while we run
             return
-        ours = (said.boot_id, said.machine) == (self._template.boot_id, self._template.machine)
-        if ours and not away(said):
+        ours = (status.boot_id, status.machine) == (self._template.boot_id, self._template.machine)
+        if ours and not away(status):
             self.held = self.held or (self.contest is None and not retained)
             return
-        self._untrue = self.held or not retained
-        if not is_rival(self._template, said):
+        self._outdated = self.held or not retained
+        if not is_rival(self._template, status):
             self.contest = None
         elif retained and not self.held:
             self._held_at = now.monotonic + CONTEST_S
-            self.contest = f"waits for up to {CONTEST_S:.0f} s: {self._whose(said)}, and may live"
-        elif yields(self.now(), said):
-            self.gives_way = f"{self._whose(said)}, and lives: give one of the two another name (node_agent.node)"
+            self.contest = f"waits for up to {CONTEST_S:.0f} s: {self._conflict(status)}, which may still run"
+        elif yields(self.now(), status):
+            self.gives_way = f"{self._conflict(status)}, which runs; rename one of them (node_agent.node)"
 
-    def _whose(self, rival: ComponentStatus) -> str:
+    def _conflict(self, rival: ComponentStatus) -> str:
         own = self._template
         return (
-            f"the agent of machine {rival.machine} (boot {rival.boot_id}) calls itself {own.instance} as this one "
-            f"does, of machine {own.machine} (boot {own.boot_id})"
+            f"this agent of machine {own.machine} (boot {own.boot_id}) has the same name, {own.instance}, as "
+            f"the agent of machine {rival.machine} (boot {rival.boot_id})"
         )
 
     def due(self, now: Instant) -> list[ComponentStatus]:
         """The status to publish again, if the topic is wrong."""
         if not self.held and now.monotonic >= self._held_at:
             self.held, self.contest = True, None
-        if not self._untrue or now.monotonic < self._heal_from:
+        if not self._outdated or now.monotonic < self._heal_from:
             return []
-        self._untrue = False
+        self._outdated = False
         self._heal_from = now.monotonic + HEAL_INTERVAL_S
         return [self.now()]
 
@@ -153,19 +153,19 @@ def identity_of(
     component: Component, status: OwnStatus, wire: Wire = Wire.MSGPACK, topic_prefix: str = ""
 ) -> Identity:
     """How a component connects. The shell always subscribes to the component's own status."""
-    own = () if hears(component, status.topic) else (Subscription(status.topic),)
+    own = () if subscribes_to(component, status.topic) else (Subscription(status.topic),)
     return Identity(
         client_id=client_id_of(component.role, component.instance, topic_prefix, component.machine),
         subscriptions=(*component.subscriptions(), *own),
         persistent=component.persistent,
         will=status.frame(ConnectionState.LOST, wire),
         birth=status.frame(ConnectionState.INIT, wire),
-        looks_first=component.machine is not None,
+        subscribes_first=component.machine is not None,
         principal=component_identity(component.role, component.instance),
     )
 
 
-def hears(component: Component, topic: str) -> bool:
+def subscribes_to(component: Component, topic: str) -> bool:
     """Whether a component subscribes to a topic."""
     return any(matches(one.filter, topic) for one in component.subscriptions())
 

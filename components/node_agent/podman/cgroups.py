@@ -188,9 +188,8 @@ class Cgroups:
             moved = made and container_id not in paths.get(name, "/")  # in this hierarchy only
             if moved and made.startswith(mount.root) and Path(mount.directory + made[len(mount.root) :]).is_dir():
                 paths[name] = made
-        return Placement(
-            1, {name: _levels(container_id, mount, paths.get(name, "/")) for name, mount in self._v1.items()}
-        )
+        found = {name: _levels(container_id, mount, paths.get(name, "/")) for name, mount in self._v1.items()}
+        return Placement(1, found)
 
 
 def _levels(container_id: str, mount: _Mount, path: str) -> Levels:

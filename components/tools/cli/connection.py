@@ -129,7 +129,7 @@ class Session:
             return None
         self._bus.ack(event)
         if self._actions and isinstance(event.decoded, ScalingStatus):
-            self._actions.hear(event.decoded)
+            self._actions.on_status(event.decoded)
         return event
 
     def until(self, deadline: float) -> Iterator[Delivery]:

@@ -74,7 +74,7 @@ class Dashboard(Component):
     """Only shows. An action from the form is published as any client would publish it."""
 
     role = Role.DASHBOARD
-    onlooker = True
+    observes_only = True
     raw = True  # it needs each delivery's retain flag, and leaves dead letters to the other components
 
     def __init__(

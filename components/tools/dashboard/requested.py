@@ -48,7 +48,7 @@ class FormActions:
 
     def update(self, status: ScalingStatus) -> None:
         """Note an answer; the final one ends the repeating."""
-        if self._open.hear(status):
+        if self._open.on_status(status):
             self._rows[status.action_id] = _row(status)
 
     def due(self, now: Instant) -> Iterable[Message]:

@@ -31,7 +31,7 @@ class DebugTap(Component):
 
     role = Role.DEBUG_TAP
     raw = True
-    onlooker = True
+    observes_only = True
 
     def __init__(self) -> None:
         self.handlers = {Delivery: self._on_delivery}

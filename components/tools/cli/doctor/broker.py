@@ -10,7 +10,7 @@ from broker.client import MqttBus
 from broker.configuration import PACKET_MAX
 from broker.mosquitto import BrokerError, find_mosquitto
 from broker.options import BrokerOptions
-from broker.packets import Promises
+from broker.packets import BrokerLimits
 from broker.probe import Probe
 from components.common.broker_settings import BrokerSettings
 from components.tools.cli.connection import Session, subscriptions_to
@@ -27,7 +27,7 @@ SESSION_S_MIN: Final = 3600
 """A component may be away for this long without losing the requests that wait for it."""
 _OF_TLS: Final = ("CERTIFICATE", "SSL", "refuses us", "does not let")
 
-_NEEDED: Final[tuple[tuple[Callable[[Promises], bool], str, str], ...]] = (
+_NEEDED: Final[tuple[tuple[Callable[[BrokerLimits], bool], str, str], ...]] = (
     (lambda broker: broker.qos_max > 0, "has no QoS 1: messages are lost unnoticed", "set max_qos 2"),
     (
         lambda broker: broker.retains,
@@ -96,15 +96,15 @@ def check_promises(settings: BrokerSettings) -> list[Finding]:
     """Judge the limits that the broker announces when a client connects."""
     options = options_of(settings)
     with Probe(options, client_id(), ANSWER_WITHIN_S, session_expiry_s=options.session_expiry_s) as probe:
-        return judge(probe.promises)
+        return judge(probe.limits)
 
 
-def judge(promises: Promises) -> list[Finding]:
+def judge(limits: BrokerLimits) -> list[Finding]:
     """A finding for each promise that the broker does not make."""
     lacking = [
         wrong(f"the broker {means}", f"{remedy} in its configuration, and restart it")
         for kept, means, remedy in _NEEDED
-        if not kept(promises)
+        if not kept(limits)
     ]
     return lacking or [ok("the broker takes and keeps what is said here")]
 
