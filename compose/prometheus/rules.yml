@@ -27,7 +27,7 @@ groups:
           summary: "{{ $labels.workload }} on {{ $labels.node }} is FAILED"
           description: >-
             For more than 2 minutes it has not been possible to bring the desired limits of {{ $labels.workload }} on
-            {{ $labels.node }} into force, or to learn what is in force there. So are
+            {{ $labels.node }} into force, or to learn what is in force there. This affects
             {{ with printf `sum(piriscale_sync_state{state="FAILED",node=%q})` $labels.node | query }}{{ . | first | value }}{{ end }} of
             {{ with printf `sum(piriscale_sync_state{node=%q})` $labels.node | query }}{{ . | first | value }}{{ end }} workloads of this node.
           runbook: compose/prometheus/README.md#piriscaleworkloadfailed
@@ -163,7 +163,7 @@ groups:
           summary: "The certificate of {{ $labels.component }} at {{ $labels.instance }} expires soon"
           description: >-
             {{ $value | humanizeDuration }} are left of the certificate with which {{ $labels.component }} at
-            {{ $labels.instance }} connects to the broker; then the broker lets it in no more.
+            {{ $labels.instance }} connects to the broker; then the broker refuses it.
           runbook: compose/prometheus/README.md#piriscalecertificateexpires
 
       - alert: PiriscaleCertificateExpired
@@ -173,9 +173,8 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.component }} at {{ $labels.instance }} has expired"
           description: >-
-            {{ $value | humanizeDuration }} ago the certificate expired with which {{ $labels.component }} at
-            {{ $labels.instance }} connects to the broker. A connection that it still has may last; to a new one the
-            broker lets it in no more.
+            The certificate of {{ $labels.component }} at {{ $labels.instance }} expired
+            {{ $value | humanizeDuration }} ago. An open connection may last, but the broker refuses a new one.
           runbook: compose/prometheus/README.md#piriscalecertificateexpired
 
       - alert: PiriscaleBrokerDropsMessages
@@ -232,7 +231,7 @@ groups:
         annotations:
           summary: "Somebody else writes states of workloads on {{ $labels.node }}"
           description: >-
-            In the last 10 minutes ResourceManager said {{ $value | printf "%.0f" }} retained states of {{ $labels.node }}
+            In the last 10 minutes ResourceManager published {{ $value | printf "%.0f" }} retained states of {{ $labels.node }}
             again, since somebody else had overwritten them.
           runbook: compose/prometheus/README.md#piriscalestatesoverwritten
 

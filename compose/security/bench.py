@@ -211,8 +211,8 @@ As an engineer, in another terminal:
   {PROGRAM} scale {scaled} --node {NODES[0]} --cpu 500m
   {PROGRAM} doctor
 
-As an ECU of {NODES[0]}, which may say the latency of {WORKLOAD} and nothing else (mosquitto-clients). Said three
-times it leads to {outcome}; `{PROGRAM} history` shows it:
+As an ECU of {NODES[0]}, which may publish only the latency of {WORKLOAD} (needs mosquitto-clients). Three
+messages lead to {outcome}; `{PROGRAM} history` shows it:
 
   for n in 1 2 3; do {node} mosquitto_pub -h {BROKER_ADDRESS} -p {GUESTS_PORT} {tls} \\
     -t metrics/{NODES[0]}/app/{WORKLOAD} -m '{{"latency_ms": 450}}'; done

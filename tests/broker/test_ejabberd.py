@@ -78,7 +78,7 @@ def test_requests_wait_until_the_session_expires(started: Started, ejabberd: Eja
 
 
 def test_doctor_finds_the_short_sessions_of_an_ejabberd_without_our_limits(ejabberd: Ejabberd) -> None:
-    assert doctor(ejabberd) == "the broker takes and keeps what is said here"
+    assert doctor(ejabberd) == "the broker has all the features that are needed"
     with running_ejabberd() as plain:
         assert "keeps sessions for less than an hour" in doctor(plain)
 

@@ -115,7 +115,7 @@ def test_release_forgets_what_was_desired_and_leaves_what_is_in_force(system: Co
     result = system.cli("release", "sim-3")
 
     assert result.exit_code == 0, result.stderr
-    assert "in force stays" in result.stdout
+    assert "its limits stay:" in result.stdout
     assert "333 MiB" in result.stdout
     state = workload(system, "sim-3")
     assert "desired" not in state
@@ -133,7 +133,7 @@ def test_own_applies_what_is_desired_again_as_an_action_by_hand(system: Configur
     assert system.cli("release", "sim-2", "--node", NODE).exit_code == 0
     nothing = system.cli("own", "sim-2", "--node", NODE)
     assert nothing.exit_code != 0
-    assert "nothing is desired of sim-2" in nothing.stderr
+    assert "sim-2 on hpc-1 has no desired limits" in nothing.stderr
 
 
 def test_release_takes_the_full_id_of_a_container_for_its_name(system: Configuration) -> None:
@@ -231,7 +231,7 @@ def test_history_where_there_is_no_journal_says_where_to_look(alone: Configurati
     result = alone.cli("history")
 
     assert result.exit_code == 1
-    assert "run this where they do" in result.stderr
+    assert "run this on their machine" in result.stderr
 
 
 def _retained_of(node: str) -> list[Message]:

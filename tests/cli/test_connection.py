@@ -173,7 +173,7 @@ def test_what_does_not_end_within_a_minute_is_not_taken_for_the_whole() -> None:
 
     with (
         Session(BrokerSettings(), (), line, line.clock) as session,
-        pytest.raises(CliError, match="not heard to its end: more still comes after 60 s"),
+        pytest.raises(CliError, match="not received completely: they still come after 60 s"),
     ):
         list(session.retained())
 

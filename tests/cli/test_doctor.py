@@ -215,5 +215,5 @@ def test_whose_rights_are_looked_at_can_be_said(alone: Configuration) -> None:
     shown = alone.cli("doctor", "--component", "policy-manager", "--component", "cli", "--json")
     rights = [one["text"] for one in json.loads(shown.stdout) if one["area"] == "rights"]
 
-    assert rights == ["an anonymous client may say and subscribe to what policy_manager and cli must"]
+    assert rights == ["an anonymous client has the rights of policy_manager and cli"]
     assert alone.cli("doctor", "--component", "nobody").exit_code == 2

@@ -79,7 +79,7 @@ def test_what_a_component_may_not_publish_is_named_with_the_line_that_allows_it(
     with broker_with(RIGHTS_OF_POLICY_MANAGER) as broker:
         found = only_wrong(check(settings_of(broker, "policy_manager")))
 
-    assert found.text == "user policy_manager may not do what policy_manager must: publish perf/outcome"
+    assert found.text == "user policy_manager lacks rights of policy_manager: it may not publish perf/outcome"
     assert "for user policy_manager: topic write perf/outcome" in found.remedy
     assert "\n" not in found.remedy
 
@@ -124,7 +124,7 @@ def test_one_user_for_everything_is_told_what_each_component_lacks() -> None:
     with broker_with(rights + "topic write debug/#\ntopic write debug2/#\n") as broker:
         found = only_wrong(check(settings_of(broker)))
 
-    assert found.text == "an anonymous client may not do what action_controller must: publish scaling/status"
+    assert found.text == "an anonymous client lacks rights of action_controller: it may not publish scaling/status"
 
 
 def test_many_lacks_make_one_short_line() -> None:
@@ -159,7 +159,7 @@ def test_a_subscription_that_is_refused_is_named() -> None:
             settings = settings_of(guarded)
             found = only_wrong(check_as(settings, Role.MONITORING_SERVER))
 
-    assert "monitoring_server must: subscribe to metrics/+/node" in found.text
+    assert "monitoring_server: it may not subscribe to metrics/+/node" in found.text
     assert "topic read metrics/+/node" in found.remedy
 
 
@@ -202,7 +202,7 @@ def rules() -> Iterator[RunningBroker]:
 def test_an_identity_is_reproached_for_what_it_needs_of_another(rules: RunningBroker) -> None:
     found = only_wrong(check_as(settings_of(rules, "cli/alice"), Role.POLICY_MANAGER))
 
-    assert "user cli/alice may not do what policy_manager must: publish perf/outcome" in found.text
+    assert "user cli/alice lacks rights of policy_manager: it may not publish perf/outcome" in found.text
 
 
 SECURED = """
@@ -248,7 +248,7 @@ def test_every_component_is_asked_for_under_its_own_certificate(secured: Setting
 
     assert not missing
     assert {account.name for account in accounts} == {"policy_manager", "node_agent/hpc-1", "cli/alice"}
-    assert "user policy_manager may not" in only_wrong([one for each in found for one in each]).text
+    assert "user policy_manager lacks rights" in only_wrong([one for each in found for one in each]).text
 
 
 def test_a_certificate_that_is_asked_for_and_not_there(secured: Settings) -> None:

@@ -92,10 +92,10 @@ def test_what_an_acl_withholds_is_silence_that_is_told(tmp_path: Path) -> None:
         with running_broker(MosquittoConfiguration(acl_file=rights)) as broker, agent(tmp_path, broker):
             findings = look(broker, "monitoring_server")
 
-    told = next(finding for finding in findings if "nothing comes of" in finding.text)
+    told = next(finding for finding in findings if "nothing arrives on" in finding.text)
     assert f"metrics/{NODE}/node" in told.text
     assert f"node/{NODE}/info" not in told.text
-    assert "may not read" in told.remedy
+    assert "withholds these topics" in told.remedy
 
 
 def test_the_memory_of_the_broker_is_heard_beside_a_topic_prefix(
@@ -148,12 +148,12 @@ def test_a_ready_agent_of_which_nothing_comes() -> None:
     system = heard()
     system.received[NODE].remove(NodeMetrics)
     (found,) = judge(system)
-    assert f"nothing comes of metrics/{NODE}/node" in found.text
+    assert f"nothing arrives on metrics/{NODE}/node" in found.text
 
 
 @pytest.mark.parametrize(
     ("source", "who"),
-    [("cli/main", "cli/main"), (None, "somebody who does not say"), ("resource_manager/main", None)],
+    [("cli/main", "cli/main"), (None, "an unnamed client"), ("resource_manager/main", None)],
 )
 def test_who_says_states_in_place_of_resource_manager_is_named(source: str | None, who: str | None) -> None:
     state = ResourceState(node=NODE, workload_id="cam", sync_state=SyncState.SYNCHRONIZED, source=source)
@@ -161,7 +161,7 @@ def test_who_says_states_in_place_of_resource_manager_is_named(source: str | Non
     if who is None:
         assert all_ok(findings)
     else:
-        assert only_wrong(findings).text.startswith(f"resources/state/{NODE}/cam was said by {who}")
+        assert only_wrong(findings).text.startswith(f"resources/state/{NODE}/cam was published by {who}")
 
 
 def test_one_message_that_was_late_is_no_wrong_clock() -> None:
@@ -179,9 +179,7 @@ def test_an_application_with_a_threshold_that_says_nothing_is_named() -> None:
         use(NODE, cam=100), AppMetrics(node=NODE, workload_id="cam", latency_ms=4), thresholds=(latency,)
     )
 
-    assert [one.text for one in judge(silent)] == [
-        "cam on hpc-1 has a threshold, and nothing that it measures comes"
-    ]
+    assert [one.text for one in judge(silent)] == ["cam on hpc-1 has a threshold, but no metrics arrive from it"]
     assert all_ok(judge(speaks))
 
 

@@ -65,7 +65,7 @@ def told(
     ("message", "line"),
     [
         (DEGRADED, ("WARNING", "degraded: 451 > 100 ms")),
-        (ASKED, ("INFO", "action asked: 2 CPU (PERF)")),
+        (ASKED, ("INFO", "action requested: 2 CPU (PERF)")),
         (
             ended(ActionOutcome.COMPLETED, actual=Limits(cpu_limit=2000)),
             ("INFO", "COMPLETED: now 2 CPU, unlimited memory"),

@@ -93,7 +93,7 @@ def test_a_release_that_the_broker_did_not_hear_is_not_blamed_on_resource_manage
         result = settings.cli("release", "cam", "--node", "gone")
 
     assert (result.exit_code, result.stdout) == (1, "")
-    assert "not known to be deleted after 1.5 s: resources/state/gone/cam; no connection" in result.stderr
+    assert "did not confirm the deletion within 1.5 s: resources/state/gone/cam; no connection" in result.stderr
     assert "resource_manager" not in result.stderr
 
 
@@ -120,7 +120,7 @@ def test_a_release_tells_what_it_waited_for_in_vain(alone: Configuration, broker
         result = alone.cli("release", "cam", "--node", "gone")
 
     assert result.exit_code == 1
-    assert "still to have 0.5 CPU: an action is under way" in result.stderr
+    assert "not released, 0.5 CPU is still desired: an action or a correction is under way" in result.stderr
 
 
 def test_what_is_said_anew_of_a_forgotten_node_is_named(alone: Configuration, broker: RunningBroker) -> None:
@@ -129,4 +129,4 @@ def test_what_is_said_anew_of_a_forgotten_node_is_named(alone: Configuration, br
         result = alone.cli("forget-node", "gone")
 
     assert result.exit_code == 1
-    assert "said anew meanwhile: node/gone/info" in result.stderr
+    assert "published again meanwhile: node/gone/info" in result.stderr

@@ -57,7 +57,7 @@ def test_help_of_scale_tells_patience_from_waiting_for_room(nowhere: Configurati
 
     patience, _, room = told.partition("--wait")[2].partition("--on-shortage")
     assert "this command" in patience, "not how long a full node is waited for"
-    assert "reject at once" in room
+    assert "reject, or wait" in room
     assert "as long as --wait" in room
 
 

@@ -100,7 +100,7 @@ def test_a_scaling_tells_who_asked_what_was_before_and_whether_it_helped(tmp_pat
     rows = [" ".join(line.split()) for line in settings.cli("history").stdout.splitlines()]
     assert any(row.endswith("COMPLETED CPU → 1 CLI cli/alice") for row in rows)
     assert any("COMPLETED CPU 1 → 2 helped: 450 → 200 ms PERF" in row for row in rows)
-    assert any("FAILED asked 3 CPU PERF; not PolicyManager's, though it names event e1" in row for row in rows)
+    assert any("FAILED asked 3 CPU PERF; not from PolicyManager, though it names event e1" in row for row in rows)
     needs = json.loads(settings.cli("history", "--json", "--needs").stdout)
     assert [one["action_id"] for one in needs["actions"]] == ["a3"]
     assert json.loads(settings.cli("history", "--json", "--workload", "other").stdout)["actions"] == []

@@ -58,7 +58,7 @@ def test_an_agent_that_cannot_reach_its_podman_is_well_to_nobody(tmp_path: Path)
     assert shown.exit_code == 1
     assert "all is well" not in shown.stdout
     assert "not well" in shown.stdout
-    assert f"the agent of {NODE} is there, but does not tell what the node has: Podman cannot" in refused.stderr
+    assert f"the agent of {NODE} runs, but has not reported the node's size: Podman cannot" in refused.stderr
     assert f"the agent of {NODE} is not well: Podman cannot be reached" in found.stdout
 
 
@@ -72,7 +72,7 @@ def test_reload_checks_the_file_and_brings_it_into_force(tmp_path: Path) -> None
         settings.path.write_text(right.replace("hpc-1", "hpc 1"), encoding="utf-8")
         refused = settings.cli("reload")
         child.send(signal.SIGHUP)
-        while "goes on with the configuration that it has" not in child.read_error():
+        while "keeping the old configuration" not in child.read_error():
             assert child.running
 
         settings.path.write_text(right.replace(str(settings.metrics_port), str(other)), encoding="utf-8")

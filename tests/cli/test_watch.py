@@ -76,7 +76,7 @@ def test_one_workload_is_opened_scaled_and_paused_by_keys(system: Configuration)
         pane.wait("CPU limit:")  # the field is empty; in Textual, letters can overtake a key that is bound
         pane.type("610m")
         pane.press("Enter")
-        pane.wait("action asked: 0.61 CPU")
+        pane.wait("action requested: 0.61 CPU")
         pane.wait("COMPLETED: now 0.61 CPU")
 
         pane.press("p")

@@ -36,7 +36,7 @@ def test_a_scaling_is_told_line_by_line(system: Configuration) -> None:
         lines = lines_until(child, "COMPLETED")
         assert child.end(signal.SIGINT) == 0
     words = [line.split("Z ", 1)[1].rstrip() for line in lines]
-    assert words[0] == f"busy  sim-3 on {NODE}: action asked: 0.44 CPU (CLI)"
+    assert words[0] == f"busy  sim-3 on {NODE}: action requested: 0.44 CPU (CLI)"
     assert f"good  sim-3 on {NODE}: SYNCHRONIZED" in words
     assert words[-1].startswith(f"good  sim-3 on {NODE}: COMPLETED: now 0.44 CPU, ")
     assert child.err == ""

@@ -50,9 +50,16 @@ def test_a_slow_application_is_seen_becoming_fast_from_the_metric_to_the_verifie
         steps = page.locator("#timeline-steps > li")
         expect(steps.first).to_contain_text("degraded")
         expect(steps.first).to_contain_text("> 300 ms")
-        expect(page.locator("#timeline-steps")).to_contain_text("outcome told")
+        expect(page.locator("#timeline-steps")).to_contain_text("outcome reported")
         titles = page.locator("#timeline-steps .title").all_text_contents()
-        order = ["degraded", "action asked", "room granted", "recorded", "update sent", "applied and read back"]
+        order = [
+            "degraded",
+            "action requested",
+            "room granted",
+            "recorded",
+            "update sent",
+            "applied and read back",
+        ]
         assert [title for title in titles if title in order] == order
         assert titles.index("verified") > titles.index("applied and read back")
         took = page.locator("#timeline-steps .took").all_text_contents()

@@ -123,10 +123,10 @@ def test_a_page_of_strangers_scales_nothing(site: Site) -> None:
 @pytest.mark.parametrize(
     ("body", "status", "told"),
     [
-        (b"", 400, "no JSON"),
-        (b"{", 400, "no JSON"),
-        (b"\xff\xfe", 400, "no JSON"),
-        (b"[" * 8000, 400, "no JSON"),
+        (b"", 400, "not JSON"),
+        (b"{", 400, "not JSON"),
+        (b"\xff\xfe", 400, "not JSON"),
+        (b"[" * 8000, 400, "not JSON"),
         ({**FORM, "cpu": "fast"}, 422, "not a CPU quantity"),
         ({**FORM, "cpu": ""}, 422, "say what to change"),
         ({**FORM, "node": "a/b"}, 422, "node"),

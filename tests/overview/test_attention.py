@@ -292,7 +292,7 @@ def test_a_picture_that_is_not_whole_says_so(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setattr("components.tools.overview.overview.WORKLOADS_MAX", 1)
 
     assert words(state(SyncState.UNKNOWN).model_copy(update={"workload_id": "nav"})) == [
-        "there is more on the bus than this picture holds: what came last is left out of it"
+        "the system is too large to be shown completely: the newest entries are left out"
     ]
 
 

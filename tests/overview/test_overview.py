@@ -183,7 +183,7 @@ def test_repeats_of_events_actions_and_endings_are_told_once() -> None:
 
     assert told(*said, *said) == [
         "degraded: 450 > 300 ms",
-        "action asked: 2 CPU (EXTERNAL)",
+        "action requested: 2 CPU (EXTERNAL)",
         "COMPLETED: now 2 CPU, unlimited memory",
         "recovered",
     ]

@@ -129,13 +129,13 @@ def test_the_whole_chain_is_one_line_from_the_metric_to_verified() -> None:
 
     assert [step.title for step in line.steps] == [
         "degraded",
-        "action asked",
+        "action requested",
         "accepted",
         "validating",
-        "room asked for",
+        "room requested",
         "room granted",
         "recording",
-        "record asked",
+        "record requested",
         "recorded",
         "PENDING",
         "updating",
@@ -147,7 +147,7 @@ def test_the_whole_chain_is_one_line_from_the_metric_to_verified() -> None:
         "verified",
         "SYNCHRONIZED",
         "COMPLETED",
-        "outcome told",
+        "outcome reported",
     ]
     assert line.steps[0].text == "450 > 300 ms; of 1 CPU, unlimited memory"
     assert line.steps[1].text == "1 CPU → 2 CPU (PERF)", "what does not change is not told"

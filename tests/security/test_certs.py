@@ -118,7 +118,7 @@ class TestCerts:
             (["node_agent"], "write node_agent/NODE"),
             (["node_agent/.."], "cannot be the name of a folder"),
             ([f"node_agent/{'n' * 60}"], "at most 64"),
-            (["--force"], "say of whom"),
+            (["--force"], "name them"),
             (["--days", "0"], "write 1 to 3650"),
             (["--host", "ü.car"], "neither a host's name nor an address"),
             (["--host", "10.0.0.1 car"], "neither a host's name nor an address"),
@@ -199,12 +199,12 @@ class TestBrokerConfig:
         """Mistyped, people would hear nothing of that vehicle, and no error would say so."""
         bridges = ["bridge/car-7", "bridge/car-8"]
         mistyped = piriscale("broker-config", pki, *bridges, "--topic-prefix", "car-7", "--topic-prefix", "cra-8")
-        assert "to look at car-8 here, over its bridge: --topic-prefix car-8" in mistyped.stdout
-        assert "no bridge may speak below cra-8/" in mistyped.stdout
+        assert "to let people see car-8 through its bridge, add --topic-prefix car-8" in mistyped.stdout
+        assert "no bridge may publish below cra-8/" in mistyped.stdout
         assert "look at car-7" not in mistyped.stdout
         right = piriscale("broker-config", pki, *bridges, "--topic-prefix", "car-7", "--topic-prefix", "car-8")
         without = piriscale("broker-config", pki, "--topic-prefix", "car-7")
-        assert "over its bridge" not in right.stdout
+        assert "through its bridge" not in right.stdout
         assert "no bridge" not in right.stdout + without.stdout
 
     def test_shows_what_it_would_write(self, pki: Path, tmp_path: Path) -> None:

@@ -19,7 +19,7 @@ ROLES: Final = (
     Role.DEBUG_TAP,
     Role.DASHBOARD,
 )
-"""In the order in which `up` starts them: a component starts before those that ask it."""
+"""In the order in which `up` starts them: a component starts before those that send it requests."""
 
 WITH_DATABASE: Final = (Role.RESOURCE_MANAGER, Role.ACTION_CONTROLLER, Role.POLICY_MANAGER)
 OPTIONAL: Final = frozenset({Role.DASHBOARD, Role.DEBUG_TAP})
@@ -30,7 +30,7 @@ def role_of(name: str) -> Role:
     """The component of that name, written with `_` or `-`. Raises UsageError."""
     text = name.replace("-", "_")
     if text not in ROLES:
-        raise UsageError(f"{name!r} is no component; there are {', '.join(sorted(ROLES))}")
+        raise UsageError(f"{name!r} is not a component; choose one of {', '.join(sorted(ROLES))}")
     return Role(text)
 
 

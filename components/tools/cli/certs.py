@@ -31,12 +31,12 @@ def certs(
     ] = None,
     *,
     host: Annotated[list[str] | None, typer.Option(help="Name or address of the broker; may be repeated.")] = None,
-    days: Annotated[int, typer.Option(help="How long the new ones are valid.")] = DAYS,
-    force: Annotated[bool, typer.Option("--force", help="Make those named anew, even if there are some.")] = False,
+    days: Annotated[int, typer.Option(help="How long new certificates are valid.")] = DAYS,
+    force: Annotated[bool, typer.Option("--force", help="Renew the named certificates.")] = False,
 ) -> None:
     """Make certificates for a bench.
 
-    For authority, broker, components, and those named. Existing ones stay, so that you can add some later.
+    It makes them for the authority, the broker, the components and each IDENTITY. Existing ones are kept.
     """
     names = identity or []
     if not 1 <= days <= DAYS_MAX:
@@ -44,10 +44,10 @@ def certs(
     named = [each for each in dict.fromkeys(names) if each != BROKER]
     principals = [_principal(each) for each in named]
     if force and not names:
-        raise UsageError("--force makes certificates anew: say of whom, for example `broker` or node_agent/hpc-1")
+        raise UsageError("--force renews certificates: name them, for example `broker` or node_agent/hpc-1")
     if host and BROKER not in names and (directory / BROKER / "cert.pem").exists():
         raise UsageError(
-            "--host is for the broker, which has a certificate; `broker --force --host …` makes it anew"
+            "--host is for the broker's certificate, which exists; renew it with `broker --force --host …`"
         )
     try:
         authority = BenchAuthority(directory)
@@ -100,14 +100,14 @@ Give each machine only the folders of its own identities. In the configuration t
   cert_file = "{directory}/{{identity}}/cert.pem"
   key_file = "{directory}/{{identity}}/key.pem"
 
-{{identity}} is written as it stands: each component puts its own name there, commands cli/USER. Then, and each
-time an identity is added: piriscale broker-config {directory}"""
+Leave {{identity}} as it is. Each component puts its own name there, and commands put cli/USER.
+Run this now, and after each new identity: piriscale broker-config {directory}"""
 
 
 def broker_config(
     directory: Annotated[Path, typer.Argument(help="Where `piriscale certs` keeps the certificates.")],
     identity: Annotated[
-        list[str] | None, typer.Argument(metavar="[IDENTITY]", help="Further ones, certified elsewhere.")
+        list[str] | None, typer.Argument(metavar="[IDENTITY]", help="Further identities, certified elsewhere.")
     ] = None,
     *,
     into: Annotated[Path | None, typer.Option(help="Folder to write; default: DIRECTORY/broker.")] = None,
@@ -156,12 +156,10 @@ def _explain(broker: SecuredBroker, written: Path) -> None:
         print("no node has an identity yet: piriscale certs DIRECTORY node_agent/NODE")
     if broker.vehicles:
         for vehicle in sorted(broker.vehicles - set(broker.topic_prefixes)):
-            print(f"for people to look at {vehicle} here, over its bridge: --topic-prefix {vehicle}")
+            print(f"to let people see {vehicle} through its bridge, add --topic-prefix {vehicle}")
         for prefix in sorted(set(broker.topic_prefixes) - broker.vehicles - {""}):
-            print(f"no bridge may speak below {prefix}/ yet: piriscale certs DIRECTORY bridge/{prefix}")
+            print(f"no bridge may publish below {prefix}/ yet: piriscale certs DIRECTORY bridge/{prefix}")
     if broker.owner == "root":
-        print(
-            f"it will run as root, since the user mosquitto does not reach {broker.folder}; --into another folder"
-        )
-    print(f"start it: mosquitto -c {written}; tell a running one of the change: kill -HUP its process id")
+        print(f"it will run as root: the user mosquitto cannot read {broker.folder}; use --into FOLDER")
+    print(f"start it: mosquitto -c {written}; if it runs already, reload it: kill -HUP its process id")
     print("after you add an application or a bridge, restart it")

@@ -39,7 +39,7 @@ REFUSAL_S: Final = 0.2
 
 
 class Session:
-    """A short-lived connection of a command, clean and under a name that nobody else has.
+    """A short-lived connection of a command, with a clean session and a unique client id.
 
     Used as a context manager; entering it connects, or raises CliError.
     """
@@ -51,7 +51,7 @@ class Session:
         connect: Connect | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`connect` makes the bus, if not the one on MQTT. Raises UsageError for settings nobody can use."""
+        """`connect` makes the bus; the default is MQTT. Raises UsageError for unusable settings."""
         self._clock = clock
         self._options = options_of(settings)
         self._wire = settings.wire
@@ -151,14 +151,14 @@ class Session:
             if delivery is not None:
                 yield delivery
             if (self.connected and not before) or (delivery is not None and delivery.retained):
-                quiet_from = self._clock() + self._quiet_s  # what the caller took is not counted as quiet
+                quiet_from = self._clock() + self._quiet_s  # the caller's own time is not silence
         if not whole:
             return
         problem = self.no_connection
         if not problem and quiet_from > deadline:
-            problem = f"more still comes after {COLLECT_WITHIN_S:g} s; is the line to {self._options} very slow?"
+            problem = f"they still come after {COLLECT_WITHIN_S:g} s; is the line to {self._options} very slow?"
         if problem:
-            raise CliError(f"what the broker keeps was not heard to its end: {problem}")
+            raise CliError(f"the retained messages were not received completely: {problem}")
 
     def overview(self) -> Overview:
         """The picture that all retained messages of the subscriptions give. Raises CliError as `retained`."""
@@ -170,9 +170,9 @@ class Session:
     def _refusal(self) -> str:
         topic, reason = next(iter(self._bus.counts.refused.items()))
         return (
-            f"the broker does not let this identity publish on {topic}: {reason}. With certificates cli/NAME may "
-            "scale and pause, admin/NAME may also release and forget-node; commands act as what "
-            f"{IDENTITY_VARIABLE} says, else as cli/USER"
+            f"the broker does not let this identity publish on {topic}: {reason}. With certificates, cli/NAME may "
+            "scale and pause. admin/NAME may also release and forget-node. Commands use the identity in "
+            f"{IDENTITY_VARIABLE}, by default cli/USER"
         )
 
     def _connect(self) -> None:
@@ -186,7 +186,9 @@ class Session:
                 continue
             self._note(event)
             if isinstance(event, Disconnected):
-                raise CliError(f"{event.reason}; `piriscale up` starts a broker, `piriscale doctor` tells more")
+                raise CliError(
+                    f"{event.reason}; `piriscale up` starts a broker, `piriscale doctor` finds the cause"
+                )
 
     def _note(self, event: BusEvent | object) -> None:
         if isinstance(event, Connected):
@@ -225,7 +227,7 @@ def node_of(overview: Overview, named: str | None) -> str:
     for (component, node), status in overview.components.items():
         if component == Role.NODE_AGENT and not away(status):
             why = status.problem or "it has just started; try again"
-            raise UsageError(f"the agent of {node} is there, but does not tell what the node has: {why}")
+            raise UsageError(f"the agent of {node} runs, but has not reported the node's size: {why}")
     raise UsageError("no node is known on this broker: start its node_agent, or name it with --node")
 
 
@@ -236,7 +238,7 @@ def state_of(overview: Overview, named_node: str | None, workload: str) -> Resou
     state = overview.workloads.get((node, name))
     if state is None:
         raise CliError(
-            f"{workload} is neither a workload on {node} nor the full id of a container there; a workload whose "
-            "container is gone has its name only: see `piriscale status`"
+            f"{workload} is neither a workload on {node} nor the full id of a container there. If its container "
+            "is gone, use its name: see `piriscale status`"
         )
     return state

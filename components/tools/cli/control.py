@@ -55,7 +55,7 @@ def _control(settings: Settings, node: str | None, workload: str | None, *, paus
     scope = (workload and f"on workload {workload}", node and f"on node {node}")
     print(joined("automatic scaling is", "paused" if paused else "resumed", *scope))
     if not any(one.component == Role.POLICY_MANAGER and one.state is ConnectionState.READY for one in present):
-        print("policy_manager is not ready now; it heeds this when it starts")
+        print("policy_manager is not ready now; this takes effect when it starts")
 
 
 def _await_echo(session: Session, wanted: ScalingControl) -> Delivery:
@@ -64,7 +64,7 @@ def _await_echo(session: Session, wanted: ScalingControl) -> Delivery:
         message = delivery.decoded
         if isinstance(message, ScalingControl) and message.id == wanted.id:
             return delivery
-    raise CliError("the broker did not take it; this user may not be allowed to write control/scaling")
+    raise CliError("the broker did not accept it; this user may not be allowed to write control/scaling")
 
 
 def _await_refusal(session: Session, echo: Delivery) -> None:
@@ -78,7 +78,7 @@ def _await_refusal(session: Session, echo: Delivery) -> None:
 def release(settings: Configured, workload: Workload, node: Node = None) -> None:
     """Forget the desired limits of a workload.
 
-    What is in force stays, and is not defended any more.
+    The limits in force stay. Drift is not corrected any more.
     """
     _must_be_name(workload, node)
     wanted = subscriptions_to(ResourceState, NodeInfo, NodeCapacity, NodeSnapshot)
@@ -92,11 +92,13 @@ def release(settings: Configured, workload: Workload, node: Node = None) -> None
         problem = session.no_connection
     if answer is None:
         why = problem or "is it running?"
-        raise CliError(f"resource_manager did not answer: it lets go when it hears of it; {why}")
+        raise CliError(
+            f"resource_manager did not answer; it releases the workload when it gets the request; {why}"
+        )
     if answer.desired is not None:
-        text = f"{workload} on {node} is still to have {describe(answer.desired)}"
-        raise CliError(f"{text}: an action is under way, or a correction")
-    print(f"{workload} on {node} is released; in force stays {describe_actual(answer.actual)}")
+        text = f"{workload} on {node} is not released, {describe(answer.desired)} is still desired"
+        raise CliError(f"{text}: an action or a correction is under way")
+    print(f"{workload} on {node} is released; its limits stay: {describe_actual(answer.actual)}")
 
 
 def _answer(session: Session, cleared: Cleared) -> ResourceState | None:
@@ -136,17 +138,17 @@ def forget_node(
         messages = (delivery.decoded for delivery in session.retained())
         kept = [one for one in messages if isinstance(one, kinds) and _is_of(one, node)]
         if any(isinstance(one, ComponentStatus) and not away(one) for one in kept) and not force:
-            raise CliError(f"the agent of {node} runs; stop it first, or say --force")
+            raise CliError(f"the agent of {node} runs; stop it first, or use --force")
         if not kept:
             raise CliError(f"nothing is known of {node}; see `piriscale status`")
-        # NodeInfo first: ResourceManager forgets the node by it, and then does not say the rest anew.
+        # NodeInfo first: ResourceManager then forgets the node, and does not publish the rest again.
         kept.sort(key=lambda one: kinds.index(type(one)))
         gone = [
             Cleared(type(one), {name: getattr(one, name) for name in topic_of(type(one)).fields}) for one in kept
         ]
         left = _delete(session, node, gone)
     if left:
-        raise CliError(f"still retained, or said anew meanwhile: {', '.join(left)}")
+        raise CliError(f"still retained, or published again meanwhile: {', '.join(left)}")
     print(f"{node} is forgotten")
 
 
@@ -176,7 +178,7 @@ def _delete(session: Session, node: str, gone: Sequence[Cleared]) -> list[str]:
 
 
 def _not_deleted(session: Session, topics: Iterable[str]) -> str:
-    text = f"not known to be deleted after {ANSWER_WITHIN_S:g} s: {', '.join(sorted(topics))}"
+    text = f"the broker did not confirm the deletion within {ANSWER_WITHIN_S:g} s: {', '.join(sorted(topics))}"
     return listed(text, session.no_connection)
 
 
@@ -189,4 +191,4 @@ def _is_of(message: Decoded, node: str) -> bool:
 def _must_be_name(*names: str | None) -> None:
     for name in names:
         if name is not None and not is_name(name):
-            raise UsageError(f"{name!r} is no name: letters, digits, '.', '_' and '-', up to 128")
+            raise UsageError(f"{name!r} is not a name: letters, digits, '.', '_' and '-', up to 128")

@@ -22,7 +22,7 @@ _COMMAND: Final = "/opt/piriscale/bin/piriscale"
 
 
 class _Dumper(yaml.SafeDumper):
-    """Writes text of several lines as it is read."""
+    """Writes a text of several lines as a literal block."""
 
 
 def _text(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
@@ -38,7 +38,7 @@ def schema(
 ) -> None:
     """Print every topic and message, as AsyncAPI 3.0."""
     if as_json and as_page:
-        raise UsageError("--json or --markdown: it is printed as one of them")
+        raise UsageError("choose either --json or --markdown")
     sys.stdout.write(as_markdown() if as_page else as_text(document(), as_json=as_json))
 
 

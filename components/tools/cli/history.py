@@ -38,7 +38,7 @@ _DECISIONS: Final = (
 _EFFECTS: Final = "SELECT effect FROM event WHERE effect IS NOT NULL ORDER BY rowid DESC LIMIT ?"
 _EVENT: Final = "SELECT event_id FROM event WHERE event_id = ?"
 LIMIT_MAX: Final = 10_000
-"""More rows of a journal are not looked at."""
+"""The most rows that are read from a journal."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -53,11 +53,11 @@ class Selection:
 
     @property
     def rows(self) -> int:
-        """How many to look at."""
+        """How many rows to read."""
         return LIMIT_MAX if self.needs else self.limit
 
     def apply(self, found: list["Entry"]) -> list["Entry"]:
-        """Those that are wanted."""
+        """The selected entries."""
         return [one for one in found if one.needs or not self.needs][: self.limit]
 
 
@@ -115,7 +115,7 @@ def history(
     if scalings is None and decisions is None:
         raise CliError(
             f"neither action_controller nor policy_manager keeps its journal here ({controller}, {manager}); "
-            "run this where they do, as the user they run as (sudo), or name their `database` in the configuration"
+            "run this on their machine as their user (sudo), or name their `database` in the configuration"
         )
     if as_json:
         parts = {"actions": scalings, "decisions": decisions}  # null where the journal is not here
@@ -183,7 +183,7 @@ def _scalings(
         if event_id is not None and final.cause.type is CauseType.PERF and effects is not None:
             ours = final.action_id.startswith(action_id_of(event_id))
             more["event_known"] = ours and bool(read_rows(manager, _EVENT, event_id))
-            warning = None if more["event_known"] else f"not PolicyManager's, though it names event {event_id}"
+            warning = None if more["event_known"] else f"not from PolicyManager, though it names event {event_id}"
         asked_by = listed(joined(final.cause.type, final.asked_by), warning)
         effect = effects.get(final.action_id) if effects else None
         found.append(Entry(ending.at_ms, final, effect, limits, asked_by, more))

@@ -72,7 +72,7 @@ def scale(
     workload: Annotated[
         str,
         typer.Argument(
-            help="Exact name of the container, or its full id, or Pullpiri's model if that has just one running "
+            help="Exact name of the container, or its full id. Pullpiri's model also works, if it has one running "
             "container on the node."
         ),
     ],
@@ -81,7 +81,7 @@ def scale(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what would happen.")] = False,
     wait: Annotated[str, typer.Option(help="How long this command waits for the end: 60s, 5m.")] = "60s",
     on_shortage: Annotated[
-        str, typer.Option(help="When there is no room now: reject at once, or wait for it as long as --wait says.")
+        str, typer.Option(help="What to do if there is no room: reject, or wait (as long as --wait).")
     ] = "reject",
     priority: Annotated[
         int | None, typer.Option(help="0 to 100; default: 50. The highest gets room first.")
@@ -119,7 +119,7 @@ def own(settings: Configured, workload: Workload, node: Node = None) -> int:
     with Session(settings.broker, subscriptions_to(*_FOLLOWED, NodeSnapshot, ResourceState)) as session:
         state = state_of(session.overview(), node, workload)
         if state.desired is None:
-            text = f"nothing is desired of {state.workload_id} on {state.node}; say what with `piriscale scale`"
+            text = f"{state.workload_id} on {state.node} has no desired limits; set some with `piriscale scale`"
             raise CliError(text)
         action = ScalingAction(
             action_id=f"cli-{uuid.uuid4().hex}",
@@ -148,7 +148,7 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
         for delivery in session.until(began + wait_s):
             status, elapsed_ms = delivery.decoded, round((time.monotonic() - began) * 1000)
             if isinstance(status, ComponentStatus) and status.component == Role.ACTION_CONTROLLER:
-                controller = f"says {status.state}"
+                controller = f"is {status.state}"
             if not isinstance(status, ScalingStatus) or status.action_id != action.action_id:
                 continue
             if status.final:
@@ -182,7 +182,7 @@ def _timeout_text(
 ) -> str:
     after, it = f"after {wait_s:g} s", f"action {action.action_id}"
     if problem := session.no_connection:
-        return f"no end was heard of {after}: {problem}. The {it} may be carried out nevertheless"
+        return f"no result {after}: {problem}. The {it} may still be carried out"
     if phase is not None:
         return f"not finished {after}, in phase {phase}; the {it} goes on"
     return (

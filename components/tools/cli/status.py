@@ -38,7 +38,7 @@ MEASURED_WITHIN_S: Final = 1.2
 
 @dataclass(frozen=True, kw_only=True)
 class Selection:
-    """What to show of it."""
+    """Which part of the system to show."""
 
     node: str | None = None
     workload: str | None = None
@@ -46,7 +46,7 @@ class Selection:
     """Only what needs attention, each thing by itself."""
 
     def has(self, node: str | None, workload: str | None = None) -> bool:
-        """Whether something about these is wanted."""
+        """Whether this node and workload are selected."""
         return self.node in (None, node) and self.workload in (None, workload)
 
 
@@ -72,7 +72,7 @@ def status(
 
 
 def show(overview: Overview, screen: Console, settings: Settings, selection: Selection) -> bool:
-    """Print what needs attention first, then everything in tables. Whether all that is wanted is well."""
+    """Print what needs attention first, then everything in tables. Returns whether the selected part is well."""
     wrong = [need for need in attention(overview, now_ms()) if selection.has(need.node, need.workload)]
     verdict = f"✗ {len(wrong)} {'things need' if len(wrong) > 1 else 'thing needs'} attention"
     screen.print(verdict if wrong else "✓ all is well", style="bold red" if wrong else "bold green")

@@ -38,7 +38,7 @@ def tail(
 ) -> None:
     """Show messages as they pass, decoded.
 
-    Without debug/, unless the filter begins with it.
+    It leaves out debug/, unless the filter begins with it.
     """
     _check(pattern)
     with Session(settings.broker, (Subscription(pattern, 0),)) as session:
@@ -75,7 +75,7 @@ def _check(pattern: str) -> None:
     misplaced = [level for level in levels if level not in ("+", "#") and any(mark in level for mark in "+#")]
     if not pattern or misplaced or "#" in levels[:-1] or "\0" in pattern:
         raise UsageError(
-            f"{pattern!r} is no topic filter: + stands for one level, # for all that follow, at the end"
+            f"{pattern!r} is not a topic filter: + stands for one level, and a final # for all further levels"
         )
 
 

@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 _log = logging.getLogger(__name__)
 
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
-_RELOAD: Final = "asked to begin anew with the configuration as it is now"
+_RELOAD: Final = "restarting with the present configuration"
 SUBJECTS_MAX: Final = 1000
 """The newest line is remembered for this many workloads, nodes and components, to detect repeats."""
 _LOGGED_FIELDS: Final = ("action_id", "event_id", "node", "workload_id", "phase", "outcome", "verdict", "reason")
@@ -149,7 +149,7 @@ def _serve(
             _announce(process, settings, options, managed)
         process.start()
         why = process.wait()
-        _log.info("ending: %s", why or "asked to")
+        _log.info("ending: %s", why or "on request")
         clean = process.stop()
     if why == _RELOAD:
         return RESTART
@@ -230,7 +230,7 @@ def _signals_handled(process: Process, context: typer.Context) -> Iterator[None]
         try:
             load(context)
         except UsageError as error:
-            _log.error("goes on with the configuration that it has: %s", error)
+            _log.error("keeping the old configuration: %s", error)
         else:
             process.end(_RELOAD)
 
@@ -274,7 +274,7 @@ def reload(context: typer.Context, _checked: Configured) -> None:
                 signalled.append(f"piriscale {' '.join(words)} (process {process.pid})")
     if not signalled:
         raise CliError(f"no component of this user runs with {context.obj or 'the defaults'}; try it with sudo")
-    print("begin anew:", *signalled, sep="\n  ")
+    print("restarting:", *signalled, sep="\n  ")
 
 
 def _arguments(command: Sequence[str]) -> Sequence[str]:

@@ -1,4 +1,4 @@
-"""dashboard: the live picture of the system as a web page, on loopback unless told otherwise. Decides nothing."""
+"""dashboard: the live picture of the system as a web page, on loopback by default. Decides nothing."""
 
 import uuid
 from collections.abc import Callable

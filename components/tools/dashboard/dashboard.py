@@ -1,4 +1,4 @@
-"""The component: hears everything, shows the picture to browsers, and publishes what the form asks for."""
+"""The component: receives everything, shows the picture to browsers, and publishes what the form asks for."""
 
 import json
 import math
@@ -25,7 +25,7 @@ from schemas.scaling import ScalingAction, ScalingStatus, proved, signed
 from schemas.topics import TOPICS, Role
 
 SHOW_EVERY_S: Final = 0.5
-"""Changes are shown at most so often."""
+"""The shortest time between two updates of the page."""
 LARGE: Final = 500
 """With more workloads changes are shown less often, since each picture is more work."""
 
@@ -225,13 +225,13 @@ class Dashboard(Component):
     def _scale(self, now: Instant, form: Document) -> ScalingAction:
         if self._form_use is FormUse.NOTHING:
             raise QueryError(
-                "this page only shows, since the broker wants certificates and this port wants nothing: use "
+                "this page only shows: the broker requires certificates, but this port has no login. Use "
                 "[dashboard] socket",
                 403,
             )
         dry_run = form.get("dry_run")
         if not isinstance(dry_run, bool):
-            raise QueryError("dry_run: say true or false", 422)
+            raise QueryError("dry_run: write true or false", 422)
         if not dry_run and self._form_use is not FormUse.SCALE:
             raise QueryError("scaling from this page is switched off: [dashboard] scale_form", 403)
         try:

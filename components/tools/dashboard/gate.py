@@ -44,7 +44,7 @@ class Gate:
         if not self._knows(host):
             return (
                 HTTPStatus.MISDIRECTED_REQUEST,
-                f"{host[:128]!r} is no name of this page; further ones are listed under [dashboard] names",
+                f"{host[:128]!r} is not a name of this page; add further names to [dashboard] names",
             )
         if method in ("GET", "HEAD"):
             foreign = headers.get("sec-fetch-site", "none") not in ("same-origin", "none")

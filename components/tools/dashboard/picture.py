@@ -18,7 +18,7 @@ from schemas.limits import KINDS, ROOMS
 from schemas.wording import for_people, root_reason
 
 WORKLOADS_SHOWN_MAX: Final = 2_000
-"""Beyond, those that are well are left out first."""
+"""If there are more, the healthy ones are left out first."""
 
 EVENTS_SHOWN: Final = 40
 ATTENTION_SHOWN: Final = 50
@@ -95,7 +95,7 @@ def _shown(overview: Overview) -> Iterable[Key]:
 
 
 def timeline_row(line: Timeline) -> dict[str, Any]:
-    """One scaling at a glance: what was changed and whether it helped, or why not. Its steps are asked for."""
+    """One scaling at a glance: what was changed and whether it helped, or why not. The page fetches its steps."""
     done, target = changed(line.before, line.actual, line.target), changed(line.before, line.target, line.target)
     reason = root_reason(line.reason, line.message)
     return {

@@ -40,7 +40,7 @@ class FormActions:
         self._rows: dict[str, Row] = {}
 
     def send(self, action: ScalingAction, now: Instant) -> Message:
-        """Begin to ask. Raises QueryError when too much is under way."""
+        """Start an action. Raises QueryError when too much is under way."""
         if len(self._open) >= OPEN_MAX:
             raise QueryError(f"{OPEN_MAX} actions of this page are under way already; wait for one to end", 429)
         self._rows[action.action_id] = _SENT
@@ -52,14 +52,14 @@ class FormActions:
             self._rows[status.action_id] = _row(status)
 
     def due(self, now: Instant) -> Iterable[Message]:
-        """What is to be said again now."""
+        """The actions that are due to be repeated."""
         self._rows |= dict.fromkeys(self._open.give_up(now.monotonic), _GIVEN_UP)
         while len(self._rows) > KEPT_MAX:
             del self._rows[next(iter(self._rows))]
         return self._open.due(now.monotonic)
 
     def again(self, now: float) -> Iterable[Message]:
-        """All of it at once: the connection was lost in between."""
+        """All open actions, to be repeated after a lost connection."""
         return self._open.again(now)
 
     def rows(self) -> dict[str, Row]:

@@ -85,7 +85,7 @@ class Application:
         await (self._routes if refusal is None else _refused(*refusal))(scope, receive, send_safely)
 
     def end_streams(self, keep: int = 0) -> None:
-        """End the oldest event streams, until so many are left. Their browsers connect again."""
+        """End the oldest event streams, until `keep` are left. Their browsers connect again."""
         while len(self._streams) > keep:
             self._streams.popleft().send(None)
 
@@ -130,11 +130,11 @@ class Application:
                         return _refused(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, text)
             form = json.loads(body)
         except (ValueError, RecursionError):
-            return _refused(HTTPStatus.BAD_REQUEST, "the body is no JSON")
+            return _refused(HTTPStatus.BAD_REQUEST, "the body is not JSON")
         except TimeoutError:
             return _refused(HTTPStatus.REQUEST_TIMEOUT, f"the body did not come within {BODY_WITHIN_S:g} s")
         if not isinstance(form, dict):
-            return _refused(HTTPStatus.UNPROCESSABLE_ENTITY, "the body is no form")
+            return _refused(HTTPStatus.UNPROCESSABLE_ENTITY, "the body is not a form")
         return await self._query(Query("scale", (form,)), HTTPStatus.ACCEPTED)
 
     async def _query(self, query: Query, status: HTTPStatus = HTTPStatus.OK) -> Response:

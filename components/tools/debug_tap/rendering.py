@@ -44,7 +44,7 @@ def fit(body: dict[str, Any], most: int) -> bytes:
 
 
 def _cut(body: dict[str, Any], kept: int, kinds: tuple[type, ...]) -> bytes:
-    """JSON with so many members of each list, or of each list and map."""
+    """JSON with `kept` members of each list, or of each list and map."""
     return to_json({**_first(body, kept, kinds), "cut": True})
 
 

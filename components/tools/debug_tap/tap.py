@@ -27,7 +27,7 @@ class _Second:
 
 
 class DebugTap(Component):
-    """Repeats what it hears. A retained topic that changes too fast ends with its newest value."""
+    """Repeats each message. A retained topic that changes too fast ends with its newest value."""
 
     role = Role.DEBUG_TAP
     raw = True

@@ -35,7 +35,7 @@ class OpenAction:
 
 
 class Actions:
-    """All actions heard of that have not ended."""
+    """All known actions that have not ended."""
 
     def __init__(self) -> None:
         self._open: dict[str, OpenAction] = {}
@@ -43,7 +43,7 @@ class Actions:
         self._ended: RecentIds[str] = RecentIds(ENDED_MAX)
 
     def update(self, status: ScalingStatus, now_ms: int) -> None:
-        """Take in how far an action is."""
+        """Record an action's progress."""
         known = self._open.get(status.action_id)
         if status.final:
             self._forget(status)

@@ -63,7 +63,7 @@ def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
 
 
 def grouped(needs: Iterable[Need]) -> list[Need]:
-    """Make one line of a storm: more than six needs with the same cause."""
+    """Merge more than six needs with the same cause into one line."""
     by_cause: defaultdict[tuple[Level, str], list[Need]] = defaultdict(list)
     for number, need in enumerate(needs):
         by_cause[need.level, need.why or str(number)].append(need)
@@ -181,8 +181,8 @@ def _paused(overview: Overview) -> Iterable[Need]:
         yield Need(text, Level.WARN, f"paused {pause}", pause.node, pause.workload)
     if not overview.pauses_known:
         text = (
-            "an earlier pause of automatic scaling may still hold elsewhere (the broker keeps only the last word, "
-            "and that was about a part): `piriscale resume` ends all"
+            "an earlier pause of automatic scaling may still hold elsewhere. The broker keeps only the last pause "
+            "or resume, and that named a node or a workload. `piriscale resume` ends all pauses"
         )
         yield Need(text, Level.WARN, "paused earlier")
 
@@ -204,8 +204,8 @@ def _dead_letters(overview: Overview, now_ms: int) -> Iterable[Need]:
 def _gaps(overview: Overview) -> Iterable[Need]:
     """What the picture itself lacks."""
     if overview.lost_ms is not None:
-        text = "there is no connection to the broker: what is shown was so before it was lost"
+        text = "there is no connection to the broker: this shows the last known state"
         yield Need(text, Level.BAD, CONNECTION)
     if overview.left_out:
-        text = "there is more on the bus than this picture holds: what came last is left out of it"
+        text = "the system is too large to be shown completely: the newest entries are left out"
         yield Need(text, Level.WARN, "left_out")

@@ -37,7 +37,7 @@ class Condition:
     trouble: str = ""
     """What needs attention: "451 > 100 ms · CPU 0.5 → 1 · stuck: at its maximum". Empty: nothing of its own."""
     why: str = ""
-    """The trouble without numbers, by which a storm is grouped: "stuck: at its maximum"."""
+    """The trouble without numbers, by which many needs are grouped: "stuck: at its maximum"."""
     in_force: bool = True
     """Whether the last known limits can still be in force."""
 

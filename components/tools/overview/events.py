@@ -19,7 +19,7 @@ class Level(StrEnum):
 
 @dataclass(frozen=True)
 class Event:
-    """Something that happened, when it was heard (UTC epoch ms, own clock), and what it is about."""
+    """Something that happened, when its message arrived (UTC epoch ms, own clock), and what it is about."""
 
     at_ms: int
     level: Level

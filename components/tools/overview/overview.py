@@ -1,4 +1,4 @@
-"""What the bus says of the whole system: nodes, workloads, actions, components, pauses, and what happened last."""
+"""The state of the whole system: nodes, workloads, actions, components, pauses, and the last events."""
 
 import contextlib
 from collections import deque
@@ -57,7 +57,7 @@ SUBSCRIBED: Final = RETAINED + TRANSIENT
 COMPONENTS_MAX: Final = 2_000
 EVENTS_MAX: Final = 500
 _IDS_MAX: Final = 5_000
-"""So many ids are kept, so that a repeated message makes no second event."""
+"""This many ids are kept, so that a repeated message makes no second event."""
 
 DEAD_LETTERS_MAX: Final = 100
 SETTLE_MS: Final = 3_000

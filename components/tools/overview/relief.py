@@ -47,7 +47,7 @@ def result_of(effect: PerfEffect | None) -> str:
 
 
 def changed(before: Limits | None, after: Limits | None, target: Limits | None) -> str:
-    """What became of what was asked for: "CPU 0.5 → 1", "CPU 1 → 1.8 of 2 asked"; empty: nothing was changed."""
+    """How the requested limits changed: "CPU 0.5 → 1", "CPU 1 → 1.8 of 2 asked"; empty: nothing was changed."""
     parts = []
     for limit, wanted in (target.by_name if target else {}).items():
         then, now = getattr(before, limit, None), getattr(after, limit, None)

@@ -59,7 +59,7 @@ class Step:
     topic: str
     """Its topic as in the registry: "node/{node}/update/reply"."""
     who: str
-    """Who says such messages: "node_agent"."""
+    """The component that publishes such messages: "node_agent"."""
     title: str
     """What it is, in two or three words: "limits applied"."""
     text: str
@@ -68,7 +68,7 @@ class Step:
     mark: str
     """The ids of the message. A repeat has the same ones."""
     at_ms: float = 0.0
-    """When it was heard first, UTC epoch ms. The time line sets all three times."""
+    """When it first arrived, UTC epoch ms. The time line sets all three times."""
     since_start_ms: float = 0.0
     since_last_ms: float = 0.0
 
@@ -159,21 +159,21 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
             before = f"{describe(one.current.only(set(one.target.by_name)))} →" if one.current else ""
             waits = f", waits up to {one.wait_s:g} s for room" if one.on_shortage is OnShortage.WAIT else ""
             text = joined(before, describe(one.target), f"({one.cause.type}{waits})")
-            return "dry run asked" if one.dry_run else "action asked", text, Level.BUSY
+            return "dry run requested" if one.dry_run else "action requested", text, Level.BUSY
         case Reconcile():
             text = f"{describe(one.desired)} again, generation {one.generation} ({one.cause})"
-            return "reconcile asked", text, Level.WARN
+            return "reconcile requested", text, Level.WARN
         case ValidateRequest():
-            return "room asked for", joined(describe(one.wanted), _again(one.attempt)), Level.BUSY
+            return "room requested", joined(describe(one.wanted), _again(one.attempt)), Level.BUSY
         case ValidateReply():
             room = f"available {describe_amount(one.available)}" if one.available else ""
             if one.allowed:
                 return "room granted", listed(one.message, room), Level.BUSY
             return "room refused", joined(one.reason, one.message or room), Level.WARN
         case DesiredRequest() if one.operation is DesiredOperation.ABANDON:
-            return "abandon asked", _again(one.attempt), Level.BUSY
+            return "abandon requested", _again(one.attempt), Level.BUSY
         case DesiredRequest():
-            return "record asked", joined(describe(one.target), _again(one.attempt)), Level.BUSY
+            return "record requested", joined(describe(one.target), _again(one.attempt)), Level.BUSY
         case DesiredReply() if one.success:
             return (
                 "recorded",
@@ -203,7 +203,7 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
             return str(one.phase), joined(why, by), Level.WARN if one.phase is Phase.WAITING else Level.BUSY
         case PerfOutcome():
             text = joined(one.reason or one.outcome, one.message)
-            return "outcome told" if one.action_id else "no scaling", text, LEVEL_OF_OUTCOME[one.outcome]
+            return "outcome reported" if one.action_id else "no scaling", text, LEVEL_OF_OUTCOME[one.outcome]
         case PerfEffect():
             return describe_effect(one), why, Level.GOOD if one.helped else Level.WARN
 

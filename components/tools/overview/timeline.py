@@ -30,7 +30,7 @@ IDS_MAX: Final = 300
 
 @dataclass
 class Timeline:
-    """What was heard of one scaling, or of one performance event that led to none."""
+    """The messages of one scaling, or of one performance event that led to none."""
 
     key: str
     """What it is found by: the event_id where there is one, else the action_id. Opaque."""
@@ -109,7 +109,7 @@ class Timelines:
     def update(self, message: Decoded, now_ms: float, *, retained: bool = False) -> Timeline | None:
         """Take one message in. Returns its time line, if it has one.
 
-        `now_ms`: when it came, UTC epoch ms, best with fractions. Retained messages tell no step.
+        `now_ms`: when it came, UTC epoch ms, best with fractions. A retained message is no step.
         """
         if retained or not isinstance(message, ChainMessage):
             return None

@@ -65,7 +65,7 @@ tests:
               summary: nav on hpc-1 is FAILED
               description: >-
                 For more than 2 minutes it has not been possible to bring the desired limits of nav on hpc-1 into force,
-                or to learn what is in force there. So are 1 of 2 workloads of this node.
+                or to learn what is in force there. This affects 1 of 2 workloads of this node.
               runbook: compose/prometheus/README.md#piriscaleworkloadfailed
 
   - name: degraded at the maximum
@@ -344,7 +344,7 @@ tests:
             exp_annotations:
               summary: Somebody else writes states of workloads on n
               description: >-
-                In the last 10 minutes ResourceManager said 1 retained states of n again, since somebody else had overwritten
+                In the last 10 minutes ResourceManager published 1 retained states of n again, since somebody else had overwritten
                 them.
               runbook: compose/prometheus/README.md#piriscalestatesoverwritten
       - alertname: PiriscaleStatesOverwritten
@@ -429,7 +429,7 @@ tests:
               summary: The certificate of node_agent at a expires soon
               description: >-
                 29d 23h 59m 0s are left of the certificate with which node_agent at a connects to the broker; then the
-                broker lets it in no more.
+                broker refuses it.
               runbook: compose/prometheus/README.md#piriscalecertificateexpires
       - alertname: PiriscaleCertificateExpired
         eval_time: 20m
@@ -449,8 +449,8 @@ tests:
             exp_annotations:
               summary: The certificate of node_agent at a expires soon
               description: >-
-                1m 0s are left of the certificate with which node_agent at a connects to the broker; then the broker lets
-                it in no more.
+                1m 0s are left of the certificate with which node_agent at a connects to the broker; then the broker
+                refuses it.
               runbook: compose/prometheus/README.md#piriscalecertificateexpires
       - alertname: PiriscaleCertificateExpired
         eval_time: 9m
@@ -463,8 +463,8 @@ tests:
             exp_annotations:
               summary: The certificate of node_agent at a has expired
               description: >-
-                0s ago the certificate expired with which node_agent at a connects to the broker. A connection that it
-                still has may last; to a new one the broker lets it in no more.
+                The certificate of node_agent at a expired 0s ago. An open connection may last, but the broker
+                refuses a new one.
               runbook: compose/prometheus/README.md#piriscalecertificateexpired
       - alertname: PiriscaleCertificateExpired
         eval_time: 20m
@@ -473,6 +473,6 @@ tests:
             exp_annotations:
               summary: The certificate of node_agent at a has expired
               description: >-
-                10m 0s ago the certificate expired with which node_agent at a connects to the broker. A connection that it
-                still has may last; to a new one the broker lets it in no more.
+                The certificate of node_agent at a expired 10m 0s ago. An open connection may last, but the broker
+                refuses a new one.
               runbook: compose/prometheus/README.md#piriscalecertificateexpired

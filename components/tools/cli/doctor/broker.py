@@ -106,7 +106,7 @@ def judge(limits: BrokerLimits) -> list[Finding]:
         for kept, means, remedy in _NEEDED
         if not kept(limits)
     ]
-    return lacking or [ok("the broker takes and keeps what is said here")]
+    return lacking or [ok("the broker has all the features that are needed")]
 
 
 def check_cluster(settings: BrokerSettings) -> list[Finding]:
@@ -121,7 +121,9 @@ def check_cluster(settings: BrokerSettings) -> list[Finding]:
         return [note(f"its members cannot be compared: {error}", "run doctor as cli/NAME")]
     lasting = set[str]().union(*before) & set[str]().union(*after)
     if not lasting:
-        return [note("its members cannot be compared: no component has spoken", "start them, and ask again")]
+        return [
+            note("its members cannot be compared: no component has published", "start them, and run doctor again")
+        ]
     remedy = "join the members; ejabberd also needs mod_retained_index on each: compose/ejabberd/README.md"
     return [
         wrong(f"{member} does not find what another member retains, such as {min(lasting - found)}", remedy)

@@ -32,7 +32,7 @@ class Finding:
     text: str
     remedy: str = ""
     area: str = ""
-    """What was looked at; `run_all` fills it in."""
+    """The area that was checked; `run_all` fills it in."""
 
 
 def ok(text: str) -> Finding:
@@ -51,7 +51,7 @@ def wrong(text: str, remedy: str) -> Finding:
 
 
 class Check(NamedTuple):
-    """One thing to look at."""
+    """One area to check."""
 
     area: str
     find: Callable[[], Iterable[Finding]]
@@ -68,7 +68,7 @@ def run_all(checks: Sequence[Check], within_s: float = WITHIN_S) -> list[Finding
             results[number] = list(check.find())
         except Exception as error:  # noqa: BLE001 - a broken check must not hide the findings of the others
             _log.exception("the check of %s failed", check.area)
-            text = f"could not be looked at: {type(error).__name__}: {error}"
+            text = f"could not be checked: {type(error).__name__}: {error}"
             results[number] = [wrong(text, "please report this with the output of piriscale doctor --json")]
 
     threads = [threading.Thread(target=run, args=one, daemon=True) for one in enumerate(checks)]

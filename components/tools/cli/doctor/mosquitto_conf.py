@@ -29,7 +29,7 @@ def check_configuration(host: str, port: int) -> list[Finding]:
     """Whether the broker keeps messages over a restart, and for clients that are away."""
     found = running_at(host, port)
     if found is None:
-        text = "whether the broker keeps messages over a restart cannot be seen from here"
+        text = "from here it cannot be seen whether the broker keeps messages over a restart"
         remedy = "see that mosquitto.conf there says: persistence true, autosave_interval 10"
         return [note(text, f"{remedy}. Ejabberd keeps only what is retained")]
     return judge(*found)
@@ -45,7 +45,10 @@ def judge(file: Path | None, options: Options) -> list[Finding]:
     elif not 0 < (interval_s := _number(options, "autosave_interval", 1800)) <= AUTOSAVE_S_MAX:
         when = f"every {interval_s} s" if interval_s else "at its orderly end"
         found.append(
-            wrong(f"the broker saves {when} only: killed, it forgets all since", f"set autosave_interval 10 {how}")
+            wrong(
+                f"the broker saves {when} only: if it is killed, it loses all later messages",
+                f"set autosave_interval 10 {how}",
+            )
         )
     for option, (default, least, means) in _LEAST.items():
         if 0 < (value := _number(options, option, default)) < least:

@@ -83,7 +83,7 @@ def _judge_version(version: str) -> Iterator[Finding]:
 
 
 def judge_host(host: dict[str, Any], cgroups: Cgroups) -> Iterator[Finding]:
-    """What Podman tells of its host: the runtime, and whether a user may set limits at all."""
+    """Judge Podman's report of its host: the runtime, and whether a user may set limits at all."""
     rootless = bool((host.get("security") or {}).get("rootless"))
     if cgroups.hybrid and (host.get("ociRuntime") or {}).get("name") == "crun":
         remedy = 'apt-get install runc; set runtime = "runc" under [engine] of /etc/containers/containers.conf'

@@ -60,7 +60,7 @@ def check_rights(settings: Settings, roles: Sequence[Role] = ()) -> list[Finding
         try:
             found += judge(account, settings.broker.topic_prefix)
         except OSError as error:
-            text = f"of {account} cannot be asked for: {error}"
+            text = f"of {account} cannot be checked: {error}"
             found.append(wrong(text, "see the broker's log, and the certificate or password"))
     return found
 
@@ -129,13 +129,13 @@ def judge(account: Account, topic_prefix: str) -> list[Finding]:
         for one in _judge(account, each, topic_prefix, publish_codes, subscribe_codes)
     ]
     if not publish_codes and topics:
-        text = "what may be said cannot be asked without an effect: the broker has no QoS 2"
+        text = "the rights to publish cannot be checked without side effects: the broker has no QoS 2"
         found.append(note(text, "see the broker's log for refused messages"))
     everybody = len(account.needs) > len(ROLES)
     whose = (
         "every component and the command line" if everybody else " and ".join(one.kind for one in account.needs)
     )
-    return found or [ok(f"{account} may say and subscribe to what {whose} must")]
+    return found or [ok(f"{account} has the rights of {whose}")]
 
 
 def _judge(
@@ -154,8 +154,8 @@ def _judge(
         lines = [f"topic write {prefix.add(one)}" for one in no_write]
         lines += [f"topic read {prefix.add(one)}" for one in no_read]
         yield wrong(
-            f"{account} may not do what {principal.kind} must: {' and '.join(lacking)}",
-            f"write its ACL anew (piriscale broker-config), or allow it there for {account}: {_list(lines)}",
+            f"{account} lacks rights of {principal.kind}: it may not {' or '.join(lacking)}",
+            f"write its ACL again (piriscale broker-config), or allow it there for {account}: {_list(lines)}",
         )
 
 

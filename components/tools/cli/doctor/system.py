@@ -39,7 +39,7 @@ _MIB: Final = 2**20
 
 
 class System:
-    """What was heard."""
+    """What was received from the running system."""
 
     def __init__(self, settings: Settings, name: str) -> None:
         """`name` is our identity at the broker. It decides which messages we may receive."""
@@ -59,7 +59,7 @@ class System:
         self.unexpected: Counter[str] = Counter()
         """Bytes of what nobody should retain, by topic."""
         self.memory = 0
-        """Bytes that the broker uses; 0: it does not tell."""
+        """Bytes that the broker uses; 0: not known."""
 
     def may_receive(self, kind: type[Message]) -> bool:
         """Whether our identity may receive all messages of a kind."""
@@ -79,7 +79,7 @@ class System:
         if isinstance(message, OF_AGENT):
             self.received[message.node].add(type(message))
         if isinstance(message, ResourceState) and not (message.source or "").startswith(Role.RESOURCE_MANAGER):
-            self.forged[delivery.topic] = message.source or "somebody who does not say who it is"
+            self.forged[delivery.topic] = message.source or "an unnamed client"
         if (
             isinstance(message, ResourceState | NodeCapacity | NodeMetrics)
             and message.ts
@@ -98,7 +98,7 @@ def check_system(settings: Settings, ours: BrokerSettings, listen_s: float = LIS
                 if not delivery.topic.startswith(DEBUG_PREFIX):
                     system.update(delivery, now_ms())
     except CliError as error:
-        return [note(f"the running system cannot be looked at: {error}", "see the findings on the broker")]
+        return [note(f"the running system cannot be checked: {error}", "see the findings on the broker")]
     return judge(system)
 
 
@@ -106,7 +106,7 @@ def judge(system: System) -> list[Finding]:
     """What is wrong with the system, else one `ok`."""
     judges = (_judge_picture, _judge_silence, _judge_clocks, _judge_broker)
     found = [one for check in judges for one in check(system)]
-    return found or [ok(f"agents of {', '.join(sorted(system.received))}: all that is to be heard is heard")]
+    return found or [ok(f"agents of {', '.join(sorted(system.received))}: all expected messages arrive")]
 
 
 def _judge_picture(system: System) -> Iterator[Finding]:
@@ -114,14 +114,16 @@ def _judge_picture(system: System) -> Iterator[Finding]:
     if not system.may_receive(ComponentStatus):
         return
     if not system.overview.components:
-        yield note("no component has spoken on this broker", "piriscale up starts all of them")
+        yield note("no component has published on this broker", "piriscale up starts all of them")
         return
     for one in attention(system.overview, now_ms()):
         if one.workload is None or one.key.startswith("label"):
             yield Finding(Level.WRONG if one.level is events.Level.BAD else Level.NOTE, one.text)
     for topic, sender in sorted(system.forged.items()):
         remedy = "stop that client; certificates keep it out: `piriscale broker-config`"
-        yield wrong(f"{topic} was said by {sender}, not by resource_manager, which says it again", remedy)
+        yield wrong(
+            f"{topic} was published by {sender}, not by resource_manager; resource_manager restores it", remedy
+        )
 
 
 def _judge_silence(system: System) -> Iterator[Finding]:
@@ -132,9 +134,9 @@ def _judge_silence(system: System) -> Iterator[Finding]:
             missing = [kind for kind in OF_AGENT if kind not in system.received[node] and system.may_receive(kind)]
             if missing:
                 topics = ", ".join(topic_of(kind).filter(node=node) for kind in missing)
-                text = f"the agent of {node} is ready, but nothing comes of {topics}"
+                text = f"the agent of {node} is ready, but nothing arrives on {topics}"
                 yield note(
-                    text, "see its log: it hangs; or this user may not read that, which Mosquitto does not say"
+                    text, "see its log: it may hang. Or Mosquitto silently withholds these topics from this user"
                 )
     if not system.may_receive(AppMetrics):
         return
@@ -143,7 +145,7 @@ def _judge_silence(system: System) -> Iterator[Finding]:
         threshold = thresholds_for(system.settings.in_mode(overview.mode), name, state.policy if state else None)
         if threshold and (threshold.latency_ms or threshold.throughput_min):
             remedy = f"let its application publish on metrics/{node}/app/{name}"
-            yield note(f"{name} on {node} has a threshold, and nothing that it measures comes", remedy)
+            yield note(f"{name} on {node} has a threshold, but no metrics arrive from it", remedy)
 
 
 def _judge_clocks(system: System) -> Iterator[Finding]:
@@ -167,7 +169,5 @@ def _judge_broker(system: System) -> Iterator[Finding]:
         )
     if system.unexpected:
         topic, size = system.unexpected.most_common(1)[0]
-        text = (
-            f"{len(system.unexpected)} retained messages are none that should be, such as {topic} of {size} bytes"
-        )
-        yield note(text, "delete them as admin/NAME: publish nothing to the topic, retained")
+        text = f"{len(system.unexpected)} messages should not be retained, such as {topic} of {size} bytes"
+        yield note(text, "delete them as admin/NAME: publish an empty retained message to each topic")

@@ -17,7 +17,7 @@ from components.tools.overview.events import Event, Level
 from components.tools.overview.overview import SUBSCRIBED
 
 JUDGE_EVERY_S: Final = 1.0
-"""Attention is judged so often, even if nothing happens."""
+"""How often it checks what needs attention, even if no message comes."""
 
 
 def watch(settings: Configured, as_json: Json = False) -> int:

@@ -33,7 +33,7 @@ from schemas.scaling import ScalingControl
 
 TAKE_S: Final = 0.1
 DRAW_S: Final = 0.5
-"""Shortest time between two pictures that no key asked for."""
+"""The shortest time between two drawings. A key draws at once."""
 REST: Final = 4
 """The pause after drawing is this many times the drawing's duration. So a large fleet is drawn less often."""
 ROWS_MAX: Final = 500
@@ -68,7 +68,7 @@ class View(Screen[None]):
         raise NotImplementedError
 
     def on_resize(self, _: Resize) -> None:
-        """Fill the screen anew."""
+        """Draw the screen again."""
         self.draw()
 
     def head(self, text: str) -> Text:
@@ -80,7 +80,7 @@ class View(Screen[None]):
         else:
             line = Text("● live ", "bold green").append(text, "bold")
             if session.dropped:
-                line.append(f"  {session.dropped} messages came too fast to be counted in", "yellow")
+                line.append(f"  {session.dropped} messages came too fast, and were dropped", "yellow")
         line.truncate(self.size.width - self.scrollbar_size_vertical - 13, overflow="ellipsis", pad=True)
         return line.append(f" {clock(now_ms())} UTC", "dim")
 
@@ -114,7 +114,7 @@ class Fleet(View):
     ]
 
     def __init__(self, live: LiveOverview) -> None:
-        """All of it."""
+        """At first it shows all workloads."""
         super().__init__(live)
         self._only_needs = False
         self._keys: list[Key] = []
@@ -255,7 +255,7 @@ class Detail(View):
 
 
 class ScaleForm(ModalScreen[None]):
-    """The limits that a workload is to have."""
+    """The form for a workload's new limits."""
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "app.pop_screen", "cancel")]
 
@@ -267,7 +267,7 @@ class ScaleForm(ModalScreen[None]):
 
     def compose(self) -> ComposeResult:
         """A field for each kind of limit; Enter in any sends all."""
-        yield Label(f"Limits of {self._key[1]} on {self._key[0]}; what is empty stays. Enter scales, esc cancels.")
+        yield Label(f"Limits of {self._key[1]} on {self._key[0]}. Empty: no change. Enter scales, esc cancels.")
         for kind in KINDS.values():
             yield Input(placeholder=f"{kind.title}: {kind.write}", id=kind.option)
 
@@ -282,7 +282,7 @@ class ScaleForm(ModalScreen[None]):
             self.query_one(Label).update(Text(printable(str(error)), "bold red"))
             return
         self._live.session.submit(action, action.wait_s + PATIENCE_S)
-        self.notify(f"{workload} on {node}: asked for it")
+        self.notify(f"{workload} on {node}: scaling requested")
         self.app.pop_screen()
 
 
@@ -313,7 +313,7 @@ class WatchApp(App[CliError]):
         self._draw_at = 0.0
 
     def on_mount(self) -> None:
-        """Begin, and end in order when told to."""
+        """Show the first screen, and handle the signals that end the program."""
         loop = get_running_loop()
         loop.add_signal_handler(signal.SIGTERM, self.exit, None, 128 + signal.SIGTERM)
         loop.add_signal_handler(signal.SIGHUP, os._exit, 128 + signal.SIGHUP)  # no terminal is left to give back

@@ -12,7 +12,7 @@ from schemas.codec import Decoded
 from schemas.scaling import ScalingAction, proved
 
 AT_ONCE: Final = 500
-"""Messages taken in before keys are looked at again."""
+"""The most messages that are read before keys are handled again."""
 
 
 class LiveOverview:
@@ -28,7 +28,7 @@ class LiveOverview:
         add_journals(self.overview, settings)
 
     def take(self, timeout_s: float) -> list[Event]:
-        """Take in what came, and return what happened. Waits so long for the first message."""
+        """Read the waiting messages, and return their events. Waits `timeout_s` for the first message."""
         events = []
         for taken in range(AT_ONCE):
             delivery = self.session.receive(0 if taken else timeout_s)

@@ -16,7 +16,7 @@ let table = null; // times, measure, threshold, use, limit
 let plots = [];
 let plotted = '';
 let timer = 0;
-let moment = null; // the point whose values are told; null: the latest
+let moment = null; // the point whose values are shown; null: the latest
 
 export function startChart() {
   byId('chart-rooms').addEventListener('change', redraw);

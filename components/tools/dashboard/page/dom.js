@@ -1,4 +1,4 @@
-// Small hands for the document: make elements, change only what differs, keep rows by key.
+// Helpers for the document: make elements, change only what differs, keep rows by key.
 
 /** An element with attributes (`class`, `data-…`, `aria-…`, `on…` as a function) and children. */
 export function h(tag, attributes = {}, ...children) {

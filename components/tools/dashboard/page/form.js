@@ -6,7 +6,7 @@ import { about, sections } from './live.js';
 const NOTES = {
   scale: '“What if?” only asks: nothing is changed or reserved.',
   ask: '“What if?” only asks. Scaling from this page is switched off ([dashboard] scale_form).',
-  nothing: 'This page only shows: the broker wants certificates, and this port wants nothing ([dashboard] socket).',
+  nothing: 'This page only shows: the broker requires certificates, but this port has no login. Use [dashboard] socket.',
 };
 
 let workload = null; // {node, workload}

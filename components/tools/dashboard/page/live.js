@@ -2,8 +2,8 @@
 
 import { now, setClock } from './words.js';
 
-const QUIET_MS = 12_000; // the server says something every 5 s
-const SILENT_BUS_MS = 15_000; // agents say something every second or so
+const QUIET_MS = 12_000; // the server sends something every 5 s
+const SILENT_BUS_MS = 15_000; // agents publish every second or so
 const AGAIN_MS = 3_000;
 
 export const sections = {
@@ -64,7 +64,7 @@ export function liveness() {
   const silentMs = now() - receivedMs;
   const someone = rows('nodes').some((node) => node.level === 'good');
   if (someone && silentMs > SILENT_BUS_MS) {
-    return ['warn', `nothing heard from the broker for ${Math.floor(silentMs / 1000)} s`];
+    return ['warn', `no message from the broker for ${Math.floor(silentMs / 1000)} s`];
   }
   return ['good', 'live'];
 }

@@ -2,7 +2,7 @@
 
 let offsetMs = 0;
 
-/** What this browser's clock lacks to the server's. */
+/** Note the offset between the server's clock and this browser's. */
 export function setClock(serverMs) {
   offsetMs = serverMs - Date.now();
 }
