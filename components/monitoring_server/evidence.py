@@ -7,6 +7,7 @@ from statistics import median
 from typing import Final
 
 from schemas.limits import Amount
+from schemas.message import LARGEST_INTEGER
 from schemas.metrics import ContainerUse, Strain
 
 SAMPLES_MAX: Final = 64
@@ -54,7 +55,7 @@ class Recent:
         newest = self._samples[-1]
         judged = [sample for sample in self._samples if sample[0] >= moment] or [newest]
         mean = sum(span * cpu for _, span, cpu, _ in judged) / sum(span for _, span, _, _ in judged)
-        cpu = round(max(mean, median(cpu for _, _, cpu, _ in judged)))
+        cpu = min(LARGEST_INTEGER, round(max(mean, median(cpu for _, _, cpu, _ in judged))))
         return Amount(cpu=cpu, memory=self._memory), _strain(judged)
 
 
@@ -67,4 +68,5 @@ def _strain(samples: Sequence[Sample]) -> Strain:
             found[name] = sum(value for _, value in known)
         elif known:
             found[name] = round(sum(span * value for span, value in known) / sum(span for span, _ in known), 3)
-    return Strain.model_validate(found)
+    # Huge samples must not add up to more than a message can carry.
+    return Strain.model_validate({name: min(value, LARGEST_INTEGER) for name, value in found.items()})

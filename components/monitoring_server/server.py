@@ -2,7 +2,6 @@
 
 import heapq
 import itertools
-import logging
 import math
 from collections.abc import Callable, Iterable
 from typing import Final
@@ -27,8 +26,6 @@ from schemas.operations import ComponentStatus
 from schemas.performance import PerfDegraded, PerfEvent, PerfOutcome, PerfRecovered, PerfState
 from schemas.scaling import NodeLoans, VehicleMode
 from schemas.topics import Role
-
-_log = logging.getLogger(__name__)
 
 OUTSTANDING_PER_WORKLOAD: Final = 8
 OUTSTANDING_MAX: Final = 20_000
@@ -174,17 +171,14 @@ class MonitoringServer(Component):
     # Episodes and their events
 
     def _judge(self, workload: Workload, now: Instant) -> list[Output]:
-        """Raise the event that is due. Absurd samples are only logged: a retry would store their batch twice."""
-        try:
-            change, episode = workload.new_status(now.monotonic), workload.episode
-            if change is PerfStatus.DEGRADED:
-                return self._begin(workload, now)
-            if change is PerfStatus.RECOVERED:
-                return self._end(workload, now)
-            if episode and episode.event_id not in self._events and workload.persists(episode, now.monotonic):
-                return self._follow_up(workload, episode, now)
-        except (ValueError, ArithmeticError):
-            _log.exception("cannot judge %s on %s", workload.name, workload.node)
+        """Raise the event that is due, if any."""
+        change, episode = workload.new_status(now.monotonic), workload.episode
+        if change is PerfStatus.DEGRADED:
+            return self._begin(workload, now)
+        if change is PerfStatus.RECOVERED:
+            return self._end(workload, now)
+        if episode and episode.event_id not in self._events and workload.persists(episode, now.monotonic):
+            return self._follow_up(workload, episode, now)
         return []
 
     def _begin(self, workload: Workload, now: Instant) -> list[Output]:

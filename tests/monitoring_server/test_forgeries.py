@@ -1,6 +1,6 @@
 """Whatever episodes are forged: a degradation is told as without them, and nothing forged stays retained."""
 
-from contextlib import suppress
+from typing import Any
 
 import pytest
 from hypothesis import given
@@ -48,20 +48,15 @@ def test_random_forged_episodes_change_no_event_and_are_gone_in_the_end(
     assert car.states == {}
 
 
-def test_samples_that_cannot_become_an_event_make_no_other_sample_count_twice(
-    caplog: pytest.LogCaptureFixture,
-) -> None:
-    """The shell retries a message if its handler raises. Here the sum of the throttled times overflows."""
-    car, limits = Car(ThresholdSettings(workload="*", latency_ms=300)), Limits(cpu_limit=1000)
-    honest = ContainerUse(workload_id="nav", usage=Amount(cpu=1), limits=limits, cpu_throttled_ms=1)
-    forged = ContainerUse(workload_id="ghost", usage=Amount(cpu=1000), limits=limits, cpu_throttled_ms=1e308)
-    for _sample in range(3):
-        for _try in range(4):
-            with suppress(ValueError):
-                car.hear(ContainerMetrics(node="hpc-1", containers=(honest, forged)))
-                break
-    assert car.server.fleet.nodes["hpc-1"].workloads["nav"].throttled_ms == 3
-    assert "cannot judge ghost on hpc-1" in caplog.text
+@pytest.mark.parametrize(
+    "huge", [{"cpu_throttled_ms": 1e308}, {"cpu_pressure_percent": 1e308}, {"oom_kills": LARGEST_INTEGER}]
+)
+def test_huge_samples_become_an_event_like_any_other(huge: dict[str, Any]) -> None:
+    """Their sum overflowed and the handler raised. The shell then handed the whole batch over again."""
+    car = Car(ThresholdSettings(workload="*", latency_ms=300))
+    use = ContainerUse(workload_id="ghost", usage=Amount(cpu=LARGEST_INTEGER), limits=Limits(cpu_limit=1), **huge)
+    events = [event for _ in range(3) for event in car.hear(ContainerMetrics(node="hpc-1", containers=(use,)))]
+    assert [event.workload_id for event in events] == ["ghost"]
 
 
 def test_forged_episodes_are_remembered_in_bounds(monkeypatch: pytest.MonkeyPatch) -> None:
