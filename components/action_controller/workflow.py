@@ -139,6 +139,7 @@ class Workflow:
             and task.record_ahead.attempt == task.attempt
             and now.monotonic < task.entered + FIRST_REPEAT_S
         ):
+            # The RECORD left together with the validation. From now on it is awaited, and repeated.
             status, _sent_already = self._ask(task, Phase.RECORDING, task.record_ahead, now)
             return [status]
         task.record_ahead = None  # its answer came long ago, if there was one

@@ -158,10 +158,10 @@ class MonitoringServer(Component):
         if workload is None:
             return []
         workload.add_app(message, now.monotonic)
-        if not workload.has_started(now.monotonic):
-            return self._judge(workload, now)
-        workload.episode = workload.episode or Episode(self._new_id(), now.monotonic)
-        return self._end(workload, now)  # the recovery ends its start-up boost
+        if workload.just_became_ready(now.monotonic):
+            workload.episode = workload.episode or Episode(self._new_id(), now.monotonic)
+            return self._end(workload, now)  # the recovery ends its start-up boost
+        return self._judge(workload, now)
 
     def _node(self, message: NodeMetrics, now: Instant) -> list[Output]:
         if (node := self.fleet.node(message.node)) is not None:

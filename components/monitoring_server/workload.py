@@ -165,7 +165,7 @@ class Workload:
                 if name in self._by_metric:
                     self._by_metric[name].add(value, now)
 
-    def has_started(self, now: float) -> bool:
+    def just_became_ready(self, now: float) -> bool:
         """Whether the application does well for the first time since its start. Then its boost can end."""
         if not self.starts:
             return False

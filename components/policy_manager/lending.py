@@ -3,7 +3,6 @@
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import reduce
 from typing import Final
 
 from schemas.limits import ROOMS, Amount, Limits, amount_of, rooms
@@ -88,12 +87,13 @@ def owed(present: Limits, loans: Iterable[Loan], most: Limits) -> Limits:
 
 
 def explained(present: Limits, loans: Sequence[Loan]) -> bool:
-    """Whether a lender has the limits from before its loans, or those that the loans left it."""
-    had = reduce(Amount.larger, (one.had for one in loans), Amount())
-    return any(
-        all(kind.same(kind.room(amount), present.number(name) or 0) for name, kind in ROOMS.items())
-        for amount in (had, had.less(total(loans)))
-    )
+    """Whether each limit that a lender lent from is as before its loans, or as the loans left it."""
+    for name, kind in ROOMS.items():
+        had = max((kind.room(one.had) for one in loans), default=0)
+        taken, now = sum(kind.room(one.lent) for one in loans), present.number(name) or 0
+        if taken and not kind.same(had, now) and not kind.same(had - taken, now):
+            return False
+    return True
 
 
 def total(loans: Iterable[Loan]) -> Amount:

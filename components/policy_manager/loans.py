@@ -129,14 +129,12 @@ class Loans:
     def return_unneeded(self, now: Instant) -> Iterator[Output]:
         """Give lenders their room back as soon as the node has enough free, whatever freed it."""
         for node, loans in list(self._state.loans.items()):
-            room = self._state.capacity.get(node)
-            if room is None or now.monotonic < self._retry_at.get(node, 0.0):
+            if now.monotonic < self._retry_at.get(node, 0.0):
                 continue
             for one in loans:
                 lender, borrower = (node, one.lender), (node, one.borrower)
                 idle = not self._state.newest(lender) and not self._state.newest(borrower)
-                fits = one.lent.less(room.available) == Amount()
-                if idle and fits and (scale := self._due(lender, [one])):
+                if idle and self._is_free(node, one) and (scale := self._due(lender, [one])):
                     self._retry_at[node] = now.monotonic + RETRY_S
                     back = self._state.own_action(lender, CauseType.RETURN, scale, now)
                     yield from self._state.commit(Change(begins=(back,)), now, "RETURN")
@@ -154,7 +152,7 @@ class Loans:
         return NodeLoans(node=action.node, loans=left) if left != known else None
 
     def end_outdated(self, now: Instant) -> Iterator[Output]:
-        """End loans whose lender has its earlier limits again, or was re-created with other limits."""
+        """End loans whose lender has its earlier limits again, or wants nothing back."""
         self._reclaimed_at = {pair: at for pair, at in self._reclaimed_at.items() if now.monotonic - at < AGAIN_S}
         return self._state.end_loans(lambda node, loan: self._is_over(node, loan, now), now)
 
@@ -165,7 +163,15 @@ class Loans:
         limits, policy = self._state.limits(lender), self._state.policy(lender)
         most = policy.max if policy.mode is None else Limits()  # after the mode it may have more again
         old = now.epoch_ms - loan.since > AGAIN_S * 1000
-        return self._replaced(lender) or (old and limits is not None and owed(limits, [loan], most).empty)
+        if old and limits is not None and owed(limits, [loan], most).empty:
+            return True
+        # The loan of a re-created lender lasts until its room is free: only so long does the borrower step back.
+        return self._replaced(lender) and self._is_free(node, loan)
+
+    def _is_free(self, node: str, loan: Loan) -> bool:
+        """Whether the node has as much room available as was lent."""
+        room = self._state.capacity.get(node)
+        return room is not None and loan.lent.less(room.available) == Amount()
 
     def _replaced(self, lender: Key) -> bool:
         """Whether a lender was re-created with other limits. ResourceManager then drops its desired limits."""

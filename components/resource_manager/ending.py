@@ -53,6 +53,7 @@ def confirm(turn: Turn, record: WorkloadRecord, stamp: Stamp) -> WorkloadRecord:
             close(turn, row, SYNCHRONIZED)
         elif row.stage is Stage.HELD:
             free(turn, row)  # the confirmed generation is the row's rollback, or a later one
+    # A newer observation may already show that the confirmed limits are gone again.
     lost_since = record.stamp > stamp and (not record.actual_known or bool(record.wrong))
     confirmed = replace(
         record,

@@ -14,7 +14,7 @@ from components.policy_manager.loans import AGAIN_S, ANSWER_S
 from schemas.codec import Cleared
 from schemas.enums import ActionOutcome, CauseType, EventOutcome, OnShortage, Reason
 from schemas.limits import Amount, Limits, rooms
-from schemas.message import Message
+from schemas.message import LARGEST_INTEGER, Message
 from schemas.node import ContainerReport, RuntimeStatus, StatusReply, StatusRequest
 from schemas.performance import PerfOutcome
 from schemas.resources import NodeCapacity, ResourceState
@@ -218,16 +218,25 @@ def test_a_loan_ends_when_its_lender_has_what_it_had(node: Node) -> None:
     assert node.restart() == []
 
 
-@pytest.mark.parametrize(("cpu", "returned"), [(600, Limits(cpu_limit=1500)), (800, None)])
+@pytest.mark.parametrize(
+    ("cpu", "memory", "returned"),
+    [(600, 512, Limits(cpu_limit=1500)), (600, 200, Limits(cpu_limit=1500)), (800, 512, None)],
+)
 def test_a_lender_without_desired_limits_gets_room_back_only_if_it_has_what_the_loan_left(
-    node: Node, cpu: int, returned: Limits | None
+    node: Node, cpu: int, memory: int, returned: Limits | None
 ) -> None:
-    """At 600m it was released. At 800m it was created again, and its owner wants that limit."""
+    """At 600m it was released, whatever its memory is. At 800m it was re-created, and its owner wants that."""
     for action in of(node.borrowed(sleeper()), ScalingAction):
         node.hear(final(action))
-    node.hear(state(0, Limits(cpu_limit=cpu, memory_limit=512), "sleeper", desired=None))
+    node.hear(state(0, Limits(cpu_limit=cpu, memory_limit=memory), "sleeper", desired=None))
     assert targets(node.hear(degraded("e-2", "sleeper", usage=SLEEPS))).get("sleeper") == returned
-    assert bool(of(node.wait(2), Cleared)) is (returned is None), "the loan ends"
+
+
+def test_huge_forged_loans_stop_no_chore(node: Node) -> None:
+    huge = Loan(lender="sleeper", borrower="nav", lent=Amount(cpu=LARGEST_INTEGER), had=Amount(cpu=800), since=0)
+    node.hear(state(0, Limits(cpu_limit=800), "sleeper", desired=None))
+    node.hear(NodeLoans(node="hpc-1", loans=(huge, huge)))
+    assert of(node.wait(2), Cleared), "they are old, so they end"
 
 
 def test_a_lost_journal_takes_no_lender_its_room(node: Node) -> None:

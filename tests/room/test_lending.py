@@ -73,8 +73,9 @@ def test_a_lender_that_is_created_again_with_a_lower_limit_keeps_that_limit(vehi
     vehicle.runtime.remove("sleeper")
     vehicle.add("sleeper", 100, needs=5, lend="true", priority="95")
     vehicle.need("app-busy", 100)
-    sleeps(vehicle, 90)
+    sleeps(vehicle, 200)
     assert vehicle.cpu("sleeper") == 100
+    assert vehicle.cpu("app-busy") < 1200, "the borrower still gives back what it does not use"
 
 
 def random_load(vehicle: Vehicle, rng: random.Random, minutes: int) -> Iterator[None]:

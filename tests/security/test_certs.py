@@ -201,7 +201,7 @@ class TestBrokerConfig:
         mistyped = piriscale("broker-config", pki, *bridges, "--topic-prefix", "car-7", "--topic-prefix", "cra-8")
         assert "to let people see car-8 through its bridge, add --topic-prefix car-8" in mistyped.stdout
         assert "no bridge may publish below cra-8/" in mistyped.stdout
-        assert "look at car-7" not in mistyped.stdout
+        assert "see car-7" not in mistyped.stdout
         right = piriscale("broker-config", pki, *bridges, "--topic-prefix", "car-7", "--topic-prefix", "car-8")
         without = piriscale("broker-config", pki, "--topic-prefix", "car-7")
         assert "through its bridge" not in right.stdout

@@ -205,7 +205,7 @@ def _above_quota(target: Limits, present: Enforced, _margin_mib: int) -> Refusal
     burst, quota = target.cpu_burst or 0, _quota_us(cpu_limit, period)
     if not CPU_BURST.exceeds(burst, quota):
         return None
-    text = f"cpu_burst {CPU_BURST.show(burst)} is above the quota, {quota} µs in a period of {period} µs"
+    text = f"cpu_burst {burst} µs is above the quota, {quota} µs in a period of {period} µs"
     return Refusal(Reason.INVALID_TARGET, f"{text}; ask for a smaller burst")
 
 

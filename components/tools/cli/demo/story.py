@@ -12,6 +12,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from statistics import median
 from typing import Annotated, Any, Final, NamedTuple, TypeVar
@@ -34,7 +35,7 @@ from components.tools.cli.demo.applications import (
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError
 from components.tools.cli.options import Json
 from components.tools.cli.screen import STYLE_OF_LEVEL, console, printable, show_table
-from components.tools.overview.steps import CHAIN, ChainMessage, Step
+from components.tools.overview.steps import CHAIN, ChainMessage, Step, step_of
 from components.tools.overview.timeline import Timelines
 from components.tools.overview.words import lasting
 from schemas.enums import ActionOutcome, SyncState
@@ -124,10 +125,10 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
     try:
         session = _wait_for("the broker", system, lambda: cleanup.enter_context(Session(broker, topics)))
         story = Story(screen, application, session)
-        _wait_for("piriscale", system, story.check_ready)
-        _wait_for("the application", system, story.sample)
+        reported = _wait_for("piriscale", system, story.reported_limits)
+        warm_up = _wait_for("the application", system, lambda: application.request(reported))
         screen.print(f"• an ECU measures the latency and publishes it; threshold {THRESHOLD_MS:.0f} ms")
-        result = story.run()
+        result = story.run(warm_up)
     except CliError as error:
         raise CliError(f"{error}\n{last_lines(log)}") from error
     _show_result(screen, result, [one.latency_ms for one in story.samples[-BARS_MAX:]])
@@ -164,29 +165,32 @@ class Story:
         self._shown: set[Step] = set()
         self._state = ResourceState(node=NODE, workload_id=application.workload, sync_state=SyncState.UNKNOWN)
         self._measured = False
+        self._last = Response(Limits())
         self.samples: list[Sample] = []
+        """Without the warm-up request. That one is quicker, because the container has unused quota."""
 
-    def check_ready(self) -> None:
-        """Raises CliError until piriscale knows the application's limits and measures its use."""
+    def reported_limits(self) -> Limits:
+        """The application's limits as piriscale reports them. Raises CliError until it also measures their use."""
         self._listen(PAUSE_S)
         if not self._measured or self._state.actual is None:
             raise CliError("the application is not known yet")
+        return self._state.actual
 
-    def sample(self) -> None:
+    def _sample(self) -> None:
         """Send one request, and publish its latency as an ECU would. Raises OSError."""
         began = time.perf_counter()
-        response = self._application.request(self._state.actual or Limits())
+        self._last = self._application.request(self._state.actual or Limits())
         latency_ms = round((time.perf_counter() - began) * 1000, 2)
-        self.samples.append(Sample(now_ms(), latency_ms, response))
+        self.samples.append(Sample(now_ms(), latency_ms, self._last))
         self._session.publish(AppMetrics(node=NODE, workload_id=self._application.workload, latency_ms=latency_ms))
 
-    def run(self) -> dict[str, Any]:
+    def run(self, warm_up: Response) -> dict[str, Any]:
         """Go on until the application was slow and is fast again. Returns the result, as `--json` prints it."""
-        give_up = time.monotonic() + FAST_WITHIN_S
+        give_up, self._last = time.monotonic() + FAST_WITHIN_S, warm_up
         self._sample_until(lambda: any(self._timelines), give_up)
-        before = _summary(self.samples, self.samples[0].response.limits)
+        before = _summary(self.samples, warm_up.limits)
         self._sample_until(self._is_steady, give_up)
-        after = _summary(self._recent(), self.samples[-1].response.limits)
+        after = _summary(self._recent(), self._last.limits)
         completed = [line for line in self._timelines if line.outcome == ActionOutcome.COMPLETED]
         first = completed[-1] if completed else None
         return {
@@ -204,19 +208,22 @@ class Story:
     def _sample_until(self, done: Callable[[], bool], give_up: float) -> None:
         while not done() and (began := time.monotonic()) < give_up:
             with contextlib.suppress(OSError):
-                self.sample()
+                self._sample()
             self._listen(max(PAUSE_S, began + PERIOD_S - time.monotonic()))
 
     def _listen(self, seconds: float) -> None:
         for delivery in self._session.until(time.monotonic() + seconds):
             message = delivery.decoded
             self._measured |= isinstance(message, ContainerMetrics)
-            if isinstance(message, ResourceState):
-                self._state = message
             if isinstance(message, ChainMessage):
-                line = self._timelines.update(message, message.ts or 0)  # all components have this machine's clock
+                at_ms = message.ts or 0  # all components have this machine's clock
+                line = self._timelines.update(message, at_ms)
                 if line and line.steps[-1] not in self._shown:
                     self._show(line.steps[-1])
+                elif not line and isinstance(message, ResourceState) and any(self._timelines):
+                    self._show(replace(step_of(message), at_ms=at_ms))  # a state after its action has ended
+            if isinstance(message, ResourceState):
+                self._state = message
 
     def _show(self, step: Step) -> None:
         self._shown.add(step)
@@ -235,7 +242,7 @@ class Story:
 
     def _problems(self, before: dict[str, Any], after: dict[str, Any]) -> Iterator[str]:
         """What is missing for a success."""
-        state, enforced = self._state, self.samples[-1].response.limits
+        state, enforced = self._state, self._last.limits
         if (after["cpu_limit"] or 0) <= (before["cpu_limit"] or 0):
             old, new = CPU.show(before["cpu_limit"]), CPU.show(after["cpu_limit"])
             yield f"the CPU limit did not rise: {old} before, {new} after"
