@@ -1,5 +1,6 @@
 """A container runtime in memory, for machines without Podman. NodeInfo marks it as `simulated`."""
 
+import hashlib
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -65,7 +66,7 @@ class SimulatedRuntime(ContainerRuntime):
         """Start a container."""
         with self._lock:
             self._made += 1
-            full_id = f"{self._made:064x}"
+            full_id = hashlib.sha256(f"{name} {self._made}".encode()).hexdigest()  # short ids must differ, too
             container = Container(
                 name=workload_name(name, full_id),
                 id=full_id,

@@ -34,6 +34,13 @@ def test_a_start_that_takes_ten_cpu_seconds_is_over_in_six_and_leaves_the_limit_
         assert vehicle.cpu("app") == 500, "for good"
 
 
+def test_two_containers_that_start_at_the_same_moment_are_both_boosted(vehicle: Vehicle) -> None:
+    """The action's id has the container's short id. All simulated containers had the same one."""
+    for name in ("one", "other"):
+        vehicle.add(name, 100, needs=300, startup_cpu="300m")
+    vehicle.until(lambda: vehicle.cpu("one") == vehicle.cpu("other") == 300, 2)
+
+
 def test_a_boost_ends_by_its_time_though_the_application_never_does_well(vehicle: Vehicle) -> None:
     vehicle.work["app"] = 1000.0
     vehicle.add("app", 500, needs=2000, startup_cpu="2", startup_s="8")
