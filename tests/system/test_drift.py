@@ -8,6 +8,7 @@ import pytest
 from components.node_agent.podman.private import PrivatePodman
 from tests.fixtures.podman import Box, MakeBox
 from tests.system.bench import NODE, Bench, running
+from tests.system.checker import EVERY_S
 from tests.system.foreign import Body
 
 WITHIN_S = 20.0
@@ -97,6 +98,7 @@ def test_a_change_that_no_event_tells_of_is_found_and_mended_in_seconds(
         mended_s = time.monotonic() - began
         assert (found_s <= FOUND_WITHIN_S, mended_s <= MENDED_WITHIN_S) == (True, True), (found_s, mended_s)
         ordinary.client.state(NODE, container.name, lambda b: b["sync_state"] == "SYNCHRONIZED", since=since)
+        time.sleep(3 * EVERY_S)  # else the checker may miss the mend, and count several changes as one
 
 
 @pytest.mark.slow

@@ -127,7 +127,7 @@ def test_started_as_services_all_is_well(machine: Machine) -> None:
     do(machine, f"systemctl unmask mosquitto; {PATIENT} {CONFIGURATION}")
     do(machine, "\n".join(start))
     until_healthy(machine)
-    until(machine, blocks(DOCUMENT, "see whether it runs")[0], "all is well")
+    until(machine, blocks(DOCUMENT, "check that it runs")[0], "all is well")
 
 
 def test_stopped_locked_and_started_every_component_is_ready(machine: Machine) -> None:
