@@ -5,7 +5,7 @@ import threading
 from pathlib import Path
 from typing import Final
 
-from components.node_agent.podman.events import RELEVANT
+from components.node_agent.podman.events import RELEVANT, PodmanEvents
 from components.node_agent.podman.rest import PodmanRest
 from tests.vm.guest.bench import Bench, resource_limits, run
 from tests.vm.guest.cells import STEADY, WORKS, Cell, WrongError, kept_or_lost, snapshot, tried
@@ -65,7 +65,7 @@ def foreign(bench: Bench) -> Cell:
 def events(bench: Bench) -> Cell:
     seen: list[str] = []
     arrived = threading.Event()
-    stream = PodmanRest(bench.url, EVENT_TIMEOUT_S).open_events(RELEVANT, None)
+    stream = PodmanEvents(PodmanRest(bench.url, EVENT_TIMEOUT_S).open_events(RELEVANT, None), bench.url)
     identity = bench.runtime.resolve(STEADY).id
 
     def listen() -> None:
