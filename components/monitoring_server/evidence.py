@@ -55,7 +55,7 @@ class Recent:
         newest = self._samples[-1]
         judged = [sample for sample in self._samples if sample[0] >= moment] or [newest]
         mean = sum(span * cpu for _, span, cpu, _ in judged) / sum(span for _, span, _, _ in judged)
-        cpu = min(LARGEST_INTEGER, round(max(mean, median(cpu for _, _, cpu, _ in judged))))
+        cpu = round(max(mean, median(cpu for _, _, cpu, _ in judged)))
         return Amount(cpu=cpu, memory=self._memory), _strain(judged)
 
 

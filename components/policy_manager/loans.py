@@ -165,7 +165,7 @@ class Loans:
         old = now.epoch_ms - loan.since > AGAIN_S * 1000
         if old and limits is not None and owed(limits, [loan], most).empty:
             return True
-        # The loan of a re-created lender lasts until its room is free: only so long does the borrower step back.
+        # A borrower steps back only while its loan lasts. So this loan stays until the room is free.
         return self._replaced(lender) and self._is_free(node, loan)
 
     def _is_free(self, node: str, loan: Loan) -> bool:
