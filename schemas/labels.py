@@ -4,6 +4,7 @@ from typing import Annotated
 
 from pydantic import Field
 
+from schemas.limits import SETTINGS
 from schemas.message import Count, Frozen, Text
 
 
@@ -27,6 +28,17 @@ class OwnPolicy(Frozen):
     startup_s: Annotated[float, Field(ge=0, le=86_400)] | None = Field(
         None, description="longest time with startup_cpu, seconds; absent: 30"
     )
+    reclaim: bool | None = Field(None, description="false: it keeps its extra when others need it")
+    observe: bool | None = Field(None, description="true: decisions about it are only sent as dry runs")
+    fps_min: Annotated[float, Field(ge=0, allow_inf_nan=False)] | None = Field(
+        None, description="it is degraded below this many frames per second"
+    )
+    throughput_min: Annotated[float, Field(ge=0, allow_inf_nan=False)] | None = Field(
+        None, description="it is degraded below this throughput, per second"
+    )
+    probe: Text | None = Field(None, description=":PORT/PATH; its response time is the latency")
+    prometheus: Text | None = Field(None, description=":PORT/PATH of its Prometheus endpoint")
+    metric: Text | None = Field(None, description="the metric to read at the Prometheus endpoint")
     unreadable: dict[str, Text] | None = Field(None, description="labels that are ignored, and why")
 
     def refusal(self, name: str) -> str:
@@ -37,3 +49,13 @@ class OwnPolicy(Frozen):
     def untouchable(self) -> bool:
         """Whether scaling and correcting the container are forbidden."""
         return self.enabled is False
+
+    @property
+    def held(self) -> frozenset[str]:
+        """The limits, such as `memory_limit`, that nobody may change because a bound of theirs is unreadable."""
+        labels = self.unreadable or {}
+        return frozenset(
+            name
+            for name, setting in SETTINGS.items()
+            if any(f"piriscale.{setting.key}-{end}" in labels for end in ("min", "max"))
+        )

@@ -10,7 +10,8 @@ from schemas.message import Count, Frozen, Id, Message, Name, Text
 from schemas.metrics import Measure, Strain
 
 LOWER_IS_WORSE: Final = frozenset({"throughput"})
-"""For all other metrics, higher is worse."""
+"""For all other metrics, higher is worse, unless an indicator says `below`."""
+USE_METRICS: Final = frozenset({"cpu_percent", "throttled_percent", "memory_percent"})
 
 
 class Indicator(Frozen):
@@ -19,11 +20,22 @@ class Indicator(Frozen):
     metric: Annotated[str, Field(min_length=1, max_length=128)]
     value: Annotated[float, Field(allow_inf_nan=False)]
     threshold: Annotated[float, Field(allow_inf_nan=False)]
+    below: bool | None = Field(None, description="true: a lower value is worse; absent: only for throughput")
+
+    @property
+    def lower_is_worse(self) -> bool:
+        """The direction of the threshold."""
+        return self.metric in LOWER_IS_WORSE if self.below is None else self.below
+
+    @property
+    def own(self) -> bool:
+        """Whether the application measures it. The other metrics only tell how much of a limit is used."""
+        return self.metric not in USE_METRICS
 
     @property
     def over(self) -> bool:
         """Whether the value is on the wrong side of its threshold."""
-        return self.value < self.threshold if self.metric in LOWER_IS_WORSE else self.value > self.threshold
+        return self.value < self.threshold if self.lower_is_worse else self.value > self.threshold
 
 
 class PerfEvent(Message):
@@ -79,6 +91,28 @@ class PerfState(Message):
     def last_reason(self) -> Reason | None:
         """The reason of the last outcome. The wire has it only in the text that `message_of` writes."""
         return Reason.__members__.get(self.message.partition("; ")[2].partition(":")[0])
+
+
+class Watched(Frozen):
+    """A threshold on an application's own metric, and how its samples arrive."""
+
+    metric: Annotated[str, Field(min_length=1, max_length=128)]
+    threshold: Annotated[float, Field(allow_inf_nan=False)]
+    below: bool = Field(False, description="whether a lower value is worse")
+    fresh: bool = Field(description="whether samples arrive")
+    interval_s: Measure | None = Field(None, description="time between two samples; absent: not known yet")
+    reaction_s: Measure | None = Field(None, description="time from a degradation to its event")
+
+
+class WorkloadHealth(Message):
+    """How a workload is watched, and its OOM kills. Only a workload with a threshold or a kill has one."""
+
+    node: Name
+    workload_id: Name
+    watched: Annotated[tuple[Watched, ...], Field(max_length=64)] = ()
+    oom_kills: Count = Field(0, description="processes that were lately killed for lack of memory")
+    killed_at: Count | None = Field(None, description="when the last one was killed, UTC epoch ms")
+    attention: Text | None = Field(None, description="what a person should do about it; absent: nothing")
 
 
 class PerfEffect(Message):

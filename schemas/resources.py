@@ -184,6 +184,7 @@ class NodeCapacity(Message):
     allocated: Amount
     reserved: Amount
     available: Amount
+    allocatable: Amount | None = Field(None, description="total × overcommit − reserved; absent: total − reserved")
     unlimited: tuple[str, ...] = Field((), description="containers without a limit; their measured use counts")
     reservations: tuple[str, ...] = Field(
         (), description="workload and action_id of each action that holds room, at most 32"

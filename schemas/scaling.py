@@ -26,6 +26,8 @@ class Cause(Frozen):
 
     type: CauseType = CauseType.EXTERNAL
     event_id: Id | None = None
+    for_workload: Name | None = Field(None, description="the workload that gets what this action frees")
+    message: Text | None = Field(None, description="why, in words")
 
 
 class ScalingAction(Message):
@@ -121,6 +123,7 @@ class ScalingStatus(Message):
     outcome: ActionOutcome | None = None
     reason: Reason | None = None
     message: Text = ""
+    target: Limits | None = Field(None, description="what it asks for; only while it waits, and of a dry run")
     desired: Limits | None = None
     actual: Limits | None = None
     generation: Count | None = None

@@ -12,11 +12,12 @@ from functools import cached_property, lru_cache
 from types import MappingProxyType
 from typing import Final, Literal
 
+from schemas.allocation import WorkloadDemand
 from schemas.message import Message, is_name
 from schemas.metrics import AppMetrics, ContainerMetrics, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply, StatusRequest, UpdateReply, UpdateRequest
 from schemas.operations import ComponentStatus, DeadLetter
-from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState
+from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState, WorkloadHealth
 from schemas.resources import (
     ActualReply,
     ActualReport,
@@ -29,6 +30,8 @@ from schemas.resources import (
     ValidateRequest,
 )
 from schemas.scaling import NodeLoans, ScalingAction, ScalingControl, ScalingStatus, SignedAction, VehicleMode
+from schemas.sizing import Recommendation
+from schemas.sources import NodeSources
 
 DEBUG_PREFIX: Final = "debug/"
 """debug_tap republishes every message as JSON under this prefix, for people. No other client publishes there."""
@@ -42,6 +45,7 @@ class Role(StrEnum):
     ACTION_CONTROLLER = "action_controller"
     RESOURCE_MANAGER = "resource_manager"
     NODE_AGENT = "node_agent"
+    METRICS_ADAPTER = "metrics_adapter"
     DEBUG_TAP = "debug_tap"
     DASHBOARD = "dashboard"
     CLI = "cli"
@@ -105,22 +109,41 @@ _MS, _PM, _AC, _RM, _NA = (
     Role.RESOURCE_MANAGER,
     Role.NODE_AGENT,
 )
-_CLI, _ANY = Role.CLI, Role.ANYONE
-_EACH = frozenset({_MS, _PM, _AC, _RM, _NA, Role.DEBUG_TAP, Role.DASHBOARD})
+_MA, _CLI, _ANY = Role.METRICS_ADAPTER, Role.CLI, Role.ANYONE
+_EACH = frozenset({_MS, _PM, _AC, _RM, _NA, _MA, Role.DEBUG_TAP, Role.DASHBOARD})
 
 TOPICS: Final[tuple[Topic, ...]] = (
     Topic("metrics/{node}/node", NodeMetrics, {_NA}, {_MS}, qos=0, deleters={_CLI}),
     Topic("metrics/{node}/containers", ContainerMetrics, {_NA}, {_MS, _PM}, qos=0, deleters={_CLI}),
-    Topic("metrics/{node}/app/{workload}", AppMetrics, {Role.APPLICATION}, {_MS}, qos=0, deleters={_CLI}),
+    Topic("metrics/{node}/app/{workload}", AppMetrics, {Role.APPLICATION, _MA}, {_MS}, qos=0, deleters={_CLI}),
     Topic("perf/degraded", PerfDegraded, {_MS}, {_PM}),
     Topic("perf/recovered", PerfRecovered, {_MS}, {_PM}),
     Topic("perf/outcome", PerfOutcome, {_PM}, {_MS}),
     Topic("perf/effect", PerfEffect, {_PM}, {_CLI, _ANY}),
     Topic("perf/state/{node}/{workload}", PerfState, {_MS}, {_MS, _CLI, _ANY}, retained=True, deleters={_CLI}),
+    Topic(
+        "perf/health/{node}/{workload}", WorkloadHealth, {_MS}, {_MS, _CLI, _ANY}, retained=True, deleters={_CLI}
+    ),
     Topic("scaling/action", ScalingAction, {_PM, Role.DASHBOARD, _CLI, _ANY}, {_AC}),
     Topic("scaling/action/{component}/{instance}", SignedAction, {_PM, Role.DASHBOARD, _CLI}, {_AC}),
     Topic("scaling/status", ScalingStatus, {_AC}, {_PM, _CLI, _ANY}),
     Topic("scaling/loans/{node}", NodeLoans, {_PM}, {_MS, _PM, _CLI, _ANY}, retained=True, deleters={_CLI}),
+    Topic(
+        "scaling/demand/{node}/{workload}",
+        WorkloadDemand,
+        {_PM},
+        {_PM, _CLI, _ANY},
+        retained=True,
+        deleters={_CLI},
+    ),
+    Topic(
+        "scaling/recommendation/{node}/{workload}",
+        Recommendation,
+        {_PM},
+        {_PM, _CLI, _ANY},
+        retained=True,
+        deleters={_CLI},
+    ),
     Topic("resources/validate", ValidateRequest, {_AC}, {_RM}),  # it can reserve room: one writer only
     Topic("resources/validate/reply", ValidateReply, {_RM}, {_AC, _CLI}),
     Topic("resources/desired", DesiredRequest, {_AC}, {_RM}),
@@ -143,8 +166,9 @@ TOPICS: Final[tuple[Topic, ...]] = (
     Topic("node/{node}/update/reply", UpdateReply, {_NA}, {_AC, _ANY}),
     Topic("node/{node}/status/get", StatusRequest, {_RM, _PM, _CLI, _ANY}, {_NA}),
     Topic("node/{node}/status/reply", StatusReply, {_NA}, {_RM, _PM, _CLI, _ANY}),
-    Topic("node/{node}/actual", NodeSnapshot, {_NA}, {_MS, _PM, _AC, _RM}, retained=True, deleters={_CLI}),
+    Topic("node/{node}/actual", NodeSnapshot, {_NA}, {_MS, _PM, _AC, _RM, _MA}, retained=True, deleters={_CLI}),
     Topic("node/{node}/info", NodeInfo, {_NA}, {_AC, _RM, _MS, _CLI, _ANY}, retained=True, deleters={_CLI}),
+    Topic("node/{node}/sources", NodeSources, {_MA}, {_CLI, _ANY}, retained=True, deleters={_CLI}),
     Topic(
         "component/{component}/{instance}",
         ComponentStatus,

@@ -12,7 +12,7 @@ def policy_for(settings: Settings, workload: str, own: OwnPolicy | None) -> Poli
         return found
     most = _bounds(own, "max").merged(found.max)
     least = _bounds(own, "min").merged(found.min).at_most(most)
-    labels = own.model_dump(include={"factor", "priority", "lend"}, exclude_none=True)
+    labels = own.model_dump(include={"factor", "priority", "lend", "reclaim", "observe"}, exclude_none=True)
     if own.startup_cpu is not None:
         lasts = {} if own.startup_s is None else {"for_s": own.startup_s}
         labels["startup"] = StartupSettings(cpu=own.startup_cpu, **lasts)

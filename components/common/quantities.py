@@ -9,11 +9,18 @@ from pydantic import AliasChoices, BaseModel, BeforeValidator, ConfigDict, Field
 
 from schemas.kinds import Setting
 from schemas.limits import SETTINGS, Amount, Limits
+from schemas.message import NAME_PATTERN
 from schemas.units import parse_cpu, parse_memory, read_cpu
 
 RESERVED_CPU_MIN: Final = 100
 RESERVED_MEMORY_MIN: Final = 256
 
+Percent = Annotated[float, Field(gt=0, le=1000)]
+Share = Annotated[float, Field(gt=0, le=100)]
+Measure = Annotated[float, Field(gt=0, allow_inf_nan=False)]
+Seconds = Annotated[float, Field(gt=0, le=86_400)]
+Pattern = Annotated[str, Field(min_length=1, max_length=128)]
+Mode = Annotated[str, Field(pattern=NAME_PATTERN)]
 Cpu = Annotated[int, BeforeValidator(read_cpu), Field(gt=0, strict=True)]
 
 

@@ -14,11 +14,20 @@ from pydantic import BaseModel, Field, ValidationError, model_validator
 
 from components.common.broker_settings import BrokerSettings, Section
 from components.common.http_settings import DashboardSettings, FormUse, MetricsSettings
-from components.common.quantities import Cpu, ReservedSettings, WrittenLimits
-from schemas.kinds import Kind
-from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, SETTINGS, Limits
+from components.common.monitoring_settings import MonitoringSettings as MonitoringSettings
+from components.common.monitoring_settings import ThresholdSettings as ThresholdSettings
+from components.common.policy_settings import PolicySettings as PolicySettings
+from components.common.policy_settings import StartupSettings as StartupSettings
+from components.common.quantities import Measure as Measure
+from components.common.quantities import Mode as Mode
+from components.common.quantities import Pattern as Pattern
+from components.common.quantities import Percent as Percent
+from components.common.quantities import ReservedSettings
+from components.common.quantities import Seconds as Seconds
+from components.common.quantities import Share as Share
+from components.common.source_settings import SourceSettings
+from schemas.limits import SETTINGS, Limits
 from schemas.message import NAME_PATTERN
-from schemas.scaling import PRIORITY_DEFAULT
 from schemas.topics import RESERVED, Role, reserved_text
 
 _WITH_PASSWORD: Final = re.compile(r"(://).*@")
@@ -27,14 +36,6 @@ _WITH_PASSWORD: Final = re.compile(r"(://).*@")
 
 class SettingsError(ValueError):
     """The configuration is wrong; the text names each key, its value and what is allowed."""
-
-
-Percent = Annotated[float, Field(gt=0, le=1000)]
-Share = Annotated[float, Field(gt=0, le=100)]
-Measure = Annotated[float, Field(gt=0, allow_inf_nan=False)]
-Seconds = Annotated[float, Field(gt=0, le=86_400)]
-Pattern = Annotated[str, Field(min_length=1, max_length=128)]
-Mode = Annotated[str, Field(pattern=NAME_PATTERN)]
 
 
 RETRIES_MAX: Final = 100
@@ -65,116 +66,22 @@ class NodeAgentSettings(Section):
         return self
 
 
-class ThresholdSettings(Section):
-    """When a workload counts as degraded. Workloads match by exact name or glob; the first match counts.
-
-    An entry with a `mode` applies only in that vehicle mode, and comes before entries without one.
-
-    "off" disables that threshold. Without `throttled_percent`, throttling can explain an episode, not start one.
-    """
-
-    workload: Pattern
-    latency_ms: Measure | None = None
-    throughput_min: Measure | None = None
-    cpu_percent: Percent | Literal["off"] | None = None
-    memory_percent: Percent | Literal["off"] | None = None
-    throttled_percent: Share | None = None
-    mode: Mode | None = None
-
-
-class MonitoringSettings(Section):
-    """How degradation is judged: `needed` of the last `window` samples over the threshold."""
-
-    window: Annotated[int, Field(ge=1, le=1000)] = 5
-    needed: Annotated[int, Field(ge=1, le=1000)] = 3
-    repeat_s: Seconds = 30.0
-    stale_s: Seconds = 10.0
-    hysteresis_percent: Annotated[float, Field(ge=0, lt=100)] = 10.0
-    partition: Annotated[str, Field(pattern=r"^[1-9][0-9]?/[1-9][0-9]?$")] = "1/1"
-    """Which part of all nodes this instance watches: "2/3" is the second of three."""
-    thresholds: tuple[ThresholdSettings, ...] = ()
-
-    @model_validator(mode="after")
-    def _makes_sense(self) -> "MonitoringSettings":
-        if self.needed > self.window:
-            raise ValueError(f"needed ({self.needed}) must be at most window ({self.window})")
-        mine, parts = self.part
-        if mine > parts:
-            raise ValueError(f'partition "{self.partition}" names part {mine} of {parts}')
-        return self
-
-    @property
-    def part(self) -> tuple[int, int]:
-        """Number of this part, from 1, and how many there are."""
-        mine, _, parts = self.partition.partition("/")
-        return int(mine), int(parts)
-
-
-class StartupSettings(Section):
-    """More CPU for a container that starts."""
-
-    cpu: Cpu
-    for_s: Seconds = 30.0
-    """The longest boost. It ends sooner if the application does well."""
-
-
-class PolicySettings(Section):
-    """How a workload is scaled. Workloads by exact name or glob; the first match counts.
-
-    An entry with a `mode` applies only in that vehicle mode, and comes before entries without one. Its `min` and
-    `max` are then enforced at once.
-    """
-
-    workload: Pattern = "*"
-    cpu_percent: Percent = 80.0
-    throttled_percent: Share = 10.0
-    memory_percent: Percent = 80.0
-    pressure_percent: Share = 10.0
-    factor: Annotated[float, Field(gt=1, le=100)] = 2.0
-    min: WrittenLimits = Limits()
-    max: WrittenLimits = Limits()
-    max_shares: Annotated[int, Field(ge=CPU_SHARES_MIN, le=CPU_SHARES_MAX)] = 8192
-    """Most CPU weight that a container without a CPU limit is raised to while its node is busy."""
-    baseline: WrittenLimits = Limits()
-    """The limits to return to after `restore_after_s`; by default the limits before the first scaling."""
-    cooldown_s: Annotated[float, Field(ge=0, le=86_400)] = 10.0
-    patience: Annotated[int, Field(ge=1, le=100)] = 2
-    """Scaling stops for an episode after this many scalings that did not help."""
-    undo: bool = True
-    """Whether scalings that did not help are undone."""
-    restore_after_s: Seconds | None = None
-    priority: Annotated[int, Field(ge=0, le=100)] = PRIORITY_DEFAULT
-    """Among workloads that wait for room, the higher priority goes first."""
-    mode: Mode | None = None
-    startup: StartupSettings | None = None
-    lend: bool = False
-    """Whether the workload lends its unused room to others on its node."""
-
-    @property
-    def ceiling(self) -> Limits:
-        """The highest limits to which the policy raises: `max` and `max_shares`."""
-        return self.max.merged(Limits(cpu_shares=self.max_shares))
-
-    def short_percent(self, kind: Kind) -> float:
-        """The use of a limit at which its resource is short, such as `cpu_percent`."""
-        return float(getattr(self, f"{kind.relieves}_percent"))
-
-    @model_validator(mode="after")
-    def _min_below_max(self) -> "PolicySettings":
-        for name, setting in SETTINGS.items():
-            least, most = getattr(self.min, name), getattr(self.max, name)
-            if least is not None and most is not None and least > most:
-                raise ValueError(f"min.{setting.key} ({least}) must be at most max.{setting.key} ({most})")
-        return self
-
-
 _Moded = TypeVar("_Moded", PolicySettings, ThresholdSettings)
 
 
 class PolicyManagerSettings(Section):
-    """Where PolicyManager keeps its journal."""
+    """Where PolicyManager keeps its journal, and whether it changes anything."""
 
     database: Path | None = None
+    observe: bool = False
+    """Whether every workload is only observed, as with `piriscale up --observe`."""
+
+
+class OvercommitSettings(Section):
+    """The limits on a node may add up to its total times these factors."""
+
+    cpu: Annotated[float, Field(ge=1, le=100)] = 1.0
+    memory: Annotated[float, Field(ge=1, le=100)] = 1.0
 
 
 class ResourceManagerSettings(Section):
@@ -182,6 +89,7 @@ class ResourceManagerSettings(Section):
 
     database: Path | None = None
     reserved: ReservedSettings = ReservedSettings()
+    overcommit: OvercommitSettings = OvercommitSettings()
     drift: Literal["enforce", "report", "adopt"] = "enforce"
     lease_s: Seconds = 60.0
     absent_hold_s: Annotated[float, Field(ge=0, le=86_400)] = 300.0
@@ -212,6 +120,7 @@ class Settings(Section):
     node_agent: NodeAgentSettings = Field(default_factory=NodeAgentSettings)
     monitoring: MonitoringSettings = MonitoringSettings()
     policy: tuple[PolicySettings, ...] = ()
+    source: tuple[SourceSettings, ...] = ()
     policy_manager: PolicyManagerSettings = PolicyManagerSettings()
     resource_manager: ResourceManagerSettings = ResourceManagerSettings()
     action_controller: ActionControllerSettings = ActionControllerSettings()

@@ -1,0 +1,81 @@
+"""The entries `[[policy]]` of the configuration: how a workload is scaled."""
+
+from typing import Annotated
+
+from pydantic import BeforeValidator, Field, model_validator
+
+from components.common.broker_settings import Section
+from components.common.quantities import Cpu, Mode, Pattern, Percent, Seconds, Share, WrittenLimits
+from schemas.kinds import Kind
+from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, SETTINGS, Limits
+from schemas.scaling import PRIORITY_DEFAULT
+
+
+def _none_for(word: str) -> BeforeValidator:
+    """TOML has no null, so a word stands for it."""
+    return BeforeValidator(lambda value: None if isinstance(value, str) and value.lower() == word else value)
+
+
+class StartupSettings(Section):
+    """More CPU for a container that starts."""
+
+    cpu: Cpu
+    for_s: Seconds = 30.0
+    """The longest boost. It ends sooner if the application does well."""
+
+
+class PolicySettings(Section):
+    """How a workload is scaled. Workloads by exact name or glob; the first match counts.
+
+    An entry with a `mode` applies only in that vehicle mode, and comes before entries without one. Its `min` and
+    `max` are then enforced at once.
+    """
+
+    workload: Pattern = "*"
+    cpu_percent: Percent = 80.0
+    throttled_percent: Share = 10.0
+    memory_percent: Percent = 80.0
+    pressure_percent: Share = 10.0
+    factor: Annotated[float, Field(gt=1, le=100)] = 2.0
+    min: WrittenLimits = Limits()
+    max: WrittenLimits = Limits()
+    max_shares: Annotated[int, Field(ge=CPU_SHARES_MIN, le=CPU_SHARES_MAX)] = 8192
+    """Most CPU weight that a container without a CPU limit is raised to while its node is busy."""
+    baseline: WrittenLimits = Limits()
+    """The limits to return to after `restore_after_s`; by default the limits before the first scaling."""
+    cooldown_s: Annotated[float, Field(ge=0, le=86_400)] = 10.0
+    patience: Annotated[int, Field(ge=1, le=100)] = 2
+    """Scaling stops for an episode after this many scalings that did not help."""
+    undo: bool = True
+    """Whether scalings that did not help are undone."""
+    restore_after_s: Annotated[Seconds | None, _none_for("never")] = 60.0
+    """The time of health before each step back to the baseline; None: the extra stays until somebody needs it."""
+    reclaim: bool = True
+    """Whether its extra is taken back when others need it."""
+    max_memory_factor: Annotated[Annotated[float, Field(ge=1, le=1000)] | None, _none_for("off")] = 4.0
+    """Automatic scaling gives at most its own memory times this, unless `max` names memory; None: no bound."""
+    observe: bool = False
+    """Whether decisions are only sent as dry runs."""
+    priority: Annotated[int, Field(ge=0, le=100)] = PRIORITY_DEFAULT
+    """Among workloads that wait for room, the higher priority goes first."""
+    mode: Mode | None = None
+    startup: StartupSettings | None = None
+    lend: bool = False
+    """Whether the workload lends its unused room to others on its node."""
+
+    @property
+    def ceiling(self) -> Limits:
+        """The highest limits to which the policy raises: `max` and `max_shares`."""
+        return self.max.merged(Limits(cpu_shares=self.max_shares))
+
+    def short_percent(self, kind: Kind) -> float:
+        """The use of a limit at which its resource is short, such as `cpu_percent`."""
+        return float(getattr(self, f"{kind.relieves}_percent"))
+
+    @model_validator(mode="after")
+    def _min_below_max(self) -> "PolicySettings":
+        for name, setting in SETTINGS.items():
+            least, most = getattr(self.min, name), getattr(self.max, name)
+            if least is not None and most is not None and least > most:
+                raise ValueError(f"min.{setting.key} ({least}) must be at most max.{setting.key} ({most})")
+        return self

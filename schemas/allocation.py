@@ -1,0 +1,20 @@
+"""What PolicyManager plans for a workload."""
+
+from pydantic import Field
+
+from schemas.limits import Amount, Limits
+from schemas.message import Count, Message, Name, Text
+
+
+class WorkloadDemand(Message):
+    """A workload's own limits, its extra and its demand. Without this message it has just its own limits."""
+
+    node: Name
+    workload_id: Name
+    priority: Count = Field(description="a higher priority gets capacity first")
+    baseline: Limits = Field(description="its own limits")
+    demand: Limits = Field(description="what it should have now if the node were empty")
+    extra: Amount = Field(description="what it has above its own limits")
+    observe: bool = Field(False, description="decisions about it are only sent as dry runs")
+    message: Text = Field("", description="why it has this demand, and why it gets less if it does")
+    attention: Text | None = Field(None, description="what a person should do about it; absent: nothing")

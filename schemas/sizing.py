@@ -1,0 +1,17 @@
+"""The limits that a container should be created with."""
+
+from pydantic import Field
+
+from schemas.limits import Limits
+from schemas.message import Count, Message, Name, Text
+
+
+class Recommendation(Message):
+    """The limits that a container should be created with, from its use in the present mode."""
+
+    node: Name
+    workload_id: Name
+    observed_s: Count = Field(description="how long it was observed, seconds")
+    current: Limits = Field(description="its own limits")
+    recommended: Limits = Field(description="the limits to create it with")
+    message: Text = Field("", description="why, and whether there is too little data")

@@ -1,0 +1,26 @@
+"""The places from which metrics_adapter reads metrics."""
+
+from typing import Annotated
+
+from pydantic import Field
+
+from schemas.message import Count, Frozen, Message, Name, Text
+
+
+class SourceStatus(Frozen):
+    """One source, with its last value or its error."""
+
+    workload_id: Name
+    kind: Name = Field(description="prometheus, probe, topic or pullpiri")
+    address: Text = Field(description="its URL or topic")
+    metric: Text = Field(description="the name under which its value is published")
+    value: Annotated[float, Field(allow_inf_nan=False)] | None = Field(None, description="absent: none yet")
+    at: Count | None = Field(None, description="when the value was read, UTC epoch ms")
+    error: Text | None = Field(None, description="why it gives no value, and the remedy; absent: it works")
+
+
+class NodeSources(Message):
+    """The sources of one node."""
+
+    node: Name
+    sources: tuple[SourceStatus, ...] = ()
