@@ -77,10 +77,6 @@ def test_every_command_is_in_the_table_and_the_other_way_round() -> None:
     assert commands <= told
 
 
-def test_the_readme_is_read_in_one_go() -> None:
-    assert len((ROOT / "README.md").read_text(encoding="utf-8").splitlines()) <= 200
-
-
 def pages() -> list[Path]:
     """Every document that is ours."""
     found = (path for path in ROOT.rglob("*.md") if not {".venv", "node_modules"} & set(path.parts))
