@@ -32,6 +32,8 @@ info:
     description: owns capacity, reservations and the desired state
   - name: node_agent
     description: changes limits of running containers, reads from the kernel what is in force
+  - name: metrics_adapter
+    description: turns what applications already offer into metrics
   - name: debug_tap
     description: repeats every message as JSON, for people
   - name: dashboard
@@ -113,6 +115,17 @@ channels:
         $ref: '#/components/parameters/node'
       workload:
         $ref: '#/components/parameters/workload'
+  workloadHealth:
+    address: perf/health/{node}/{workload}
+    description: QoS 1, retained.
+    messages:
+      WorkloadHealth:
+        $ref: '#/components/messages/WorkloadHealth'
+    parameters:
+      node:
+        $ref: '#/components/parameters/node'
+      workload:
+        $ref: '#/components/parameters/workload'
   scalingAction:
     address: scaling/action
     description: QoS 1, not retained.
@@ -145,6 +158,28 @@ channels:
     parameters:
       node:
         $ref: '#/components/parameters/node'
+  workloadDemand:
+    address: scaling/demand/{node}/{workload}
+    description: QoS 1, retained.
+    messages:
+      WorkloadDemand:
+        $ref: '#/components/messages/WorkloadDemand'
+    parameters:
+      node:
+        $ref: '#/components/parameters/node'
+      workload:
+        $ref: '#/components/parameters/workload'
+  recommendation:
+    address: scaling/recommendation/{node}/{workload}
+    description: QoS 1, retained.
+    messages:
+      Recommendation:
+        $ref: '#/components/messages/Recommendation'
+    parameters:
+      node:
+        $ref: '#/components/parameters/node'
+      workload:
+        $ref: '#/components/parameters/workload'
   validateRequest:
     address: resources/validate
     description: QoS 1, not retained.
@@ -261,6 +296,15 @@ channels:
     parameters:
       node:
         $ref: '#/components/parameters/node'
+  nodeSources:
+    address: node/{node}/sources
+    description: QoS 1, retained.
+    messages:
+      NodeSources:
+        $ref: '#/components/messages/NodeSources'
+    parameters:
+      node:
+        $ref: '#/components/parameters/node'
   componentStatus:
     address: component/{component}/{instance}
     description: QoS 1, retained.
@@ -352,6 +396,19 @@ operations:
       $ref: '#/channels/perfState'
     messages:
     - $ref: '#/channels/perfState/messages/PerfState'
+    tags:
+    - name: monitoring_server
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  monitoring_server.receive.WorkloadHealth:
+    action: receive
+    channel:
+      $ref: '#/channels/workloadHealth'
+    messages:
+    - $ref: '#/channels/workloadHealth/messages/WorkloadHealth'
     tags:
     - name: monitoring_server
     bindings:
@@ -463,6 +520,19 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
+  monitoring_server.send.WorkloadHealth:
+    action: send
+    channel:
+      $ref: '#/channels/workloadHealth'
+    messages:
+    - $ref: '#/channels/workloadHealth/messages/WorkloadHealth'
+    tags:
+    - name: monitoring_server
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
   monitoring_server.send.ComponentStatus:
     action: send
     channel:
@@ -547,6 +617,32 @@ operations:
       $ref: '#/channels/nodeLoans'
     messages:
     - $ref: '#/channels/nodeLoans/messages/NodeLoans'
+    tags:
+    - name: policy_manager
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  policy_manager.receive.WorkloadDemand:
+    action: receive
+    channel:
+      $ref: '#/channels/workloadDemand'
+    messages:
+    - $ref: '#/channels/workloadDemand/messages/WorkloadDemand'
+    tags:
+    - name: policy_manager
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  policy_manager.receive.Recommendation:
+    action: receive
+    channel:
+      $ref: '#/channels/recommendation'
+    messages:
+    - $ref: '#/channels/recommendation/messages/Recommendation'
     tags:
     - name: policy_manager
     bindings:
@@ -703,6 +799,32 @@ operations:
       $ref: '#/channels/nodeLoans'
     messages:
     - $ref: '#/channels/nodeLoans/messages/NodeLoans'
+    tags:
+    - name: policy_manager
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  policy_manager.send.WorkloadDemand:
+    action: send
+    channel:
+      $ref: '#/channels/workloadDemand'
+    messages:
+    - $ref: '#/channels/workloadDemand/messages/WorkloadDemand'
+    tags:
+    - name: policy_manager
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  policy_manager.send.Recommendation:
+    action: send
+    channel:
+      $ref: '#/channels/recommendation'
+    messages:
+    - $ref: '#/channels/recommendation/messages/Recommendation'
     tags:
     - name: policy_manager
     bindings:
@@ -1415,6 +1537,84 @@ operations:
         qos: 0
         retain: false
         bindingVersion: 0.2.0
+  metrics_adapter.receive.NodeSnapshot:
+    action: receive
+    channel:
+      $ref: '#/channels/nodeSnapshot'
+    messages:
+    - $ref: '#/channels/nodeSnapshot/messages/NodeSnapshot'
+    tags:
+    - name: metrics_adapter
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  metrics_adapter.receive.ComponentStatus:
+    action: receive
+    channel:
+      $ref: '#/channels/componentStatus'
+    messages:
+    - $ref: '#/channels/componentStatus/messages/ComponentStatus'
+    tags:
+    - name: metrics_adapter
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  metrics_adapter.send.AppMetrics:
+    action: send
+    channel:
+      $ref: '#/channels/appMetrics'
+    messages:
+    - $ref: '#/channels/appMetrics/messages/AppMetrics'
+    tags:
+    - name: metrics_adapter
+    bindings:
+      mqtt:
+        qos: 0
+        retain: false
+        bindingVersion: 0.2.0
+  metrics_adapter.send.NodeSources:
+    action: send
+    channel:
+      $ref: '#/channels/nodeSources'
+    messages:
+    - $ref: '#/channels/nodeSources/messages/NodeSources'
+    tags:
+    - name: metrics_adapter
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  metrics_adapter.send.ComponentStatus:
+    action: send
+    channel:
+      $ref: '#/channels/componentStatus'
+    messages:
+    - $ref: '#/channels/componentStatus/messages/ComponentStatus'
+    tags:
+    - name: metrics_adapter
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  metrics_adapter.send.DeadLetter:
+    action: send
+    channel:
+      $ref: '#/channels/deadLetter'
+    messages:
+    - $ref: '#/channels/deadLetter/messages/DeadLetter'
+    tags:
+    - name: metrics_adapter
+    bindings:
+      mqtt:
+        qos: 0
+        retain: false
+        bindingVersion: 0.2.0
   debug_tap.receive.ComponentStatus:
     action: receive
     channel:
@@ -1545,6 +1745,19 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
+  cli.receive.WorkloadHealth:
+    action: receive
+    channel:
+      $ref: '#/channels/workloadHealth'
+    messages:
+    - $ref: '#/channels/workloadHealth/messages/WorkloadHealth'
+    tags:
+    - name: cli
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
   cli.receive.ScalingStatus:
     action: receive
     channel:
@@ -1564,6 +1777,32 @@ operations:
       $ref: '#/channels/nodeLoans'
     messages:
     - $ref: '#/channels/nodeLoans/messages/NodeLoans'
+    tags:
+    - name: cli
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  cli.receive.WorkloadDemand:
+    action: receive
+    channel:
+      $ref: '#/channels/workloadDemand'
+    messages:
+    - $ref: '#/channels/workloadDemand/messages/WorkloadDemand'
+    tags:
+    - name: cli
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  cli.receive.Recommendation:
+    action: receive
+    channel:
+      $ref: '#/channels/recommendation'
+    messages:
+    - $ref: '#/channels/recommendation/messages/Recommendation'
     tags:
     - name: cli
     bindings:
@@ -1629,6 +1868,19 @@ operations:
       $ref: '#/channels/nodeInfo'
     messages:
     - $ref: '#/channels/nodeInfo/messages/NodeInfo'
+    tags:
+    - name: cli
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  cli.receive.NodeSources:
+    action: receive
+    channel:
+      $ref: '#/channels/nodeSources'
+    messages:
+    - $ref: '#/channels/nodeSources/messages/NodeSources'
     tags:
     - name: cli
     bindings:
@@ -1771,6 +2023,19 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
+  anyone.receive.WorkloadHealth:
+    action: receive
+    channel:
+      $ref: '#/channels/workloadHealth'
+    messages:
+    - $ref: '#/channels/workloadHealth/messages/WorkloadHealth'
+    tags:
+    - name: anyone
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
   anyone.receive.ScalingStatus:
     action: receive
     channel:
@@ -1790,6 +2055,32 @@ operations:
       $ref: '#/channels/nodeLoans'
     messages:
     - $ref: '#/channels/nodeLoans/messages/NodeLoans'
+    tags:
+    - name: anyone
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  anyone.receive.WorkloadDemand:
+    action: receive
+    channel:
+      $ref: '#/channels/workloadDemand'
+    messages:
+    - $ref: '#/channels/workloadDemand/messages/WorkloadDemand'
+    tags:
+    - name: anyone
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  anyone.receive.Recommendation:
+    action: receive
+    channel:
+      $ref: '#/channels/recommendation'
+    messages:
+    - $ref: '#/channels/recommendation/messages/Recommendation'
     tags:
     - name: anyone
     bindings:
@@ -1855,6 +2146,19 @@ operations:
       $ref: '#/channels/nodeInfo'
     messages:
     - $ref: '#/channels/nodeInfo/messages/NodeInfo'
+    tags:
+    - name: anyone
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  anyone.receive.NodeSources:
+    action: receive
+    channel:
+      $ref: '#/channels/nodeSources'
+    messages:
+    - $ref: '#/channels/nodeSources/messages/NodeSources'
     tags:
     - name: anyone
     bindings:
@@ -2160,6 +2464,29 @@ components:
             threshold: 300.0
           message: latency_ms 450, threshold 300
       x-messagepack-hex: 8aa17601a26964a56d73672d38a27473cf0000019e70448808a6736f75726365b66d6f6e69746f72696e675f7365727665722f6d61696ea46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6eaa657069736f64655f6964a765702d35316330a573696e6365cf0000019e70448800aa696e64696361746f72739183a66d6574726963aa6c6174656e63795f6d73a576616c7565cb407c200000000000a97468726573686f6c64cb4072c00000000000a76d657373616765bd6c6174656e63795f6d73203435302c207468726573686f6c6420333030
+    WorkloadHealth:
+      name: WorkloadHealth
+      summary: How a workload is watched, and its OOM kills. Only a workload with a threshold or a kill has one.
+      payload:
+        $ref: '#/components/schemas/WorkloadHealth'
+      examples:
+      - summary: perf/health/hpc-1/navigation
+        payload:
+          v: 1
+          id: msg-32
+          ts: 1780000000032
+          source: monitoring_server/main
+          node: hpc-1
+          workload_id: navigation
+          watched:
+          - metric: latency_ms
+            threshold: 300.0
+            below: false
+            fresh: true
+            interval_s: 1.0
+            reaction_s: 3.0
+          oom_kills: 0
+      x-messagepack-hex: 88a17601a26964a66d73672d3332a27473cf0000019e70448820a6736f75726365b66d6f6e69746f72696e675f7365727665722f6d61696ea46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6ea7776174636865649186a66d6574726963aa6c6174656e63795f6d73a97468726573686f6c64cb4072c00000000000a562656c6f77c2a56672657368c3aa696e74657276616c5f73cb3ff0000000000000aa7265616374696f6e5f73cb4008000000000000a96f6f6d5f6b696c6c7300
     ScalingAction:
       name: ScalingAction
       summary: Change the limits of a running container (ResourceScalingAction).
@@ -2283,6 +2610,52 @@ components:
               memory: 512
             since: 1780000000000
       x-messagepack-hex: 86a17601a26964a66d73672d3132a27473cf0000019e7044880ca6736f75726365b3706f6c6963795f6d616e616765722f6d61696ea46e6f6465a56870632d31a56c6f616e739185a66c656e646572a56d65646961a8626f72726f776572aa6e617669676174696f6ea46c656e7482a3637075cd0384a66d656d6f727900a368616482a3637075cd05dca66d656d6f7279cd0200a573696e6365cf0000019e70448800
+    WorkloadDemand:
+      name: WorkloadDemand
+      summary: A workload's own limits, its extra and its demand. Without this message it has just its own limits.
+      payload:
+        $ref: '#/components/schemas/WorkloadDemand'
+      examples:
+      - summary: scaling/demand/hpc-1/navigation
+        payload:
+          v: 1
+          id: msg-33
+          ts: 1780000000033
+          source: policy_manager/main
+          node: hpc-1
+          workload_id: navigation
+          priority: 50
+          baseline:
+            cpu_limit: 1000
+          demand:
+            cpu_limit: 2000
+          extra:
+            cpu: 1000
+            memory: 0
+          observe: false
+          message: ''
+      x-messagepack-hex: 8ca17601a26964a66d73672d3333a27473cf0000019e70448821a6736f75726365b3706f6c6963795f6d616e616765722f6d61696ea46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6ea87072696f7269747932a8626173656c696e6581a96370755f6c696d6974cd03e8a664656d616e6481a96370755f6c696d6974cd07d0a5657874726182a3637075cd03e8a66d656d6f727900a76f627365727665c2a76d657373616765a0
+    Recommendation:
+      name: Recommendation
+      summary: The limits that a container should be created with, from its use in the present mode.
+      payload:
+        $ref: '#/components/schemas/Recommendation'
+      examples:
+      - summary: scaling/recommendation/hpc-1/navigation
+        payload:
+          v: 1
+          id: msg-34
+          ts: 1780000000034
+          source: policy_manager/main
+          node: hpc-1
+          workload_id: navigation
+          observed_s: 3600
+          current:
+            cpu_limit: 1000
+          recommended:
+            cpu_limit: 1500
+          message: ''
+      x-messagepack-hex: 8aa17601a26964a66d73672d3334a27473cf0000019e70448822a6736f75726365b3706f6c6963795f6d616e616765722f6d61696ea46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6eaa6f627365727665645f73cd0e10a763757272656e7481a96370755f6c696d6974cd03e8ab7265636f6d6d656e64656481a96370755f6c696d6974cd05dca76d657373616765a0
     ValidateRequest:
       name: ValidateRequest
       summary: Ask whether a node has room for these limits (ValidateResourceUpdate). `reserve` also reserves it.
@@ -2700,6 +3073,27 @@ components:
               supported: false
               reason: the cpuset controller is not delegated
       x-messagepack-hex: 8ca17601a26964a66d73672d3239a27473cf0000019e7044881da6736f75726365b06e6f64655f6167656e742f6870632d31a46e6f6465a56870632d31a7626f6f745f6964ce6a187df0a5746f74616c82a3637075cd1f40a66d656d6f7279cd4000ae706f646d616e5f76657273696f6ea5342e332e31ae6367726f75705f76657273696f6e02a8726f6f746c657373c2a973696d756c61746564c2ac6361706162696c697469657382a96370755f6c696d697481a9737570706f72746564c3ab6370757365745f6370757382a9737570706f72746564c2a6726561736f6ed9267468652063707573657420636f6e74726f6c6c6572206973206e6f742064656c656761746564
+    NodeSources:
+      name: NodeSources
+      summary: The sources of one node.
+      payload:
+        $ref: '#/components/schemas/NodeSources'
+      examples:
+      - summary: node/hpc-1/sources
+        payload:
+          v: 1
+          id: msg-35
+          ts: 1780000000035
+          source: metrics_adapter/hpc-1
+          node: hpc-1
+          sources:
+          - workload_id: navigation
+            kind: probe
+            address: http://10.88.0.5:8080/health
+            metric: latency_ms
+            value: 180.0
+            at: 1780000000030
+      x-messagepack-hex: 86a17601a26964a66d73672d3335a27473cf0000019e70448823a6736f75726365b56d6574726963735f616461707465722f6870632d31a46e6f6465a56870632d31a7736f75726365739186ab776f726b6c6f61645f6964aa6e617669676174696f6ea46b696e64a570726f6265a761646472657373bc687474703a2f2f31302e38382e302e353a383038302f6865616c7468a66d6574726963aa6c6174656e63795f6d73a576616c7565cb4066800000000000a26174cf0000019e7044881e
     ComponentStatus:
       name: ComponentStatus
       summary: The state of a component. The broker publishes `lost` as the component's MQTT will.
@@ -2716,10 +3110,10 @@ components:
           instance: hpc-1
           state: ready
           boot_id: 1779990000
-          version: 0.1.0
+          version: 0.2.0
           misread: 'metrics/hpc-1/app/nav measures nothing: it has latency (latency_ms?); known are latency_ms, fps'
           machine: 6b0f2c9d417e
-      x-messagepack-hex: 8ba17601a26964a66d73672d3330a27473cf0000019e7044881ea6736f75726365b06e6f64655f6167656e742f6870632d31a9636f6d706f6e656e74aa6e6f64655f6167656e74a8696e7374616e6365a56870632d31a57374617465a57265616479a7626f6f745f6964ce6a187df0a776657273696f6ea5302e312e30a76d697372656164d95f6d6574726963732f6870632d312f6170702f6e6176206d65617375726573206e6f7468696e673a20697420686173206c6174656e637920286c6174656e63795f6d733f293b206b6e6f776e20617265206c6174656e63795f6d732c20667073a76d616368696e65ac366230663263396434313765
+      x-messagepack-hex: 8ba17601a26964a66d73672d3330a27473cf0000019e7044881ea6736f75726365b06e6f64655f6167656e742f6870632d31a9636f6d706f6e656e74aa6e6f64655f6167656e74a8696e7374616e6365a56870632d31a57374617465a57265616479a7626f6f745f6964ce6a187df0a776657273696f6ea5302e322e30a76d697372656164d95f6d6574726963732f6870632d312f6170702f6e6176206d65617375726573206e6f7468696e673a20697420686173206c6174656e637920286c6174656e63795f6d733f293b206b6e6f776e20617265206c6174656e63795f6d732c20667073a76d616368696e65ac366230663263396434313765
     ScalingControl:
       name: ScalingControl
       summary: Pause or resume automatic scaling, everywhere or for one node or workload. Manual actions still run.
@@ -2822,7 +3216,7 @@ components:
           allOf:
           - $ref: '#/components/schemas/Limits'
         reason:
-          description: why, in one word; see schemas/reasons.md
+          description: why, in one word
           allOf:
           - $ref: '#/components/schemas/Reason'
         message:
@@ -2890,7 +3284,7 @@ components:
           allOf:
           - $ref: '#/components/schemas/Limits'
         reason:
-          description: why, in one word; see schemas/reasons.md
+          description: why, in one word
           allOf:
           - $ref: '#/components/schemas/Reason'
         message:
@@ -3017,6 +3411,14 @@ components:
           minLength: 1
           type: string
           description: the performance event it belongs to
+        for_workload:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the workload that gets what this action frees
+        message:
+          maxLength: 4096
+          type: string
+          description: why, in words
       type: object
     CauseType:
       description: Who or what asked for a scaling action.
@@ -3198,6 +3600,16 @@ components:
           description: 'its initial limits; absent: not known'
           allOf:
           - $ref: '#/components/schemas/Limits'
+        exit_code:
+          type: integer
+          description: 'how its last run ended; absent: it has not, or not known'
+        oom_killed:
+          type: boolean
+          description: whether the kernel ended its last run for lack of memory
+        address:
+          maxLength: 64
+          type: string
+          description: 'the IP address at which its node reaches it; absent: it has none, or no label needs it'
         labels:
           additionalProperties:
             type: string
@@ -3303,7 +3715,7 @@ components:
           type: string
           description: the topic of the message
         reason:
-          description: why; see schemas/reasons.md
+          description: why, in one word
           allOf:
           - $ref: '#/components/schemas/RejectReason'
         message:
@@ -3377,7 +3789,7 @@ components:
           type: integer
           description: which run of the agent or component; grows with each start
         reason:
-          description: why, in one word; see schemas/reasons.md
+          description: why, in one word
           allOf:
           - $ref: '#/components/schemas/Reason'
         message:
@@ -3494,13 +3906,16 @@ components:
           maxLength: 128
           minLength: 1
           type: string
-          description: 'its name: latency_ms, throughput, cpu_percent, throttled_percent or memory_percent'
+          description: latency_ms, throughput, fps, a name in `values`, cpu_percent, throttled_percent or memory_percent
         value:
           type: number
           description: the median of its window
         threshold:
           type: number
           description: beyond this value the workload counts as degraded
+        below:
+          type: boolean
+          description: 'true: a lower value is worse; absent: only for throughput'
       required:
       - metric
       - value
@@ -3510,7 +3925,7 @@ components:
       description: The last failed action of a workload.
       properties:
         reason:
-          description: why, in one word; see schemas/reasons.md
+          description: why, in one word
           allOf:
           - $ref: '#/components/schemas/Reason'
         action_id:
@@ -3632,6 +4047,10 @@ components:
           - $ref: '#/components/schemas/Amount'
         available:
           description: total − allocated − reserved, never below 0
+          allOf:
+          - $ref: '#/components/schemas/Amount'
+        allocatable:
+          description: 'total × overcommit − reserved; absent: total − reserved'
           allOf:
           - $ref: '#/components/schemas/Amount'
         unlimited:
@@ -3892,6 +4311,39 @@ components:
       - boot_id
       - seq
       - trigger
+    NodeSources:
+      description: The sources of one node.
+      properties:
+        v:
+          const: 1
+          default: 1
+          description: version of the message format
+          type: integer
+        id:
+          default: ''
+          description: unique id, chosen by the sender
+          maxLength: 256
+          type: string
+        ts:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
+        source:
+          maxLength: 300
+          type: string
+          description: who sent it
+        node:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the node's name, as configured for its agent
+        sources:
+          default: []
+          items:
+            $ref: '#/components/schemas/SourceStatus'
+          type: array
+          description: one entry for each source
+      type: object
     OnShortage:
       description: What happens to an action if there is no room now.
       enum:
@@ -3951,6 +4403,32 @@ components:
           minimum: 0
           type: number
           description: 'longest time with startup_cpu, seconds; absent: 30'
+        reclaim:
+          type: boolean
+          description: 'false: it keeps its extra when others need it'
+        observe:
+          type: boolean
+          description: 'true: decisions about it are only sent as dry runs'
+        fps_min:
+          minimum: 0
+          type: number
+          description: it is degraded below this many frames per second
+        throughput_min:
+          minimum: 0
+          type: number
+          description: it is degraded below this throughput, per second
+        probe:
+          maxLength: 4096
+          type: string
+          description: :PORT/PATH; its response time is the latency
+        prometheus:
+          maxLength: 4096
+          type: string
+          description: :PORT/PATH of its Prometheus endpoint
+        metric:
+          maxLength: 4096
+          type: string
+          description: the metric to read at the Prometheus endpoint
         unreadable:
           additionalProperties:
             maxLength: 4096
@@ -4096,13 +4574,16 @@ components:
           maxLength: 128
           minLength: 1
           type: string
-          description: 'its name: latency_ms, throughput, cpu_percent, throttled_percent or memory_percent'
+          description: latency_ms, throughput, fps, a name in `values`, cpu_percent, throttled_percent or memory_percent
         before:
           description: median of the window before the scaling
           type: number
         after:
           description: median of the first full window after it
           type: number
+        threshold:
+          type: number
+          description: the metric's threshold
         helped:
           description: 'it improved by at least 10 %; for a use near its limit: the use rose'
           type: boolean
@@ -4167,7 +4648,7 @@ components:
           allOf:
           - $ref: '#/components/schemas/EventOutcome'
         reason:
-          description: why, in one word; see schemas/reasons.md
+          description: why, in one word
           allOf:
           - $ref: '#/components/schemas/Reason'
         message:
@@ -4365,6 +4846,59 @@ components:
       - CONTESTED
       - PAUSED
       type: string
+    Recommendation:
+      description: The limits that a container should be created with, from its use in the present mode.
+      properties:
+        v:
+          const: 1
+          default: 1
+          description: version of the message format
+          type: integer
+        id:
+          default: ''
+          description: unique id, chosen by the sender
+          maxLength: 256
+          type: string
+        ts:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
+        source:
+          maxLength: 300
+          type: string
+          description: who sent it
+        node:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the node's name, as configured for its agent
+        workload_id:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the container's name; on input also its full id
+        observed_s:
+          description: how long it was observed, seconds
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        current:
+          description: its own limits
+          allOf:
+          - $ref: '#/components/schemas/Limits'
+        recommended:
+          description: the limits to create it with
+          allOf:
+          - $ref: '#/components/schemas/Limits'
+        message:
+          default: ''
+          description: why, and whether there is too little data
+          maxLength: 4096
+          type: string
+      type: object
+      required:
+      - observed_s
+      - current
+      - recommended
     Reconcile:
       description: Restore a desired state. It is repeated until a report for that generation arrives.
       properties:
@@ -4513,7 +5047,7 @@ components:
           type: integer
           description: number of the desired state; grows with each recorded one
         reason:
-          description: why, in one word; see schemas/reasons.md
+          description: why, in one word
           allOf:
           - $ref: '#/components/schemas/Reason'
         message:
@@ -4638,6 +5172,8 @@ components:
           default:
             type: EXTERNAL
             event_id: null
+            for_workload: null
+            message: null
           description: who or what asked for it
           allOf:
           - $ref: '#/components/schemas/Cause'
@@ -4731,7 +5267,7 @@ components:
           allOf:
           - $ref: '#/components/schemas/ActionOutcome'
         reason:
-          description: why, in one word; see schemas/reasons.md
+          description: why, in one word
           allOf:
           - $ref: '#/components/schemas/Reason'
         message:
@@ -4739,6 +5275,10 @@ components:
           maxLength: 4096
           type: string
           description: an explanation for people, with numbers and units
+        target:
+          description: what it asks for; only while it waits, and of a dry run
+          allOf:
+          - $ref: '#/components/schemas/Limits'
         desired:
           description: all limits that the workload should have
           allOf:
@@ -4760,6 +5300,8 @@ components:
           default:
             type: EXTERNAL
             event_id: null
+            for_workload: null
+            message: null
           description: who or what asked for it
           allOf:
           - $ref: '#/components/schemas/Cause'
@@ -4857,6 +5399,8 @@ components:
           default:
             type: EXTERNAL
             event_id: null
+            for_workload: null
+            message: null
           description: who or what asked for it
           allOf:
           - $ref: '#/components/schemas/Cause'
@@ -4882,6 +5426,43 @@ components:
       - UPDATE
       - CONTAINER
       type: string
+    SourceStatus:
+      description: One source, with its last value or its error.
+      properties:
+        workload_id:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the container's name; on input also its full id
+        kind:
+          description: prometheus, probe, topic or pullpiri
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+        address:
+          description: its URL or topic
+          maxLength: 4096
+          type: string
+        metric:
+          description: the name under which its value is published
+          maxLength: 4096
+          type: string
+        value:
+          type: number
+          description: 'absent: none yet'
+        at:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when the value was read, UTC epoch ms
+        error:
+          maxLength: 4096
+          type: string
+          description: 'why it gives no value, and the remedy; absent: it works'
+      required:
+      - workload_id
+      - kind
+      - address
+      - metric
+      type: object
     StatusReply:
       description: The limits in force. `boot_id` and `seq` say when they were read from the kernel.
       properties:
@@ -4917,7 +5498,7 @@ components:
           type: boolean
           description: whether it was done
         reason:
-          description: why, in one word; see schemas/reasons.md
+          description: why, in one word
           allOf:
           - $ref: '#/components/schemas/Reason'
         message:
@@ -5090,7 +5671,7 @@ components:
           type: boolean
           description: some of the limits are in force, not all
         reason:
-          description: why, in one word; see schemas/reasons.md
+          description: why, in one word
           allOf:
           - $ref: '#/components/schemas/Reason'
         message:
@@ -5311,7 +5892,7 @@ components:
           type: boolean
           description: whether the limits are allowed
         reason:
-          description: why, in one word; see schemas/reasons.md
+          description: why, in one word
           allOf:
           - $ref: '#/components/schemas/Reason'
         message:
@@ -5450,3 +6031,153 @@ components:
       - RETRY
       - FAILED
       type: string
+    Watched:
+      description: A threshold on an application's own metric, and how its samples arrive.
+      properties:
+        metric:
+          maxLength: 128
+          minLength: 1
+          type: string
+          description: latency_ms, throughput, fps, or a name in `values`
+        threshold:
+          type: number
+          description: beyond this value the workload counts as degraded
+        below:
+          default: false
+          description: whether a lower value is worse
+          type: boolean
+        fresh:
+          description: whether samples arrive
+          type: boolean
+        interval_s:
+          minimum: 0
+          type: number
+          description: 'time between two samples; absent: not known yet'
+        reaction_s:
+          minimum: 0
+          type: number
+          description: time from a degradation to its event
+      required:
+      - metric
+      - threshold
+      - fresh
+      type: object
+    WorkloadDemand:
+      description: A workload's own limits, its extra and its demand. Without this message it has just its own limits.
+      properties:
+        v:
+          const: 1
+          default: 1
+          description: version of the message format
+          type: integer
+        id:
+          default: ''
+          description: unique id, chosen by the sender
+          maxLength: 256
+          type: string
+        ts:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
+        source:
+          maxLength: 300
+          type: string
+          description: who sent it
+        node:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the node's name, as configured for its agent
+        workload_id:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the container's name; on input also its full id
+        priority:
+          description: a higher priority gets capacity first
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        baseline:
+          description: its own limits
+          allOf:
+          - $ref: '#/components/schemas/Limits'
+        demand:
+          description: what it should have now if the node were empty
+          allOf:
+          - $ref: '#/components/schemas/Limits'
+        extra:
+          description: what it has above its own limits
+          allOf:
+          - $ref: '#/components/schemas/Amount'
+        observe:
+          default: false
+          description: decisions about it are only sent as dry runs
+          type: boolean
+        message:
+          default: ''
+          description: why it has this demand, and why it gets less if it does
+          maxLength: 4096
+          type: string
+        attention:
+          maxLength: 4096
+          type: string
+          description: 'what a person should do about it; absent: nothing'
+      type: object
+      required:
+      - priority
+      - baseline
+      - demand
+      - extra
+    WorkloadHealth:
+      description: How a workload is watched, and its OOM kills. Only a workload with a threshold or a kill has one.
+      properties:
+        v:
+          const: 1
+          default: 1
+          description: version of the message format
+          type: integer
+        id:
+          default: ''
+          description: unique id, chosen by the sender
+          maxLength: 256
+          type: string
+        ts:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
+        source:
+          maxLength: 300
+          type: string
+          description: who sent it
+        node:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the node's name, as configured for its agent
+        workload_id:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the container's name; on input also its full id
+        watched:
+          default: []
+          items:
+            $ref: '#/components/schemas/Watched'
+          maxItems: 64
+          type: array
+          description: one entry for each threshold on an own metric
+        oom_kills:
+          default: 0
+          description: processes that were lately killed for lack of memory
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        killed_at:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when the last one was killed, UTC epoch ms
+        attention:
+          maxLength: 4096
+          type: string
+          description: 'what a person should do about it; absent: nothing'
+      type: object

@@ -34,6 +34,8 @@ info:
     description: owns capacity, reservations and the desired state
   - name: node_agent
     description: changes limits of running containers, reads from the kernel what is in force
+  - name: metrics_adapter
+    description: turns what applications already offer into metrics
   - name: debug_tap
     description: repeats every message as JSON, for people
   - name: dashboard
@@ -86,7 +88,7 @@ meanings:
   limits: limits in force
   machine: id of the agent's machine, in parts joined by '-'; two machines have no part in common
   message: an explanation for people, with numbers and units
-  metric: 'its name: latency_ms, throughput, cpu_percent, throttled_percent or memory_percent'
+  metric: latency_ms, throughput, fps, a name in `values`, cpu_percent, throttled_percent or memory_percent
   node: the node's name, as configured for its agent
   operation: record the target, or abandon the action
   outcome: how it ended
@@ -95,7 +97,7 @@ meanings:
   phase: the step it is in
   podman_version: the version that Podman reports
   policy: 'the scaling settings in its labels; absent: none'
-  reason: why, in one word; see schemas/reasons.md
+  reason: why, in one word
   reserve: reserve the room if the limits are allowed
   reserved: kept for the system
   result: the result of the update
@@ -104,6 +106,7 @@ meanings:
   runtime_id: full container id
   seq: order of the agent's observations within one boot_id
   simulated: its containers exist in memory only
+  sources: one entry for each source
   success: whether it was done
   supported: whether it can be changed
   sync_state: how desired and actual relate
@@ -118,15 +121,16 @@ meanings:
   value: the median of its window
   verdict: ResourceManager's judgement
   version: the version of piriscale
+  watched: one entry for each threshold on an own metric
   workload_id: the container's name; on input also its full id
   written: 'false: nothing of this generation was or will be written; absent: not known'
   Capability.reason: why it cannot be changed
+  Watched.metric: latency_ms, throughput, fps, or a name in `values`
   Cause.type: who or what asked for the action
   ComponentStatus.component: the kind of component
   ComponentStatus.instance: the node's name for an agent, else main
   ComponentStatus.state: its state; the broker publishes lost when the connection breaks
   DeadLetter.component: the component that could not use it
-  DeadLetter.reason: why; see schemas/reasons.md
   VehicleMode.mode: matches `mode` in the configured policies and thresholds
   ScalingControl.node: 'only on this node; absent: on all'
   ScalingControl.workload: 'only this workload; absent: all'
@@ -178,6 +182,9 @@ examples:
     {v: 1, id: msg-8, ts: 1780000000008, source: monitoring_server/main, node: hpc-1, workload_id: navigation, episode_id: ep-51c0,
     since: 1780000000000, indicators: [{metric: latency_ms, value: 450.0, threshold: 300.0}], message: 'latency_ms
     450, threshold 300'}
+  perf/health/hpc-1/navigation:
+    {v: 1, id: msg-32, ts: 1780000000032, source: monitoring_server/main, node: hpc-1, workload_id: navigation, watched: [{
+    metric: latency_ms, threshold: 300.0, below: false, fresh: true, interval_s: 1.0, reaction_s: 3.0}], oom_kills: 0}
   scaling/action:
     {v: 1, id: msg-9, ts: 1780000000009, source: policy_manager/main, action_id: act-e-7f3a, node: hpc-1, workload_id: navigation,
     current: {cpu_limit: 1000, memory_limit: 1024}, target: {cpu_limit: 2000}, base_generation: 1779000001, dry_run: false,
@@ -194,6 +201,12 @@ examples:
   scaling/loans/hpc-1:
     {v: 1, id: msg-12, ts: 1780000000012, source: policy_manager/main, node: hpc-1, loans: [{lender: media, borrower: navigation,
     lent: {cpu: 900, memory: 0}, had: {cpu: 1500, memory: 512}, since: 1780000000000}]}
+  scaling/demand/hpc-1/navigation:
+    {v: 1, id: msg-33, ts: 1780000000033, source: policy_manager/main, node: hpc-1, workload_id: navigation, priority: 50,
+    baseline: {cpu_limit: 1000}, demand: {cpu_limit: 2000}, extra: {cpu: 1000, memory: 0}, observe: false, message: ''}
+  scaling/recommendation/hpc-1/navigation:
+    {v: 1, id: msg-34, ts: 1780000000034, source: policy_manager/main, node: hpc-1, workload_id: navigation, observed_s: 3600,
+    current: {cpu_limit: 1000}, recommended: {cpu_limit: 1500}, message: ''}
   resources/validate:
     {v: 1, id: v-1, ts: 1780000000015, source: action_controller/main, node: hpc-1, workload_id: navigation, action_id: act-e-7f3a,
     attempt: 1, requested_cpu: 2000, base_generation: 1779000001, reserve: true, keeps_room: false}
@@ -254,9 +267,12 @@ examples:
     {v: 1, id: msg-29, ts: 1780000000029, source: node_agent/hpc-1, node: hpc-1, boot_id: 1779990000, total: {cpu: 8000,
     memory: 16384}, podman_version: 4.3.1, cgroup_version: 2, rootless: false, simulated: false, capabilities: {
     cpu_limit: {supported: true}, cpuset_cpus: {supported: false, reason: the cpuset controller is not delegated}}}
+  node/hpc-1/sources:
+    {v: 1, id: msg-35, ts: 1780000000035, source: metrics_adapter/hpc-1, node: hpc-1, sources: [{workload_id: navigation,
+    kind: probe, address: 'http://10.88.0.5:8080/health', metric: latency_ms, value: 180.0, at: 1780000000030}]}
   component/node_agent/hpc-1:
     {v: 1, id: msg-30, ts: 1780000000030, source: node_agent/hpc-1, component: node_agent, instance: hpc-1, state: ready,
-    boot_id: 1779990000, version: 0.1.0, misread: 'metrics/hpc-1/app/nav measures nothing: it has latency (latency_ms?);
+    boot_id: 1779990000, version: 0.2.0, misread: 'metrics/hpc-1/app/nav measures nothing: it has latency (latency_ms?);
     known are latency_ms, fps', machine: 6b0f2c9d417e}
   control/scaling:
     {v: 1, id: msg-13, ts: 1780000000013, source: cli, paused: true, node: hpc-1}

@@ -126,6 +126,9 @@ class PerfEffect(Message):
     metric: Annotated[str, Field(min_length=1, max_length=128)]
     before: Annotated[float, Field(allow_inf_nan=False, description="median of the window before the scaling")]
     after: Annotated[float, Field(allow_inf_nan=False, description="median of the first full window after it")]
+    threshold: Annotated[float, Field(allow_inf_nan=False)] | None = Field(
+        None, description="the metric's threshold"
+    )
     helped: bool = Field(description="it improved by at least 10 %; for a use near its limit: the use rose")
     message: Text = ""
 
