@@ -142,6 +142,7 @@ class Reconcile(Message):
     boot_id: Count
     runtime_id: str
     cause: ReconcileCause
+    actual: Limits | None = Field(None, description="the limits that were found in force; absent: not known")
     unlimited: tuple[str, ...] | None = Field(
         None, description="names in `desired` whose value stands for no limit; absent: none"
     )
@@ -177,7 +178,7 @@ class ResourceState(Message):
 
 
 class NodeCapacity(Message):
-    """Capacity of one node: available = total - allocated - reserved, never below 0."""
+    """Capacity of one node: available = total × overcommit − allocated − reserved, never below 0."""
 
     node: Name
     total: Amount
@@ -190,3 +191,8 @@ class NodeCapacity(Message):
         (), description="workload and action_id of each action that holds room, at most 32"
     )
     term: Id | None = Field(None, description="changes when ResourceManager starts, or fails to store a request")
+
+    @property
+    def grantable(self) -> Amount:
+        """What the limits on the node may add up to: `allocatable`, also from a sender that leaves it out."""
+        return self.total.less(self.reserved) if self.allocatable is None else self.allocatable

@@ -134,6 +134,7 @@ class Task:
             phase=self.phase,
             reason=self.reason,
             message=self.message,
+            target=self.action.target if self.action.dry_run or self.phase is Phase.WAITING else None,
             desired=self.desired,
             actual=self.actual,
             generation=self.generation,
@@ -151,7 +152,10 @@ class Task:
         state = TaskState.SUCCEEDED if outcome is ActionOutcome.COMPLETED else TaskState.FAILED
         ending = {"state": state, "phase": Phase.DONE, "outcome": outcome, "reason": reason, "message": text}
         timings = self._timings_at(now.monotonic) if now else {}
-        return ScalingStatus.model_validate(vars(self.status()) | ending | {"timings_ms": timings})
+        target = self.action.target if self.action.dry_run else None
+        return ScalingStatus.model_validate(
+            vars(self.status()) | ending | {"timings_ms": timings, "target": target}
+        )
 
     def _timings_at(self, now: float) -> dict[Phase, float]:
         """The milliseconds spent in each phase, the present one included."""
@@ -174,6 +178,7 @@ def task_of_reconcile(reconcile: Reconcile, now: Instant) -> Task:
         action_id=reconcile.action_id,
         node=reconcile.node,
         workload_id=reconcile.workload_id,
+        current=reconcile.actual,
         target=reconcile.desired,
         cause=Cause(type=CauseType.RECONCILE),
     )

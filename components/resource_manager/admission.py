@@ -20,10 +20,11 @@ from components.resource_manager.records import (
     replace,
     verdict_of,
 )
-from components.resource_manager.room import allocated, share, why_refused
+from components.resource_manager.room import allocated, overcommit_remedy, share, why_refused
 from components.resource_manager.turn import KeptRoom, Turn
 from schemas.enums import Reason
-from schemas.limits import SHORTAGES, Amount, Limits, amount_of
+from schemas.kinds import Kind
+from schemas.limits import SETTINGS, SHORTAGES, Amount, Limits, amount_of, mismatches
 from schemas.node import why_unsupported
 from schemas.resources import ValidateReply, ValidateRequest
 from schemas.topics import Role
@@ -32,6 +33,8 @@ ROOM_KEPT_S: Final = 10.0
 """How long room is kept for a waiting action. A lender is lowered in a fraction of this time, or not at all."""
 HOLDERS_NAMED: Final = 4
 """How many holders of room a refusal names."""
+CAUSES_MAX: Final = 1000
+"""The most characters that a refusal quotes of unreadable labels."""
 
 
 def validate(turn: Turn, request: ValidateRequest) -> None:
@@ -155,6 +158,8 @@ def _by_id_or_model(turn: Turn, node: str, wanted: str) -> WorkloadRecord | Refu
 def _refusal(turn: Turn, request: ValidateRequest, record: WorkloadRecord, wanted: Limits) -> Refusal | None:
     if record.policy is not None and record.policy.untouchable:
         return Refusal(Reason.UNSUPPORTED, record.policy.refusal(record.name))
+    if text := why_held(record, wanted):
+        return Refusal(Reason.UNSUPPORTED, text)
     generation = record.generation if record.managed else 0
     if request.base_generation is not None and request.base_generation != generation:
         text = f"decided on generation {request.base_generation}, the present one is {generation}; decide again"
@@ -170,7 +175,22 @@ def _refusal(turn: Turn, request: ValidateRequest, record: WorkloadRecord, wante
         text = f"the agent of {record.node} has not reported yet what its unlimited containers use ({unknown[0]})"
         return Refusal(Reason.OVERLOADED, f"{text}; try again in a moment")
     refusal = why_no_room(turn, record, wanted)
-    return refusal and _with_holders(turn, record, refusal)
+    return refusal and _explained(turn, record, wanted, refusal)
+
+
+def why_held(record: WorkloadRecord, wanted: Limits) -> str:
+    """Why `wanted` may not be put in force: it changes a limit whose bound is unreadable. Empty: it does not."""
+    labels = record.policy
+    held = wanted.only(labels.held) if labels else Limits()
+    names = mismatches(held, record.in_force)
+    if labels is None or not names:
+        return ""
+    prefixes = tuple(f"piriscale.{SETTINGS[name].key}-" for name in names)
+    causes = [f"{label}: {why}" for label, why in (labels.unreadable or {}).items() if label.startswith(prefixes)]
+    return (
+        f"{' and '.join(names)} of {record.name} cannot be changed while a bound cannot be read "
+        f"({'; '.join(causes)[:CAUSES_MAX]}). Correct the label and re-create the container"
+    )
 
 
 def unmeasured(turn: Turn, node: str) -> tuple[str, ...]:
@@ -225,11 +245,20 @@ def _kept_for_others(turn: Turn, record: WorkloadRecord) -> Amount:
     return kept
 
 
-def _with_holders(turn: Turn, asking: WorkloadRecord, refusal: Refusal) -> Refusal:
-    """Name the workloads that hold the room. Absent holders come first, with the end of their hold."""
-    one = SHORTAGES.get(refusal.reason)
-    if one is None:
+def _explained(turn: Turn, asking: WorkloadRecord, wanted: Limits, refusal: Refusal) -> Refusal:
+    """Add to a shortage who holds the capacity, and the remedy if the node is overcommitted."""
+    kind = SHORTAGES.get(refusal.reason)
+    if kind is None:
         return refusal
+    more = kind.room(amount_of(wanted.numbers).less(turn.allocated(asking)))
+    remedy = overcommit_remedy(kind, turn.room(turn.node(asking.node)), more)
+    return Refusal(
+        refusal.reason, ". ".join(filter(None, [refusal.message, _holders(turn, asking, kind), remedy]))
+    )
+
+
+def _holders(turn: Turn, asking: WorkloadRecord, one: Kind) -> str:
+    """Name the workloads that hold the capacity. Absent holders come first, with the end of their hold."""
     others = [record for record in turn.ledger.workloads_of(asking.node) if record.key != asking.key]
     held = [(not record.running, one.room(turn.allocated(record)), record) for record in others]
     holders = sorted((holder for holder in held if holder[1]), key=lambda h: (-h[0], -h[1], h[2].name))
@@ -241,7 +270,7 @@ def _with_holders(turn: Turn, asking: WorkloadRecord, refusal: Refusal) -> Refus
     if len(holders) > HOLDERS_NAMED:
         rest = sum(amount for _, amount, _ in holders[HOLDERS_NAMED:])
         named.append(f"{len(holders) - HOLDERS_NAMED} others {one.show(rest)}")
-    return Refusal(refusal.reason, f"{refusal.message}. Held by {', '.join(named)}") if named else refusal
+    return f"Held by {', '.join(named)}" if named else ""
 
 
 def held_until(turn: Turn, record: WorkloadRecord) -> str:

@@ -3,8 +3,9 @@
 from typing import Final
 
 from components.resource_manager import presence
+from components.resource_manager.admission import why_held
 from components.resource_manager.drift import consider
-from components.resource_manager.ending import container_gone, lease_answered, release
+from components.resource_manager.ending import container_gone, lease_answered, release, release_limits
 from components.resource_manager.records import (
     ActionRow,
     NodeRecord,
@@ -121,6 +122,7 @@ def _seen(
     record = _same_workload(turn, record, container)
     was_running, was_dormant = record.running, record.dormant
     record = _release_if_disabled(turn, turn.save(_observed(turn, record, container, stamp)))
+    record = _release_held(turn, record)
     record = presence.recognize_unlimited(turn, record)
     record = _check_fence(turn, record, known)
     if container.running:
@@ -204,6 +206,16 @@ def _release_if_disabled(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
         return record
     text = f"{record.policy.refusal(record.name)}; the desired limits ({record.desired}) were dropped"
     return turn.save(replace(release(turn, container_gone(turn, record, text)), message=text))
+
+
+def _release_held(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
+    """Forget desired limits that are not in force and whose bound is unreadable: a reconcile would change them."""
+    why = why_held(record, record.desired_limits) if record.running and record.actual_known else ""
+    if not why or record.policy is None:
+        return record
+    names = record.policy.held.intersection(record.wrong)
+    text = f"{why}. The desired limits ({record.desired_limits.only(names)}) were dropped"
+    return turn.save(replace(release_limits(turn, container_gone(turn, record, text), names), message=text))
 
 
 def _first_reported(turn: Turn, record: WorkloadRecord, container: ContainerReport) -> Limits | None:

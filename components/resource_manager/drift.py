@@ -175,6 +175,7 @@ def repeat(turn: Turn, record: WorkloadRecord, *, first_s: float = FIRST_REPEAT_
         boot_id=under_way.boot_id,
         runtime_id=under_way.runtime_id,
         cause=under_way.cause,
+        actual=record.actual if record.actual_known else None,
         unlimited=tuple(sorted(record.unlimited & record.restoring)) or None,
     )
     return turn.live.requests.repeat((Reconcile, record.key), message, turn.now.monotonic, first_s=first_s)

@@ -272,7 +272,7 @@ def _capacity(live: Live) -> Iterator[Metric]:
         if kind.gauge is not None:
             yield gauges(
                 f"piriscale_node_capacity_{kind.gauge.unit}",
-                f"{kind.noun} of a node, {kind.gauge.unit}: available is total without allocated and reserved",
+                f"{kind.noun} of a node, {kind.gauge.unit}: available = total × overcommit − allocated − reserved",
                 ("node", "kind"),
                 (
                     ((node, part), kind.room(getattr(room, part)) / kind.gauge.per_unit)

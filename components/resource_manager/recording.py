@@ -3,7 +3,7 @@
 from typing import Final
 
 from components.common.component import Refusal
-from components.resource_manager.admission import why_no_room
+from components.resource_manager.admission import why_held, why_no_room
 from components.resource_manager.ending import close, roll_back, start_lease
 from components.resource_manager.records import (
     ActionRow,
@@ -97,7 +97,8 @@ def _why_not_recorded(
     if late is not None:
         # Recording would count the withheld limits again. They were not reserved, and others took their room.
         return Refusal(Reason.EXPIRED, late.message)
-    text = why_unsupported(row.node, turn.node(row.node).unsupported, request.target)
+    unsupported = turn.node(row.node).unsupported
+    text = why_unsupported(row.node, unsupported, request.target) or why_held(record, request.target)
     return failed(Reason.UNSUPPORTED, text) if text else None
 
 

@@ -1,17 +1,20 @@
 """The arithmetic of room: what is allocated, what is available, and whether a change may be granted.
 
-available = total - allocated - reserved, per node and for each kind that takes room. Pure functions of records.
+available = total × overcommit − allocated − reserved, per node, for CPU and for memory. Pure functions of records.
 """
 
+import math
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from components.common.component import Refusal
+from components.common.settings import OvercommitSettings
 from components.resource_manager.records import ActionRow, WorkloadRecord
 from schemas.enums import Reason
 from schemas.kinds import Kind
 from schemas.limits import ROOMS, Amount, Limits, amount_of
+from schemas.message import LARGEST_INTEGER
 from schemas.node import Parent
 from schemas.resources import NodeCapacity
 
@@ -97,6 +100,12 @@ def _amount(numbers: Numbers) -> Amount:
     return amount_of(dict(zip(ROOMS, numbers, strict=True)))
 
 
+def overcommitted(total: Amount, factors: OvercommitSettings) -> Amount:
+    """A node's total times the factors of `overcommit`."""
+    scaled = {"cpu": total.cpu * factors.cpu, "memory": total.memory * factors.memory}
+    return Amount(**{part: min(round(number), LARGEST_INTEGER) for part, number in scaled.items()})
+
+
 def why_refused(
     room: NodeCapacity, before: Amount, after: Amount, taken: Amount, maximum: Limits, wanted: Limits
 ) -> Refusal | None:
@@ -138,10 +147,23 @@ def _infeasible(kind: Kind, room: NodeCapacity, rises: bool, limit: int | None, 
 def _short(kind: Kind, room: NodeCapacity, more: int) -> str:
     """Why there is no room for `more` now; empty: there is."""
     total, taken, held = (kind.room(amount) for amount in (room.total, room.allocated, room.reserved))
-    free, write = total - taken - held, kind.show
-    if more <= max(0, free):
+    most, write = kind.room(room.grantable), kind.show
+    if more <= max(0, most - taken):
         return ""
+    factor = f" × overcommit {(most + held) / total:.3g}" if total and most > max(0, total - held) else ""
     return (
-        f"needs {write(more)} {kind.lack}, node {room.node} has {write(max(0, free))} available: "
-        f"total {write(total)} − allocated {write(taken)} − reserved {write(held)}"
+        f"needs {write(more)} {kind.lack}, node {room.node} has {write(max(0, most - taken))} available: "
+        f"total {write(total)}{factor} − allocated {write(taken)} − reserved {write(held)}"
+    )
+
+
+def overcommit_remedy(kind: Kind, room: NodeCapacity, more: int) -> str:
+    """What to do if the limits on a node already exceed what it may grant, and `more` is needed; else empty."""
+    total, taken, held = (kind.room(amount) for amount in (room.total, room.allocated, room.reserved))
+    if not total or taken <= kind.room(room.grantable):
+        return ""
+    enough = math.ceil(10 * (taken + more + held) / total) / 10
+    return (
+        f"{room.node} is overcommitted: lower other limits, or, if they are not all used at once, set "
+        f"[resource_manager] overcommit = {{ {kind.part} = {enough:.1f} }}"
     )

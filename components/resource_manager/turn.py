@@ -29,7 +29,7 @@ from components.resource_manager.records import (
     replace,
     transition,
 )
-from components.resource_manager.room import Share, allocated
+from components.resource_manager.room import Share, allocated, overcommitted
 from schemas.codec import Cleared
 from schemas.enums import Reason, ReconcileCause
 from schemas.limits import Amount, Limits
@@ -268,12 +268,14 @@ class Turn:
         """The node's current room. `trial` overrides the shares of some workloads."""
         total, reserved = node.total or Amount(), self.reserved(node)
         taken, unlimited = self.ledger.taken(node.node, trial)
+        allocatable = overcommitted(total, self.rules.overcommit).less(reserved)
         return NodeCapacity(
             node=node.node,
             total=total,
             allocated=taken,
             reserved=reserved,
-            available=total.less(taken).less(reserved),
+            available=allocatable.less(taken),
+            allocatable=allocatable,
             unlimited=unlimited,
         )
 

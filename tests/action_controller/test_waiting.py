@@ -4,9 +4,10 @@ from typing import Any
 
 import pytest
 
-from schemas.enums import ActionOutcome, OnShortage, Phase, Reason, Verdict
+from schemas.enums import ActionOutcome, CauseType, OnShortage, Phase, Reason, Verdict
+from schemas.limits import Limits
 from schemas.resources import ValidateRequest
-from schemas.scaling import ScalingStatus
+from schemas.scaling import Cause, ScalingStatus
 from tests.action_controller.bench import Bench
 
 
@@ -168,3 +169,20 @@ def test_the_order_of_arrival_is_kept_when_one_waits_for_room(bench: Bench) -> N
     bench.updated("a-2")
     bench.judged(Verdict.SYNCHRONIZED, "a-2")
     assert bench.phases() == [("a-2", "done"), ("a-3", "validating")]
+
+
+def test_the_status_tells_the_target_only_while_it_waits(bench: Bench) -> None:
+    bench.act(on_shortage=OnShortage.WAIT, wait_s=1)
+    assert {status.target for status in bench.heard(ScalingStatus)} == {None}
+    bench.refused()
+    assert bench.only(ScalingStatus).target == Limits(cpu_limit=4000)
+    bench.after(2)
+    assert bench.finals["a-1"].target is None
+
+
+def test_every_status_of_a_dry_run_tells_its_target_and_its_whole_cause(bench: Bench) -> None:
+    cause = Cause(type=CauseType.LEND, for_workload="nav", message="nav ranks higher")
+    statuses = [said for said in bench.act(dry_run=True, cause=cause) if isinstance(said, ScalingStatus)]
+    statuses += bench.refused()
+    assert statuses[-1] == bench.finals["a-1"]
+    assert {(status.target, status.cause) for status in statuses} == {(Limits(cpu_limit=4000), cause)}

@@ -56,3 +56,32 @@ def test_the_state_tells_them_also_after_a_restart_and_until_they_change(bench: 
     assert bench.state().policy == OwnPolicy(factor=1.5)
     bench.snapshot(cam(number=2), NAV)
     assert bench.state().policy is None
+
+
+BAD_BOUND = OwnPolicy(unreadable={"piriscale.memory-max": "'lots' is no amount of memory"})
+
+
+def test_a_limit_whose_bound_is_unreadable_is_neither_raised_nor_lowered(bench: Bench) -> None:
+    bench.snapshot(cam(policy=BAD_BOUND), NAV)
+    for memory in (512, 2048):
+        reply = bench.validate(f"a-{memory}", memory=memory)
+        assert (reply.allowed, reply.reason) == (False, Reason.UNSUPPORTED)
+        assert "piriscale.memory-max: 'lots' is no amount of memory" in reply.message
+        assert "Correct the label" in reply.message
+    bench.scaled(cpu_limit=2500, memory_limit=1024)
+    bench.snapshot(cam(2500, BAD_BOUND), NAV)
+    assert bench.state().sync_state is SyncState.SYNCHRONIZED
+
+
+def test_nor_is_it_changed_by_a_reconcile_after_the_container_was_created_with_that_label(bench: Bench) -> None:
+    bench.snapshot(cam(), NAV)
+    bench.scaled(cpu_limit=2500, memory_limit=2048)
+    bench.snapshot(cam(2000, BAD_BOUND, number=2), NAV)
+    assert bench.only(Reconcile).desired.by_name == {"cpu_limit": 2500}
+
+
+def test_nor_by_an_action_that_was_granted_before(bench: Bench) -> None:
+    bench.snapshot(cam(), NAV)
+    assert bench.validate(memory=2048).allowed
+    bench.snapshot(cam(2000, BAD_BOUND, number=2), NAV)
+    assert bench.record(memory_limit=2048).reason is Reason.UNSUPPORTED
