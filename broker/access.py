@@ -4,7 +4,8 @@ An identity is the common name of a client certificate (or the user name, with p
 its rights: `resource_manager`, `node_agent/hpc-1`, `application/hpc-1/navigation`, `cli/alice`.
 
 Mosquitto cannot forbid retained messages. So the publish rights of ECUs, agents and `cli` users have no wildcard.
-Each of them can retain one message on each of a fixed set of topics, which cannot fill the broker.
+Each of them can retain one message on each of a fixed set of topics, which cannot fill the broker. A
+metrics_adapter is trusted more: it publishes for any workload of its node.
 """
 
 import json
@@ -15,8 +16,7 @@ from typing import Final, Self
 
 from broker.frames import TopicPrefix
 from schemas.message import is_name
-from schemas.metrics import AppMetrics
-from schemas.topics import DEBUG_PREFIX, RESERVED, TOPICS, Role, Topic, reserved_text, topic_of
+from schemas.topics import DEBUG_PREFIX, RESERVED, TOPICS, Role, Topic, reserved_text
 
 EVERYTHING_OF_DEBUG: Final = f"{DEBUG_PREFIX}#"
 BROKER_STATISTICS: Final = "$SYS/#"
@@ -28,6 +28,8 @@ BROKER_STORED: Final = "$SYS/broker/store/messages/bytes"
 """The size of all retained and queued messages, in bytes."""
 BROKER_FIGURES: Final = (BROKER_DROPPED, BROKER_MEMORY, BROKER_STORED)
 """The Mosquitto statistics that we export as metrics."""
+USUAL_METRICS: Final = ("latency_ms", "throughput", "fps")
+"""Every application may publish these as bare numbers."""
 MAIN: Final = "main"
 """The instance name of every single-instance component."""
 
@@ -44,13 +46,15 @@ class Person(StrEnum):
 
 Kind = Role | Person
 
+PER_NODE: Final = (Role.NODE_AGENT, Role.METRICS_ADAPTER)
+"""The components that run once on each node. Their instance, and their identity, have the node's name."""
 COMPONENTS: Final = tuple(
-    role for role in Role if role not in (Role.NODE_AGENT, Role.APPLICATION, Role.CLI, Role.ANYONE)
+    role for role in Role if role not in (*PER_NODE, Role.APPLICATION, Role.CLI, Role.ANYONE)
 )
 """The identities of the single-instance components."""
 _SCOPES: Final[dict[Kind, tuple[str, ...]]] = {
     **dict.fromkeys(COMPONENTS, ()),
-    Role.NODE_AGENT: ("NODE",),
+    **dict.fromkeys(PER_NODE, ("NODE",)),
     Role.APPLICATION: ("NODE", "WORKLOAD"),
     Role.CLI: ("NAME",),
     Person.ADMIN: ("NAME",),
@@ -104,8 +108,55 @@ class Principal:
 
 
 def component_identity(role: Role, instance: str) -> str:
-    """The name of a component's identity. An agent's name includes its node."""
-    return f"{role}/{instance}" if role is Role.NODE_AGENT else str(role)
+    """The name of a component's identity. That of an agent or an adapter includes its node."""
+    return f"{role}/{instance}" if role in PER_NODE else str(role)
+
+
+def with_adapters(principals: Iterable[Principal]) -> tuple[Principal, ...]:
+    """These identities, and beside each agent the metrics_adapter of its node."""
+    given = tuple(principals)
+    adapters = (Principal(Role.METRICS_ADAPTER, each.scope) for each in given if each.kind is Role.NODE_AGENT)
+    return tuple(dict.fromkeys((*given, *adapters)))
+
+
+@dataclass(frozen=True)
+class SourceTopic:
+    """A topic or filter of an application's own, which a `[[source]]` names. It has no prefix."""
+
+    filter: str
+    workload: str
+    node: str | None = None
+    """None: any node."""
+
+    def __post_init__(self) -> None:
+        if not self.filter.isprintable() or self.filter != self.filter.strip():
+            raise ValueError(f"the topic {self.filter!r} of a [[source]] cannot stand in an access rule")
+        first = self.filter.partition("/")[0]
+        if first in RESERVED or first in ("+", "#") or first.startswith("$"):
+            raise ValueError(
+                f"the topic {self.filter!r} of a [[source]] would give rights to piriscale's or the broker's own "
+                "topics; let it begin with a name of the application's, such as collectd/"
+            )
+
+
+@dataclass(frozen=True)
+class ApplicationTopics:
+    """What the configuration adds to the topics of the registry."""
+
+    metrics: tuple[str, ...] = ()
+    """Names beside the usual ones, under which an application may publish a bare number."""
+    sources: tuple[SourceTopic, ...] = ()
+
+    def sources_of(self, principal: Principal) -> tuple[str, ...]:
+        """The filters that an adapter reads, or on which an application publishes."""
+        if principal.kind not in (Role.METRICS_ADAPTER, Role.APPLICATION):
+            return ()
+        node, *workloads = principal.scope
+        here = (each for each in self.sources if each.node in (None, node))
+        return tuple(each.filter for each in here if not workloads or each.workload in workloads)
+
+
+UNCONFIGURED: Final = ApplicationTopics()
 
 
 @dataclass(frozen=True)
@@ -114,17 +165,19 @@ class Rights:
 
     publish: tuple[str, ...]
     subscribe: tuple[str, ...]
+    foreign_publish: tuple[str, ...] = ()
+    foreign_subscribe: tuple[str, ...] = ()
+    """The same for the applications' own topics, which get no prefix."""
 
 
-def rights_of(principal: Principal) -> Rights:
+def rights_of(principal: Principal, applications: ApplicationTopics = UNCONFIGURED) -> Rights:
     """What an identity may do. Everything else is forbidden."""
     kind, scope = principal.kind, principal.scope
     if kind is Person.BRIDGE:
         return Rights((f"{scope[0]}/#",), (f"{scope[0]}/#",))
     publish = [_own(topic, principal) for topic in TOPICS if kind in topic.writers]
     if kind is Role.APPLICATION:
-        node, *workloads = scope
-        publish = [topic_of(AppMetrics).filter(node=node, workload_id=workload) for workload in workloads]
+        return Rights(_of_application(principal, applications), (), applications.sources_of(principal))
     if kind is Person.ADMIN:
         publish = [_own(topic, principal) for topic in TOPICS if Role.CLI in topic.writers]
         publish += [topic.filter() for topic in TOPICS if Role.CLI in topic.deleters]
@@ -135,12 +188,21 @@ def rights_of(principal: Principal) -> Rights:
         subscribe += [EVERYTHING_OF_DEBUG, BROKER_STATISTICS]
     elif kind is Role.MONITORING_SERVER:
         subscribe += BROKER_FIGURES
-    return Rights(tuple(publish), tuple(subscribe))
+    return Rights(tuple(publish), tuple(subscribe), (), applications.sources_of(principal))
+
+
+def _of_application(principal: Principal, applications: ApplicationTopics) -> tuple[str, ...]:
+    """The topics of its workloads. Each known metric replaces the wildcard in the topic for bare numbers."""
+    node, *workloads = principal.scope
+    topics = [topic for topic in TOPICS if Role.APPLICATION in topic.writers]
+    filters = [topic.filter(node=node, workload_id=workload) for workload in workloads for topic in topics]
+    metrics = (*USUAL_METRICS, *filter(is_name, applications.metrics))
+    return tuple(dict.fromkeys(each.replace("+", metric) for each in filters for metric in metrics))
 
 
 def _own(topic: Topic, principal: Principal) -> str:
     """The topic's filter, narrowed so that the identity can publish only under its own name."""
-    if principal.kind is Role.NODE_AGENT:
+    if principal.kind in PER_NODE:
         (node,) = principal.scope
         return topic.filter(node=node, component=principal.kind, instance=node)
     if principal.kind in (Role.CLI, Person.ADMIN):
@@ -151,11 +213,15 @@ def _own(topic: Topic, principal: Principal) -> str:
 
 
 def _of_node(topic: Topic, principal: Principal) -> str:
-    """The filter to subscribe to. An agent receives only its own node's messages and all component statuses."""
-    return topic.filter(node=principal.scope[0]) if principal.kind is Role.NODE_AGENT else topic.filter()
+    """The filter to subscribe to. An agent or adapter receives only its node's messages, and all statuses."""
+    return topic.filter(node=principal.scope[0]) if principal.kind in PER_NODE else topic.filter()
 
 
-def guests_text(principals: Iterable[Principal], topic_prefixes: Iterable[str] = ("",)) -> str:
+def guests_text(
+    principals: Iterable[Principal],
+    topic_prefixes: Iterable[str] = ("",),
+    applications: ApplicationTopics = UNCONFIGURED,
+) -> str:
     """The file for Mosquitto's dynamic security plugin, for these guests. Unlisted clients have no rights.
 
     Unlike an ACL file, the plugin also refuses subscriptions. Each uses memory, so an ECU could crash the broker.
@@ -163,21 +229,26 @@ def guests_text(principals: Iterable[Principal], topic_prefixes: Iterable[str] =
     prefixes = tuple(map(TopicPrefix, dict.fromkeys(topic_prefixes)))
     clients, roles = [], []
     for principal in sorted(set(principals), key=str):
-        name, rights, below = GUEST + str(principal), rights_of(principal), _below(principal, prefixes)
-        allowed = [("publishClientSend", rights.publish)]
-        allowed += [(kind, rights.subscribe) for kind in ("publishClientReceive", "subscribePattern")]
-        acls = [
-            {"acltype": kind, "topic": topic, "allow": True}
-            for kind, filters in allowed
-            for topic in _topics(filters, below)
-        ]
+        name, below = GUEST + str(principal), _below(principal, prefixes)
+        rights = rights_of(principal, applications)
+        reads = _topics(rights.subscribe, below)
+        allowed = {
+            "publishClientSend": (*_topics(rights.publish, below), *rights.foreign_publish),
+            "publishClientReceive": reads,
+            "subscribePattern": reads,
+        }
+        acls = [{"acltype": kind, "topic": each, "allow": True} for kind in allowed for each in allowed[kind]]
         clients.append({"username": name, "roles": [{"rolename": name}]})
         roles.append({"rolename": name, "acls": acls})
     default = {"publishClientSend": False, "publishClientReceive": False, "subscribe": False, "unsubscribe": True}
     return json.dumps({"defaultACLAccess": default, "clients": clients, "roles": roles}, indent=1)
 
 
-def acl_text(principals: Iterable[Principal], topic_prefixes: Iterable[str] = ("",)) -> str:
+def acl_text(
+    principals: Iterable[Principal],
+    topic_prefixes: Iterable[str] = ("",),
+    applications: ApplicationTopics = UNCONFIGURED,
+) -> str:
     """Mosquitto's `acl_file` for these identities. Unlisted clients have no rights.
 
     The rights apply below each prefix. A bridge's rights apply only below its own name, which is a full prefix.
@@ -189,20 +260,24 @@ def acl_text(principals: Iterable[Principal], topic_prefixes: Iterable[str] = ("
         "# Mosquitto grants every subscription and withholds what may not be read, without a word to the client.",
     ]
     for principal in principals:
-        rights = rights_of(principal)
-        publish = spelled_out(principal, principals)
+        rights = rights_of(principal, applications)
+        publish = spelled_out(principal, principals, applications)
         below = _below(principal, prefixes)
         both = [each for each in publish if each in rights.subscribe]
         lines += ["", f"user {principal}"]
         lines += _lines("readwrite", both, below)
         lines += _lines("write", [each for each in publish if each not in both], below)
         lines += _lines("read", [each for each in rights.subscribe if each not in both], below)
+        lines += _lines("write", rights.foreign_publish, (TopicPrefix(),))
+        lines += _lines("read", rights.foreign_subscribe, (TopicPrefix(),))
     return "\n".join([*lines, ""])
 
 
-def spelled_out(principal: Principal, known: Iterable[Principal]) -> tuple[str, ...]:
+def spelled_out(
+    principal: Principal, known: Iterable[Principal], applications: ApplicationTopics = UNCONFIGURED
+) -> tuple[str, ...]:
     """The topics that an identity may publish on. For a `cli` user, each known node replaces the wildcard."""
-    publish = rights_of(principal).publish
+    publish = rights_of(principal, applications).publish
     if principal.kind is not Role.CLI:
         return publish
     nodes = [each.scope[0] for each in known if each.kind is Role.NODE_AGENT]

@@ -7,7 +7,7 @@ import json
 from collections import defaultdict
 from collections.abc import Iterable
 
-from broker.access import OBSERVERS, Principal, rights_of, spelled_out
+from broker.access import OBSERVERS, UNCONFIGURED, ApplicationTopics, Principal, rights_of, spelled_out
 from broker.frames import TopicPrefix
 from broker.options import BrokerOptions
 
@@ -17,7 +17,9 @@ def user_of(identity: str) -> str:
     return identity.replace("/", "+").lower()
 
 
-def ejabberd_text(principals: Iterable[Principal], topic_prefix: str = "") -> str:
+def ejabberd_text(
+    principals: Iterable[Principal], topic_prefix: str = "", applications: ApplicationTopics = UNCONFIGURED
+) -> str:
     """A file for ejabberd's `include_config_file`, with all of `mod_mqtt`. Unlisted users have no rights.
 
     Raises ValueError if two identities map to the same user.
@@ -30,13 +32,14 @@ def ejabberd_text(principals: Iterable[Principal], topic_prefix: str = "") -> st
         if user in users:
             raise ValueError(f"{users[user]} and {principal} would both be the user {user}")
         users[user] = principal
-        for topic in spelled_out(principal, principals):
-            publish[prefix.add(topic)].append({"allow": user})
-        wanted = rights_of(principal).subscribe
+        rights = rights_of(principal, applications)
+        for topic in (*map(prefix.add, spelled_out(principal, principals, applications)), *rights.foreign_publish):
+            publish[topic].append({"allow": user})
+        wanted = rights.subscribe
         if principal.kind in OBSERVERS:  # ejabberd refuses a subscription that is wider than the rights
             wanted = ("#", *(topic for topic in wanted if topic.startswith("$")))
-        for topic in wanted:
-            subscribe[prefix.add(topic)].append({"allow": user})
+        for topic in (*map(prefix.add, wanted), *rights.foreign_subscribe):
+            subscribe[topic].append({"allow": user})
     # ejabberd accepts only quoted names as topics. JSON is valid YAML and quotes every name.
     module = {
         "access_publish": publish,

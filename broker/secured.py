@@ -11,7 +11,16 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
-from broker.access import GUESTS, Person, Principal, acl_text, guests_text
+from broker.access import (
+    GUESTS,
+    UNCONFIGURED,
+    ApplicationTopics,
+    Person,
+    Principal,
+    acl_text,
+    guests_text,
+    with_adapters,
+)
 from broker.certificates import BROKER, CA_FILE, GUESTS_FILE, CertificateError, give, issued_in, put
 from broker.configuration import CONNECTIONS_MAX, MosquittoConfiguration, ServerTls
 from broker.mosquitto import account_for
@@ -41,6 +50,7 @@ class SecuredBroker:
     """The prefixes of all clients' topics. A fleet's broker has several."""
     owner: str | None = None
     """The user that runs the broker. It gets the key, unless another non-root user owns it. None: current user."""
+    applications: ApplicationTopics = UNCONFIGURED
 
     def __post_init__(self) -> None:
         if not _ADDRESS.fullmatch(self.bind):
@@ -87,13 +97,13 @@ class SecuredBroker:
     def acl(self) -> str:
         """Text of the ACL file, for all but guests."""
         ours = (each for each in self.principals if each.kind not in GUESTS)
-        return acl_text(ours, self.topic_prefixes)
+        return acl_text(ours, self.topic_prefixes, self.applications)
 
     @property
     def guests(self) -> str:
         """The rules for the plugin on the guests' listener. It reads them only when the broker starts."""
         guests = (each for each in self.principals if each.kind in GUESTS)
-        return guests_text(guests, self.topic_prefixes)
+        return guests_text(guests, self.topic_prefixes, self.applications)
 
     @property
     def text(self) -> str:
@@ -135,7 +145,7 @@ def secured_broker(
 
     Raises CertificateError for a certificate that is unreadable or does not name an identity.
     """
-    principals = set(more)
+    principals = set(with_adapters(more))
     for each in issued_in(certificates):
         if each.name != BROKER:
             try:

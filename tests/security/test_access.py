@@ -36,7 +36,9 @@ def test_a_component_may_hear_all_that_it_subscribes_to(role: Role, tmp_path: Pa
 
 
 def test_every_component_is_an_identity_and_an_agent_is_one_with_its_node() -> None:
-    assert {component_identity(role, "main") for role in ROLES} == {*map(str, COMPONENTS), "node_agent/main"}
+    per_node = {"node_agent/main", "metrics_adapter/main"}
+    names = {component_identity(role, "main") for role in (*ROLES, Role.METRICS_ADAPTER)}
+    assert names == {*map(str, COMPONENTS), *per_node}
     assert str(Principal.parse("node_agent/hpc-1")) == component_identity(Role.NODE_AGENT, "hpc-1")
     assert Principal.parse("admin/bob").kind is Person.ADMIN
 

@@ -14,6 +14,7 @@ IDENTITIES: Final = {
     "WEB": "dashboard",
     "A": "node_agent/a",
     "B": "node_agent/b",
+    "MA": "metrics_adapter/a",
     "ECU": "application/a/nav/map",  # two workloads of node a
     "NAV": "application/a/nav",  # this one workload of node a
     "CLI": "cli/alice",
@@ -28,15 +29,16 @@ metrics/b/node                      B,ADM       MS
 metrics/a/containers                A,ADM       MS,PM
 metrics/b/containers                B,ADM       MS,PM
 metrics/ghost/node                  ADM         MS
-metrics/a/app/nav                   ECU,NAV,ADM MS
-metrics/a/app/map                   ECU,ADM     MS
+metrics/a/app/nav                   ECU,NAV,MA,ADM MS
+metrics/a/app/map                   ECU,MA,ADM  MS
 metrics/b/app/nav                   ADM         MS
-metrics/a/app/cam                   ADM         MS
+metrics/a/app/cam                   MA,ADM      MS
 perf/degraded                       MS          PM
 perf/recovered                      MS          PM
 perf/outcome                        PM          MS
 perf/effect                         PM          -
 perf/state/a/nav                    MS,ADM      MS
+perf/health/a/nav                   MS,ADM      MS
 scaling/action                      PM,CLI,ADM,WEB  AC
 scaling/action/cli/alice            CLI         AC
 scaling/action/admin/bob            ADM         AC
@@ -45,6 +47,8 @@ scaling/action/policy_manager/main  PM          AC
 scaling/action/dashboard/main       WEB         AC
 scaling/status                      AC          PM
 scaling/loans/a                     PM,ADM      MS,PM
+scaling/demand/a/nav                PM,ADM      PM
+scaling/recommendation/a/nav        PM,ADM      PM
 resources/validate                  AC          RM
 resources/validate/reply            RM          AC
 resources/desired                   AC          RM
@@ -63,22 +67,26 @@ node/a/status/get                   RM,PM,CLI,ADM  A
 node/b/status/get                   RM,PM,CLI,ADM  B
 node/a/status/reply                 A           RM,PM
 node/b/status/reply                 B           RM,PM
-node/a/actual                       A,ADM       RM,MS,PM,AC
+node/a/actual                       A,ADM       RM,MS,PM,AC,MA
 node/b/actual                       B,ADM       RM,MS,PM,AC
 node/a/info                         A,ADM       RM,MS,AC
 node/b/info                         B,ADM       RM,MS,AC
-component/monitoring_server/main    MS,ADM      MS,PM,AC,RM,A,B
-component/monitoring_server/1-of-2  MS,ADM      MS,PM,AC,RM,A,B
-component/monitoring_server/2-of-2  MS,ADM      MS,PM,AC,RM,A,B
-component/policy_manager/main       PM,ADM      MS,PM,AC,RM,A,B
-component/policy_manager/1-of-2     ADM         MS,PM,AC,RM,A,B
-component/action_controller/main    AC,ADM      MS,PM,AC,RM,A,B
-component/resource_manager/main     RM,ADM      MS,PM,AC,RM,A,B
-component/debug_tap/main            TAP,ADM     MS,PM,AC,RM,A,B
-component/dashboard/main            WEB,ADM     MS,PM,AC,RM,A,B
-component/node_agent/a              A,ADM       MS,PM,AC,RM,A,B
-component/node_agent/b              B,ADM       MS,PM,AC,RM,A,B
-component/node_agent/main           ADM         MS,PM,AC,RM,A,B
+node/a/sources                      MA,ADM      -
+node/b/sources                      ADM         -
+component/metrics_adapter/a         MA,ADM      MS,PM,AC,RM,A,B,MA
+component/metrics_adapter/b         ADM         MS,PM,AC,RM,A,B,MA
+component/monitoring_server/main    MS,ADM      MS,PM,AC,RM,A,B,MA
+component/monitoring_server/1-of-2  MS,ADM      MS,PM,AC,RM,A,B,MA
+component/monitoring_server/2-of-2  MS,ADM      MS,PM,AC,RM,A,B,MA
+component/policy_manager/main       PM,ADM      MS,PM,AC,RM,A,B,MA
+component/policy_manager/1-of-2     ADM         MS,PM,AC,RM,A,B,MA
+component/action_controller/main    AC,ADM      MS,PM,AC,RM,A,B,MA
+component/resource_manager/main     RM,ADM      MS,PM,AC,RM,A,B,MA
+component/debug_tap/main            TAP,ADM     MS,PM,AC,RM,A,B,MA
+component/dashboard/main            WEB,ADM     MS,PM,AC,RM,A,B,MA
+component/node_agent/a              A,ADM       MS,PM,AC,RM,A,B,MA
+component/node_agent/b              B,ADM       MS,PM,AC,RM,A,B,MA
+component/node_agent/main           ADM         MS,PM,AC,RM,A,B,MA
 control/scaling                     CLI,ADM     PM
 control/mode                        CLI,ADM     MS,PM,RM
 deadletter/monitoring_server        MS          -
@@ -86,6 +94,7 @@ deadletter/policy_manager           PM          -
 deadletter/action_controller        AC          -
 deadletter/resource_manager         RM          -
 deadletter/node_agent               A,B         -
+deadletter/metrics_adapter          MA          -
 deadletter/debug_tap                TAP         -
 deadletter/dashboard                WEB         -
 """

@@ -9,7 +9,7 @@ from typing import Annotated, Final
 import typer
 from rich.console import Console
 
-from broker.access import COMPONENTS, GUESTS, Principal
+from broker.access import COMPONENTS, GUESTS, Principal, with_adapters
 from broker.certificates import BROKER, DAYS, BenchAuthority, CertificateError, Issued, issued_in
 from broker.ejabberd import ejabberd_text
 from broker.secured import GUESTS_PORT, GUESTS_RULES, PORT, SecuredBroker, owner_of, secured_broker
@@ -37,6 +37,7 @@ def certs(
     """Make certificates for a bench.
 
     It makes them for the authority, the broker, the components and each IDENTITY. Existing ones are kept.
+    Each node_agent/NODE comes with metrics_adapter/NODE.
     """
     names = identity or []
     if not 1 <= days <= DAYS_MAX:
@@ -54,7 +55,9 @@ def certs(
         made = []
         if BROKER in names or not authority.has(BROKER):
             made.append(authority.issue_broker(host or _hosts_of_this_machine(), days, force=force))
-        usual = [Principal(role) for role in COMPONENTS if not authority.has(role)]
+        agents = [Principal.parse(each.name) for each in issued_in(directory / Role.NODE_AGENT)]
+        needed = (*map(Principal, COMPONENTS), *with_adapters((*agents, *principals)))
+        usual = [each for each in needed if not authority.has(str(each))]
         made += [authority.issue(each, days, force=force) for each in dict.fromkeys([*usual, *principals])]
         _show(console(), authority, made)
     except CertificateError as error:

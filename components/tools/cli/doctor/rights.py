@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from broker.access import Person, Principal, component_identity, rights_of
+from broker.access import PER_NODE, Person, Principal, component_identity, rights_of
 from broker.certificates import CertificateError, read_certificate
 from broker.frames import TopicPrefix
 from broker.options import BrokerOptions
@@ -95,7 +95,7 @@ def needed_by(name: str, node: str) -> tuple[Principal, ...]:
 
 
 def _principal(role: Role, node: str) -> Principal:
-    return Principal(role, {Role.NODE_AGENT: (node,), Role.CLI: ("anybody",)}.get(role, ()))
+    return Principal(role, {**dict.fromkeys(PER_NODE, (node,)), Role.CLI: ("anybody",)}.get(role, ()))
 
 
 def accounts_of(settings: Settings, roles: Sequence[Role] = ()) -> tuple[list[Account], list[Finding]]:
