@@ -1,17 +1,15 @@
-"""An ActionController on a table: a clock set by hand, a real journal, and every message through the codec."""
+"""An ActionController with a real journal, under the test driver."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeVar
 
 from components.action_controller.controller import ActionController
 from components.action_controller.journal import Journal
-from components.common.component import Instant, Output
 from components.common.settings import ActionControllerSettings
-from schemas.codec import BadRequest, Cleared, clear, decode, encode, pack
 from schemas.enums import OnShortage, Phase, Reason, ReconcileCause, SyncState, Verdict
 from schemas.limits import Amount, Limits
-from schemas.message import Message, Request, Wire
+from schemas.message import Message, Request
 from schemas.node import UpdateReply, UpdateRequest
 from schemas.resources import (
     ActualReply,
@@ -25,90 +23,61 @@ from schemas.resources import (
     ValidateRequest,
 )
 from schemas.scaling import ScalingAction, ScalingStatus
+from tests.fixtures.driver import Driver
 
 NODE = "hpc-1"
 BOOT = 100
 M = TypeVar("M", bound=Message)
-STAMPED = "stamped-by-the-shell"
 
 
 def amount(cpu: int = 0, memory: int = 0) -> Amount:
     return Amount(cpu=cpu, memory=memory)
 
 
-class Bench:
+class Bench(Driver):
     """One ActionController, and whoever it talks to as far as a test lets them speak.
 
     Whatever a test does, an action may have one final status only, and no status after it.
     """
 
     def __init__(self, path: Path | None = None, *, names_proved: bool = False, **keys: Any) -> None:
+        super().__init__()
         self.path = path
         self.names_proved = names_proved
         self.rules = ActionControllerSettings(**keys)
-        self.seconds = 0.0
-        self.epoch_s = 1_700_000_000
-        self.said: list[Message] = []
-        """What came of the last input."""
         self.finals: dict[str, ScalingStatus] = {}
         self.asked: dict[tuple[type[Message], str], Any] = {}
         """The latest request of each type and action."""
-        self.controller = self.open()
-
-    @property
-    def now(self) -> Instant:
-        return Instant(self.seconds, int((self.epoch_s + self.seconds) * 1000))
-
-    def open(self) -> ActionController:
-        journal = Journal(self.path)
-        self.controller = ActionController(journal, self.rules, names_proved=self.names_proved)
-        self.said = self._carried([*self.controller.start(self.now), *self.controller.connected(self.now)])
-        return self.controller
+        self.restart()
 
     def restart(self) -> list[Message]:
-        """Kill it and start it anew from its journal; returns what it says at its start."""
-        self.controller.close()
-        self.open()
-        return self.said
+        """Kill it and start it anew from its journal; returns what it publishes at its start."""
+        self.close()
+        return self.start(ActionController(Journal(self.path), self.rules, names_proved=self.names_proved))
 
-    def hear(self, item: Message | Cleared) -> list[Message]:
-        frame = clear(item) if isinstance(item, Cleared) else encode(item)
-        return self.hear_bytes(frame.topic, frame.payload)
+    # Earlier names
 
-    def hear_bytes(self, topic: str, payload: bytes) -> list[Message]:
-        item = decode(topic, payload)
-        assert isinstance(item, Message | Cleared | BadRequest), item
-        self.said = self._carried(self.controller.handle(item, self.now))
-        return self.said
+    hear, hear_bytes, hear_json = Driver.deliver, Driver.deliver_bytes, Driver.deliver_json
+    heard, _carried = Driver.all, Driver.take
+    said = property(lambda self: self.last)
+    seconds = property(lambda self: self.clock.seconds, lambda self, s: setattr(self.clock, "seconds", s))
+    epoch_s = property(lambda self: self.clock.epoch_s, lambda self, s: setattr(self.clock, "epoch_s", s))
+    controller = property(lambda self: self.component, lambda self, one: setattr(self, "component", one))
 
-    def hear_json(self, topic: str, **body: Any) -> list[Message]:
-        return self.hear_bytes(topic, pack(body, Wire.JSON))
+    def after(self, seconds=0.25):
+        return self.advance(seconds)
 
-    def after(self, seconds: float) -> list[Message]:
-        """Let time pass, looked at every 250 ms, and return all that was said meanwhile."""
-        said: list[Message] = []
-        end = self.seconds + seconds
-        while self.seconds < end:
-            self.seconds = min(end, self.seconds + 0.25)
-            said += self._carried(self.controller.tick(self.now))
-        self.said = said
-        return said
+    # End of earlier names
 
-    def _carried(self, outputs: Iterable[Output]) -> list[Message]:
-        carried: list[Message] = []
-        for output in outputs:
-            assert isinstance(output, Message), output
-            stamped = output if output.id else output.model_copy(update={"id": STAMPED})
-            frame = encode(stamped)
-            arrived = decode(frame.topic, frame.payload)
-            assert isinstance(arrived, Message), arrived
-            if isinstance(arrived, ScalingStatus):
-                self._check(arrived)
-            action_id = getattr(arrived, "action_id", None)
-            if isinstance(arrived, Request) and action_id is not None:
-                self.asked[type(arrived), action_id] = arrived
-            carried.append(arrived)
-        return carried
+    def carry(self, output):
+        arrived = super().carry(output)
+        assert isinstance(arrived, Message), arrived
+        if isinstance(arrived, ScalingStatus):
+            self._check(arrived)
+        action_id = getattr(arrived, "action_id", None)
+        if isinstance(arrived, Request) and action_id is not None:
+            self.asked[type(arrived), action_id] = arrived
+        return arrived
 
     def _check(self, status: ScalingStatus) -> None:
         first = self.finals.get(status.action_id)
@@ -117,16 +86,9 @@ class Bench:
         elif status.final:
             self.finals[status.action_id] = status
 
-    def heard(self, kind: type[M]) -> list[M]:
-        return [message for message in self.said if isinstance(message, kind)]
-
-    def only(self, kind: type[M]) -> M:
-        (message,) = self.heard(kind)
-        return message
-
     def phases(self) -> list[tuple[str, str]]:
         """Action and phase of the statuses said last."""
-        return [(status.action_id, status.phase.value) for status in self.heard(ScalingStatus)]
+        return [(status.action_id, status.phase.value) for status in self.all(ScalingStatus)]
 
     # Who asks
 
@@ -135,7 +97,7 @@ class Bench:
     ) -> list[Message]:
         target = other.pop("target", Limits(cpu_limit=cpu))
         fields: dict[str, Any] = {"id": "m", "node": NODE, **other}
-        return self.hear(ScalingAction(action_id=action_id, workload_id=workload, target=target, **fields))
+        return self.deliver(ScalingAction(action_id=action_id, workload_id=workload, target=target, **fields))
 
     def waits(self, action_id: str = "a-1", workload: str = "cam", *, wait_s: float = 60.0, **other: Any) -> None:
         """An action that is told there is no room, and waits."""
@@ -152,7 +114,7 @@ class Bench:
             "cause": ReconcileCause.PERIODIC,
             **other,
         }
-        return self.hear(Reconcile(id="m", action_id=action_id, node=NODE, workload_id=workload, **fields))
+        return self.deliver(Reconcile(id="m", action_id=action_id, node=NODE, workload_id=workload, **fields))
 
     # What ResourceManager and the agent answer
 
@@ -172,7 +134,7 @@ class Bench:
     def _validated(self, action_id: str, **body: Any) -> list[Message]:
         asked = self.question(ValidateRequest, action_id)
         fields = {"node": NODE, "workload_id": asked.workload_id, "available": amount(2000, 4096), **body}
-        return self.hear(ValidateReply(id="v", in_reply_to=asked.id, **fields))
+        return self.deliver(ValidateReply(id="v", in_reply_to=asked.id, **fields))
 
     def recorded(self, action_id: str = "a-1", **other: Any) -> list[Message]:
         asked = self.question(DesiredRequest, action_id)
@@ -184,7 +146,7 @@ class Bench:
             "boot_id": BOOT,
             **other,
         }
-        return self.hear(DesiredReply(id="d", in_reply_to=asked.id, **fields))
+        return self.deliver(DesiredReply(id="d", in_reply_to=asked.id, **fields))
 
     def not_recorded(self, action_id: str = "a-1", **other: Any) -> list[Message]:
         fields: dict[str, Any] = {"success": False, "desired": None, "reason": Reason.EXPIRED, **other}
@@ -211,7 +173,7 @@ class Bench:
             generation=asked.generation,
             **fields,
         )
-        return self.hear(reply)
+        return self.deliver(reply)
 
     def not_updated(
         self, action_id: str = "a-1", reason: Reason = Reason.RUNTIME_ERROR, **other: Any
@@ -227,12 +189,12 @@ class Bench:
             "generation": asked.generation,
             **other,
         }
-        return self.hear(ActualReply(id="j", in_reply_to=asked.id, verdict=verdict, **fields))
+        return self.deliver(ActualReply(id="j", in_reply_to=asked.id, verdict=verdict, **fields))
 
     def capacity(
         self, cpu: int, memory: int = 4096, *, node: str = NODE, term: str | None = None
     ) -> list[Message]:
-        return self.hear(
+        return self.deliver(
             NodeCapacity(
                 id="c",
                 node=node,

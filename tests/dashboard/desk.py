@@ -5,17 +5,16 @@ import json
 from collections.abc import Iterable
 from typing import Any
 
-from broker.bus import Delivery
 from components.common.component import Instant, Output
 from components.common.http_settings import FormUse
 from components.tools.dashboard.dashboard import Dashboard
 from components.tools.dashboard.items import Document, Query, QueryError, Viewer
-from schemas.codec import encode
 from schemas.enums import ActionOutcome, Phase, Reason, SyncState, TaskState
 from schemas.limits import Amount, Limits
 from schemas.message import Message
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import ScalingAction, ScalingStatus
+from tests.fixtures.driver import Clock, Driver
 
 START = Instant(1000.0, 1_800_000_000_000)
 NODE, WORKLOAD = "hpc-1", "nav"
@@ -57,50 +56,58 @@ class Screen:
             self.sections.setdefault(section, {}).update(rows)
 
 
-class Desk:
-    """A dashboard whose clock stands still until it is moved."""
+class Desk(Driver):
+    """A dashboard, and the browsers that ask it."""
 
     def __init__(
         self, dashboard: Dashboard | None = None, *, form_use: FormUse = FormUse.SCALE, signs: bool = False
     ) -> None:
         """`dashboard`: in place of its own; its web server is not started."""
+        super().__init__(Clock(START.monotonic, epoch_s=START.epoch_ms / 1000 - START.monotonic))
         numbers = itertools.count(1)
         self.server = Closed()
-        self.now = START
-        self.dashboard = dashboard or Dashboard(
-            self.server, lambda: f"web-{next(numbers)}", form_use=form_use, signs=signs
-        )
         if dashboard is None:
-            self.dashboard.start(self.now)
-        self.dashboard.connected(self.now)
+            self.start(Dashboard(self.server, lambda: f"web-{next(numbers)}", form_use=form_use, signs=signs))
+        else:
+            self.component = dashboard
+            self.connect()
+
+    @property
+    def dashboard(self) -> Dashboard:
+        return self.component
+
+    def carry(self, output: Output) -> Output:
+        """As it was returned, so that it equals what a direct call of the dashboard returns."""
+        super().carry(output)
+        return output
 
     def pass_time(self, seconds: float) -> list[Output]:
-        self.now = Instant(self.now.monotonic + seconds, self.now.epoch_ms + round(seconds * 1000))
-        return self.dashboard.tick(self.now)
+        """One tick, however long the time."""
+        self.clock.sleep(seconds)
+        return self.tick()
 
     def hear(self, *messages: Message, retained: bool = False) -> None:
         for message in messages:
-            frame = encode(message)
-            self.dashboard.handle(Delivery(frame.topic, frame.payload, retained), self.now)
+            self.deliver(message, retained=retained)
 
     def watch(self) -> Screen:
         screen = Screen()
-        self.dashboard.handle(Viewer(screen.send, watches=True), self.now)
+        self.handle(Viewer(screen.send, watches=True))
         return screen
 
     def leave(self, screen: Screen) -> None:
-        self.dashboard.handle(Viewer(screen.send, watches=False), self.now)
+        self.handle(Viewer(screen.send, watches=False))
 
     def ask(self, asked: Query) -> Document:
         """The answer. Raises QueryError."""
-        self.dashboard.handle(asked, self.now)
+        self.handle(asked)
         return asked.answer.result(0)
 
     def submit(self, **fields: Any) -> tuple[Document | QueryError, list[ScalingAction]]:
         """The answer to a form, and the actions that were said."""
         form = {"node": NODE, "workload": WORKLOAD, "cpu": "2", "dry_run": False, **fields}
         asked = Query("scale", (form,))
-        said = actions(self.dashboard.handle(asked, self.now))
+        said = actions(self.handle(asked))
         error = asked.answer.exception(0)
         assert error is None or isinstance(error, QueryError)
         return error or asked.answer.result(0), said

@@ -1,18 +1,14 @@
-"""A ResourceManager on a table: a clock set by hand, a real ledger, and every message through the codec."""
+"""A ResourceManager with a real ledger, under the test driver."""
 
-from collections.abc import Iterable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
-from components.common.component import Instant, Output
 from components.common.repeater import request_id
 from components.common.settings import Settings
 from components.resource_manager.ledger import Ledger
 from components.resource_manager.manager import ResourceManager
-from schemas.codec import BadRequest, Cleared, clear, decode, encode, pack
 from schemas.enums import ConnectionState, DesiredOperation, Reason, SnapshotTrigger, UpdateResult
 from schemas.limits import Amount, Limits
-from schemas.message import Message, Wire
 from schemas.node import ContainerReport, NodeInfo, NodeSnapshot, StatusReply
 from schemas.operations import ComponentStatus
 from schemas.resources import (
@@ -28,10 +24,10 @@ from schemas.resources import (
     ValidateRequest,
 )
 from schemas.topics import address_of
+from tests.fixtures.driver import Clock, Driver
 
 EPOCH_S = 1_700_000_000
 NODE = "hpc-1"
-M = TypeVar("M", bound=Message)
 
 
 def settings(**changes: Any) -> Settings:
@@ -62,98 +58,55 @@ def container(
     )
 
 
-class Bench:
-    """One ResourceManager, the broker's retained topics, and one node's agent as far as it speaks."""
+class Bench(Driver):
+    """One ResourceManager, and what one node's agent and ActionController send to it."""
 
     def __init__(self, path: Path | None = None, rules: Settings | None = None, *, epoch_s: int = EPOCH_S) -> None:
+        super().__init__(Clock(epoch_s=epoch_s))
         self.path = path
         self.rules = rules or settings()
-        self.seconds = 0.0
-        self.epoch_s = epoch_s
         self.boot_id = 100
         self.machine: str | None = None
         self.seq = 0
-        self.said: list[Message | Cleared] = []
-        """What came of the last input."""
-        self.retained: dict[str, Message] = {}
         self.restarts = False
         """Whether ResourceManager is killed and started anew before each request."""
-        self.manager = self._open()
-
-    @property
-    def now(self) -> Instant:
-        return Instant(self.seconds, self.epoch_s * 1000 + int(self.seconds * 1000))
+        self._open()
 
     def _open(self) -> ResourceManager:
-        ledger = Ledger(self.path, self.now.epoch_ms // 1000)
-        self.manager = ResourceManager(ledger, self.rules, self.now)
-        self.said = self._carried([*self.manager.start(self.now), *self.manager.connected(self.now)])
-        return self.manager
+        self.close()
+        self.start(ResourceManager(Ledger(self.path, self.now.epoch_ms // 1000), self.rules, self.now))
+        return self.component
 
     def reopen(self) -> None:
         """Start ResourceManager anew from its file; the broker still has what agents retained."""
-        self.manager.close()
         self._open()
-        said = list(self.said)
+        published = list(self.last)
         for message in list(self.retained.values()):
             if not isinstance(message, NodeCapacity):
-                said += self.hear(message)
-        self.said = said
+                published += self.deliver(message)
+        self.last = published
 
-    def hear(self, item: Message | Cleared) -> list[Message | Cleared]:
-        """Let a message come from the bus, and return what is said to it."""
-        frame = clear(item) if isinstance(item, Cleared) else encode(item)
-        return self.hear_bytes(frame.topic, frame.payload)
+    # Earlier names
 
-    def hear_bytes(self, topic: str, payload: bytes) -> list[Message | Cleared]:
-        item = decode(topic, payload)
-        assert isinstance(item, Message | Cleared | BadRequest), item
-        self.said = self._carried(self.manager.handle(item, self.now))
-        return self.said
+    hear, hear_bytes, hear_json = Driver.deliver, Driver.deliver_bytes, Driver.deliver_json
+    heard, _carried = Driver.all, Driver.take
+    said = property(lambda self: self.last)
+    seconds = property(lambda self: self.clock.seconds, lambda self, s: setattr(self.clock, "seconds", s))
+    epoch_s = property(lambda self: self.clock.epoch_s, lambda self, s: setattr(self.clock, "epoch_s", s))
+    manager = property(lambda self: self.component, lambda self, one: setattr(self, "component", one))
 
-    def hear_json(self, topic: str, **body: Any) -> list[Message | Cleared]:
-        return self.hear_bytes(topic, pack(body, Wire.JSON))
+    def after(self, seconds=0.25):
+        return self.advance(seconds)
 
-    def after(self, seconds: float = 0.25) -> list[Message | Cleared]:
-        """Let time pass, looked at every 250 ms as the shell would, and return all that was said meanwhile."""
-        said: list[Message | Cleared] = []
-        end = self.seconds + seconds
-        while self.seconds < end:
-            self.seconds = min(end, self.seconds + 0.25)
-            said += self._carried(self.manager.tick(self.now))
-        self.said = said
-        return said
+    # End of earlier names
 
-    def _carried(self, outputs: Iterable[Output]) -> list[Message | Cleared]:
-        carried: list[Message | Cleared] = []
-        for output in outputs:
-            assert isinstance(output, Message | Cleared), output
-            if isinstance(output, Cleared):
-                self.retained.pop(output.address, None)
-                carried.append(output)
-                continue
-            stamped = output if output.id else output.model_copy(update={"id": "stamped-by-the-shell"})
-            frame = encode(stamped)
-            arrived = decode(frame.topic, frame.payload)
-            assert isinstance(arrived, Message), arrived
-            if frame.retain:
-                self.retained[frame.topic] = arrived
-            carried.append(arrived)
-        return carried
-
-    def heard(self, kind: type[M]) -> list[M]:
-        """What was said last, of one type."""
-        return [message for message in self.said if isinstance(message, kind)]
-
-    def only(self, kind: type[M]) -> M:
-        (message,) = self.heard(kind)
-        return message
+    # What the agent publishes
 
     def info(self, cpu: int = 8000, memory: int = 16_384, *, node: str = NODE, **other: Any) -> None:
         other |= {"boot_id": self.boot_id, "machine": self.machine}
         told = NodeInfo(id="i", node=node, total=Amount(cpu=cpu, memory=memory), **other)
         self.retained[address_of(told)] = told
-        self.hear(told)
+        self.deliver(told)
 
     def snapshot(
         self,
@@ -176,21 +129,21 @@ class Bench:
             containers=containers,
         )
         self.retained[address_of(told)] = told
-        self.hear(told)
+        self.deliver(told)
 
     def agent_says(self, question: str, *containers: ContainerReport, **other: Any) -> None:
         """Answer a question of ResourceManager."""
         self.seq += 1
         told: dict[str, Any] = {"id": "r", "node": NODE, "success": True, "containers": containers}
         told |= {"boot_id": self.boot_id, "machine": self.machine, "seq": self.seq, **other}
-        self.hear(StatusReply(in_reply_to=question, **told))
+        self.deliver(StatusReply(in_reply_to=question, **told))
 
     def agent_is(self, state: ConnectionState, *, boot_id: int | None = None, node: str = NODE) -> None:
         told = ComponentStatus(
             id="c", component="node_agent", instance=node, state=state, boot_id=boot_id or self.boot_id
         )
         self.retained[address_of(told)] = told
-        self.hear(told)
+        self.deliver(told)
 
     def agent_restarts(self, *containers: ContainerReport) -> None:
         """A new life of the agent: it says what it is and what it sees."""
@@ -229,7 +182,7 @@ class Bench:
             reserve=reserve,
             **other,
         )
-        self.hear(request)
+        self.deliver(request)
         reply = self.only(ValidateReply)
         assert reply.in_reply_to == request.id
         return reply
@@ -253,7 +206,7 @@ class Bench:
             operation=operation,
             target=target or Limits(),
         )
-        self.hear(request)
+        self.deliver(request)
         reply = self.only(DesiredReply)
         assert reply.in_reply_to == request.id
         return reply
@@ -303,7 +256,7 @@ class Bench:
             fence=fence,
             written=written,
         )
-        self.hear(report)
+        self.deliver(report)
         reply = self.only(ActualReply)
         assert reply.in_reply_to == report.id
         return reply

@@ -1,13 +1,14 @@
 """A dispatcher to be driven step by step, without threads."""
 
 from broker.bus import Identity, Subscription
-from components.common.component import Call, Instant
+from components.common.component import Call
 from components.common.shell.dispatch import RETRY_AFTER_S, Dispatcher
 from components.common.shell.status import OwnStatus
 from components.tools.cli.up import EventLog
 from schemas.limits import Amount
 from schemas.message import Wire
 from schemas.resources import NodeCapacity
+from tests.fixtures.driver import Clock
 from tests.shell.doubles import Probe, RecordingBus
 
 VALIDATE: dict[str, object] = {"id": "r1", "node": "hpc-1", "workload_id": "cam", "requested_cpu": 2000}
@@ -23,7 +24,7 @@ class Bench:
         self.probe = probe or Probe()
         self.bus = RecordingBus(Identity("test"), lambda _: None)
         self.calls: list[Call] = []
-        self.time = Instant(1000.0, BOOT_ID + 5)
+        self.clock = Clock(1000.0, epoch_s=(BOOT_ID + 5) / 1000 - 1000)
         self.status = OwnStatus(
             self.probe.role, self.probe.instance, BOOT_ID, getattr(self.probe, "machine", None)
         )
@@ -36,7 +37,7 @@ class Bench:
             self.calls.append,
             wire=wire,
             log=EventLog(),
-            now=lambda: self.time,
+            now=self.clock.now,
             retry_after_s=(0.0,) * len(RETRY_AFTER_S),
         )
 
@@ -47,7 +48,7 @@ class Bench:
         return {[*one.labels.values()][-1]: one.value for one in samples if one.value}
 
     def pass_time(self, seconds: float) -> None:
-        self.time = Instant(self.time.monotonic + seconds, self.time.epoch_ms + int(seconds * 1000))
+        self.clock.sleep(seconds)
 
 
 def capacity_of(**fields: object) -> NodeCapacity:
