@@ -36,7 +36,7 @@ class Fence(Frozen):
 
 
 class ValidateRequest(Request):
-    """Ask whether a node has room for these limits (ValidateResourceUpdate). `reserve` also reserves it."""
+    """Ask whether a node has capacity for these limits (ValidateResourceUpdate). `reserve` also reserves it."""
 
     identity: ClassVar[tuple[str, ...]] = ("id", "node", "workload_id")
 
@@ -48,7 +48,7 @@ class ValidateRequest(Request):
     requested_memory: MiB | None = Field(None, description="absolute memory limit, MiB")
     base_generation: Count | None = None
     reserve: bool = False
-    keeps_room: bool = Field(False, description="if room is short, keep freed room for it for 10 s")
+    keeps_room: bool = Field(False, description="in a shortage, keep freed capacity for it for 10 s")
 
     @property
     def wanted(self) -> Limits:
@@ -160,7 +160,7 @@ class ResourceState(Message):
     """The desired and actual state of one container. An unmanaged container is UNKNOWN with generation 0.
 
     A container that is stopped (NOT_RUNNING) or gone (UNKNOWN_WORKLOAD) is UNKNOWN, and has no `actual`.
-    It keeps its `desired` limits and its room. `message` says for how long.
+    It keeps its `desired` limits and its capacity. `message` says for how long.
     """
 
     node: Name
@@ -175,6 +175,10 @@ class ResourceState(Message):
     since: Count = Field(0, description="when sync_state was entered, UTC epoch ms")
     revision: Count = Field(0, description="grows with each change")
     policy: OwnPolicy | None = None
+    exit_code: int | None = Field(None, description="how it ended; absent: it runs, or that is not known")
+    oom_killed: bool | None = Field(
+        None, description="whether it ended for lack of memory; if so, it can be scaled for its next start"
+    )
 
 
 class NodeCapacity(Message):
@@ -188,7 +192,7 @@ class NodeCapacity(Message):
     allocatable: Amount | None = Field(None, description="total × overcommit − reserved; absent: total − reserved")
     unlimited: tuple[str, ...] = Field((), description="containers without a limit; their measured use counts")
     reservations: tuple[str, ...] = Field(
-        (), description="workload and action_id of each action that holds room, at most 32"
+        (), description="workload and action_id of each action that holds capacity, at most 32"
     )
     term: Id | None = Field(None, description="changes when ResourceManager starts, or fails to store a request")
 

@@ -54,7 +54,7 @@ class ActionController(Durable):
         self._lanes: dict[Key, list[Task]] = {}
         """The actions on each workload, the oldest first: that one runs, the others wait for their turn."""
         self._reconciling: dict[Key, Task] = {}
-        """The reconcile under way on a workload; beside it an action may wait for room."""
+        """The reconcile under way on a workload; beside it an action may wait for capacity."""
         self._refused: dict[str, ScalingStatus] = {}
         """Final statuses of the latest actions refused without acceptance. A duplicate gets the same status."""
         self._sent: dict[str, float] = {}
@@ -188,7 +188,7 @@ class ActionController(Durable):
         if task.action.dry_run:
             return self._follow(task, self._workflow.begin(task, now), now)
         lane = self._lanes.setdefault(task.key, [])
-        older = [one for one in lane if one.waits_for_room or (one is not lane[0] and not one.resumed_ms)]
+        older = [one for one in lane if one.waits_for_capacity or (one is not lane[0] and not one.resumed_ms)]
         lane.append(task)
         out = [message for one in older for message in self._end(one, SUPERSEDED, now)]
         return out + self._preempt_reconcile(task.key, now) + self._begin_next(task.key, now)
@@ -208,11 +208,11 @@ class ActionController(Durable):
         return lane is not None and lane[0].waits_for_turn
 
     def _reconcile(self, reconcile: Reconcile, now: Instant) -> list[Output]:
-        """Begin a reconcile, unless an action is running. An action that waits for room does not count."""
+        """Begin a reconcile, unless an action is running. An action that waits for capacity does not count."""
         if reconcile.action_id in self._tasks:
             return []
         key = (reconcile.node, reconcile.workload_id)
-        at_work = key in self._lanes and not self._lanes[key][0].waits_for_room
+        at_work = key in self._lanes and not self._lanes[key][0].waits_for_capacity
         if at_work or self._journal.final_of(reconcile.action_id) is not None:
             return [give_back(reconcile)]
         if key in self._reconciling or len(self._tasks) >= OPEN_MAX:
@@ -262,14 +262,16 @@ class ActionController(Durable):
         return out + self._begin_next(before, now)
 
     def _capacity(self, capacity: NodeCapacity, now: Instant) -> list[Output]:
-        """Let every action that waits for room on this node try again, the most urgent first."""
+        """Let every action that waits for capacity on this node try again, the most urgent first."""
         node = self._nodes[capacity.node]
         before, node.available = node.available, capacity.available
         node.term = capacity.term
         out: list[Output] = []
         if before.larger(capacity.available) == before:
             return out
-        waiting = [one for one in self._tasks.values() if one.waits_for_room and one.action.node == capacity.node]
+        waiting = [
+            one for one in self._tasks.values() if one.waits_for_capacity and one.action.node == capacity.node
+        ]
         for task in sorted(waiting, key=lambda one: -one.urgency(now.monotonic)):
             out += self._follow(task, self._workflow.wake(task, now), now)
         return out
@@ -292,12 +294,12 @@ class ActionController(Durable):
     def _follow(self, task: Task, step: Step, now: Instant) -> list[Output]:
         """Publish a step's messages; a final status ends the task and lets the next one start.
 
-        A newer action supersedes one that waits for room.
+        A newer action supersedes one that waits for capacity.
         """
         if isinstance(step, ScalingStatus):
             return self._close(task, step, now)
         out: list[Output] = list(step)
-        if task.waits_for_room and len(self._lanes[task.key]) > 1:
+        if task.waits_for_capacity and len(self._lanes[task.key]) > 1:
             out += self._end(task, SUPERSEDED, now)
         return out
 

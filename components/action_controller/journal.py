@@ -27,6 +27,8 @@ _MIGRATIONS: Final = (
     );
     CREATE INDEX actions_by_end ON actions (final_ms);
     """,
+    # Actions and statuses have more keys, among them further kinds of limit. The rows stay as they are.
+    "SELECT 1",
 )
 _ENDINGS: Final = (
     "SELECT final_ms, final, action, wire FROM actions WHERE final IS NOT NULL"

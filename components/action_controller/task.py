@@ -87,7 +87,7 @@ class Task:
 
     @property
     def wait_until(self) -> float:
-        """Until when the task may wait for room, monotonic seconds."""
+        """Until when the task may wait for capacity, monotonic seconds."""
         return self.accepted.monotonic + self.action.wait_s
 
     @property
@@ -96,8 +96,8 @@ class Task:
         return self.phase is Phase.ACCEPTED and self.ending is None
 
     @property
-    def waits_for_room(self) -> bool:
-        """Whether the task waits for room. It holds no reservation meanwhile."""
+    def waits_for_capacity(self) -> bool:
+        """Whether the task waits for capacity. It holds no reservation meanwhile."""
         return self.phase is Phase.WAITING and self.ending is None
 
     @property

@@ -34,7 +34,7 @@ MISMATCH: Final = frozenset({Reason.PARTIAL, Reason.VERIFY_FAILED})
 ANSWER_GRACE_S: Final = 1.0
 """How long after an update's deadline its answer may still come."""
 RECHECK_S: Final = 5.0
-"""How often an action that waits for room retries by itself, in case a capacity message is lost."""
+"""How often an action that waits for capacity retries by itself, in case a capacity message is lost."""
 _OBSERVED: Final = ("actual", "boot_id", "seq", "fence", "written")
 """The fields of an agent's answer that the report passes on."""
 
@@ -111,10 +111,10 @@ class Workflow:
         return []
 
     def _wait(self, task: Task, now: Instant) -> Step:
-        """Wait for room without holding any: freed capacity wakes the task, its deadline ends it."""
+        """Wait for capacity without holding any: freed capacity wakes the task, its deadline ends it."""
         self.stop_asking(task)
         if now.monotonic >= task.wait_until:
-            text = f"no room came within {task.action.wait_s:g} s: {task.message}"
+            text = f"no capacity became free within {task.action.wait_s:g} s: {task.message}"
             return task.final(ActionOutcome.REJECTED, Reason.EXPIRED, text, now)
         task.enter(Phase.WAITING, now.monotonic)
         task.due = min(task.wait_until, now.monotonic + RECHECK_S)
@@ -283,7 +283,7 @@ class Workflow:
         return task.final(outcome, reply.reason, reply.message, now)
 
     def due(self, task: Task, now: Instant) -> Step:
-        """Continue a task that is due: for a retry, a check for room, or a timeout."""
+        """Continue a task that is due: for a retry, a check for capacity, or a timeout."""
         task.due = None
         if task.phase is Phase.UPDATING:
             return self._no_answer(task, now)

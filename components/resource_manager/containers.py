@@ -6,7 +6,9 @@ from components.resource_manager import presence
 from components.resource_manager.admission import why_held
 from components.resource_manager.drift import consider
 from components.resource_manager.ending import container_gone, lease_answered, release, release_limits
+from components.resource_manager.live import Query
 from components.resource_manager.records import (
+    ABSENT,
     ActionRow,
     NodeRecord,
     Stage,
@@ -16,7 +18,7 @@ from components.resource_manager.records import (
     replace,
 )
 from components.resource_manager.retained import take_over
-from components.resource_manager.turn import Query, Turn
+from components.resource_manager.unit_of_work import UnitOfWork
 from schemas.enums import Reason, ReconcileCause, SnapshotTrigger, SyncState, Verdict
 from schemas.limits import Limits
 from schemas.node import ContainerReport, NodeSnapshot, StatusReply
@@ -31,132 +33,154 @@ CAUSE_OF: Final = {
 WAITS_FOR_A_START: Final = "restarts by itself; the desired limits are applied when it keeps running"
 
 
-def snapshot(turn: Turn, report: NodeSnapshot) -> None:
+def snapshot(work: UnitOfWork, report: NodeSnapshot) -> None:
     """Take in all containers of a node."""
-    node = presence.node_of(turn, report)
-    if presence.outdated(turn, node, report.boot_id):
+    node = presence.node_of(work, report)
+    if presence.outdated(work, node, report.boot_id):
         return
     if not node.heard:
-        turn.ledger.nodes[report.node] = node = replace(node, heard=True)
-    cause = _take_in(turn, node, report, CAUSE_OF[report.trigger])
-    for record in turn.ledger.workloads_of(report.node):  # what was taken over must fit beside all the others
+        work.ledger.nodes[report.node] = node = replace(node, heard=True)
+    cause = _take_in(work, node, report, CAUSE_OF[report.trigger])
+    for record in work.ledger.workloads_of(report.node):  # what was taken over must fit beside all the others
         if record.withheld and record.running and not record.confirmed_generation:
-            consider(turn, presence.admit_again(turn, record), cause)
+            consider(work, presence.admit_again(work, record), cause)
     if not report.truncated:
-        presence.missed(turn, report)
+        presence.missed(work, report)
 
 
-def status(turn: Turn, report: StatusReply) -> None:
+def status(work: UnitOfWork, report: StatusReply) -> None:
     """Take in an agent's answer, also for an action that waits for it."""
-    _take_in_answer(turn, report)
-    lease_answered(turn, report)
+    _take_in_answer(work, report)
+    lease_answered(work, report)
 
 
-def _take_in_answer(turn: Turn, report: StatusReply) -> None:
+def _take_in_answer(work: UnitOfWork, report: StatusReply) -> None:
     """An answer proves nothing about containers that it does not name."""
-    if not report.success or report.node not in turn.ledger.nodes:
+    if not report.success or report.node not in work.ledger.nodes:
         return
-    node = presence.node_of(turn, report)
-    if report.boot_id < node.boot_id or not credible(report.boot_id, turn.now.epoch_ms):
+    node = presence.node_of(work, report)
+    if report.boot_id < node.boot_id or not credible(report.boot_id, work.now.epoch_ms):
         return
     if Query.ALL.is_answered_by(report):
-        turn.live.requests.answered((Query.ALL, report.node))
-    if presence.reveals_forgery(turn, report):
-        later = presence.new_boot(turn, node, node.boot_id + 1)  # above all reports sent in the agent's name
-        presence.outdated(turn, later, report.boot_id)
+        work.live.requests.answered((Query.ALL, report.node))
+    if presence.reveals_forgery(work, report):
+        later = presence.new_boot(work, node, node.boot_id + 1)  # above all reports sent in the agent's name
+        presence.outdated(work, later, report.boot_id)
         return
-    _take_in(turn, node, report, ReconcileCause.PERIODIC)
+    _take_in(work, node, report, ReconcileCause.PERIODIC)
 
 
-def judge_ended(turn: Turn) -> None:
+def judge_ended(work: UnitOfWork) -> None:
     """Judge observations made during an action or reconcile that just ended: agents report a difference once."""
-    for key in list(turn.ended):
-        record = turn.ledger.workloads.get(key)
+    for key in list(work.ended):
+        record = work.ledger.workloads.get(key)
         if record is None or record.dormant:
             continue
         if not record.running:
-            presence.note_absent(turn, record)  # it was confirmed late
-        elif record.sync_state is SyncState.SYNCHRONIZED and not turn.agent(record.node).reachable:
+            presence.note_absent(work, record)  # it was confirmed late
+        elif record.sync_state is SyncState.SYNCHRONIZED and not work.agent(record.node).reachable:
             text = f"the agent of {record.node} is away; what is in force there is not known"
-            presence.unobserved(turn, record, text)
+            presence.unobserved(work, record, text)
         elif record.confirmed_generation == record.generation:
-            consider(turn, record, ReconcileCause.UPDATE)
+            consider(work, record, ReconcileCause.UPDATE)
 
 
 def _take_in(
-    turn: Turn, node: NodeRecord, report: NodeSnapshot | StatusReply, cause: ReconcileCause
+    work: UnitOfWork, node: NodeRecord, report: NodeSnapshot | StatusReply, cause: ReconcileCause
 ) -> ReconcileCause:
     """Take in an agent's report. Returns the cause for reconciles: STARTUP for the first since our start."""
     stamp = (report.boot_id, report.seq)
-    presence.note_heartbeat(turn, report.node, stamp)
-    presence.new_boot(turn, node, report.boot_id)
-    agent = turn.agent(report.node)
-    turn.live.agents[report.node] = replace(agent, has_reported=True)
+    presence.note_heartbeat(work, report.node, stamp)
+    presence.new_boot(work, node, report.boot_id)
+    agent = work.agent(report.node)
+    work.live.agents[report.node] = replace(agent, has_reported=True)
     cause = cause if agent.has_reported else ReconcileCause.STARTUP
     # A rename or a rollback below takes a new generation. That must not hide a fence above the known one.
     known = {
-        one.workload_id: turn.ledger.generations.get((report.node, one.workload_id), 0)
+        one.workload_id: work.ledger.generations.get((report.node, one.workload_id), 0)
         for one in report.containers
     }
-    for container in _renamed(turn, report, stamp):
-        _seen(turn, report.node, container, stamp, cause, known[container.workload_id])
+    for container in _renamed(work, report, stamp):
+        _seen(work, report.node, container, stamp, cause, known[container.workload_id])
     return cause
 
 
 def _seen(
-    turn: Turn, node: str, container: ContainerReport, stamp: Stamp, cause: ReconcileCause, known: int
+    work: UnitOfWork, node: str, container: ContainerReport, stamp: Stamp, cause: ReconcileCause, known: int
 ) -> None:
     """Take in one container, if this observation is newer than the last. `known`: its name's generation before."""
     key = (node, container.workload_id)
-    record = turn.ledger.workloads.get(key)
+    record = work.ledger.workloads.get(key)
     if record is None:
-        if stamp < turn.agent(node).counted:
+        if stamp < work.agent(node).counted:
             return  # a late report: a newer complete snapshot no longer named the container
-        generation = turn.ledger.generations.get(key, 0)
-        dormant, since = not container.running, turn.now.epoch_ms
+        generation = work.ledger.generations.get(key, 0)
+        dormant, since = not container.running, work.now.epoch_ms
         record = WorkloadRecord(*key, generation=generation, since=since, dormant=dormant)
-    if not turn.newer(record, stamp):
+    if not work.newer(record, stamp):
         return
-    turn.live.missing.pop(key, None)
+    work.live.missing.pop(key, None)
     known = min(known, record.generation)
-    record = _same_workload(turn, record, container)
+    record = _same_workload(work, record, container)
     was_running, was_dormant = record.running, record.dormant
-    record = _release_if_disabled(turn, turn.save(_observed(turn, record, container, stamp)))
-    record = _release_held(turn, record)
-    record = presence.recognize_unlimited(turn, record)
-    record = _check_fence(turn, record, known)
+    if _newly_killed(record, container):
+        record = _hold_killed(work, record, container)
+    record = _release_if_disabled(work, work.save(_observed(work, record, container, stamp)))
+    record = _release_held(work, record)
+    record = presence.recognize_unlimited(work, record)
+    record = _check_fence(work, record, known)
     if container.running:
-        turn.live.absent.pop(key, None)
+        work.live.absent.pop(key, None)
     if record.managed and container.running and (was_dormant or (record.withheld and record.confirmed_generation)):
-        record = presence.admit_again(turn, record)
+        record = presence.admit_again(work, record)
     if container.running and not was_running:
-        turn.live.retry_at.pop(key, None)
+        work.live.retry_at.pop(key, None)
         cause = cause if cause is ReconcileCause.STARTUP else ReconcileCause.CONTAINER_START
     unreadable = container.running and container.actual is None and not container.restarting
     unreadable = unreadable and not (container.busy or record.withheld)
-    if record.managed and unreadable and turn.ledger.open_row(key) is None:
-        turn.fail(record, Reason.QUERY_FAILED, f"the agent of {node} could not read the limits of {record.name}")
+    if record.managed and unreadable and work.ledger.open_row(key) is None:
+        work.fail(record, Reason.QUERY_FAILED, f"the agent of {node} could not read the limits of {record.name}")
     elif not container.running and not record.dormant:
-        presence.note_absent(turn, record)
+        presence.note_absent(work, record)
     else:
-        consider(turn, record, cause)
+        consider(work, record, cause)
 
 
-def _check_fence(turn: Turn, record: WorkloadRecord, known: int) -> WorkloadRecord:
+def _newly_killed(record: WorkloadRecord, container: ContainerReport) -> bool:
+    """Whether the report is the first to tell that this run was killed for lack of memory."""
+    known = record.oom_killed and record.start == (container.runtime_id, container.started_at)
+    return bool(container.oom_killed) and not (container.running or known)
+
+
+def _hold_killed(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
+    """Begin the hold of a killed container, whose run may have been too short for any report.
+
+    Limits that were desired before a long absence count again only once they are known to fit.
+    """
+    work.live.absent.pop(record.key, None)
+    withheld = record.withheld or (record.dormant and record.managed)
+    return replace(record, dormant=False, withheld=withheld, actual=record.actual or container.created_with)
+
+
+def _check_fence(work: UnitOfWork, record: WorkloadRecord, known: int) -> WorkloadRecord:
     """A fence above the known generation shows that this ledger is not the one that sent the commands."""
     if record.fence is None or record.fence.generation <= known:
         return record
-    turn.ledger.doubt(record.key, record.fence.generation)
-    claim = turn.live.claims.pop(record.key, None)
+    work.ledger.begin_recovery(record.key, record.fence.generation)
+    claim = work.live.claims.pop(record.key, None)
     if claim is not None:
-        take_over(turn, claim)
-    return turn.ledger.workloads[record.key]
+        take_over(work, claim)
+    return work.ledger.workloads[record.key]
 
 
-def _observed(turn: Turn, record: WorkloadRecord, container: ContainerReport, stamp: Stamp) -> WorkloadRecord:
+def _observed(
+    work: UnitOfWork, record: WorkloadRecord, container: ContainerReport, stamp: Stamp
+) -> WorkloadRecord:
     """The record, updated from its container's report. Unreported values stay as last known."""
     waits = bool(container.restarting) and record.managed and record.sync_state is not SyncState.SYNCHRONIZED
     message = "" if record.message == WAITS_FOR_A_START else record.message
+    if container.running and record.sync_state is SyncState.UNKNOWN and record.reason in ABSENT:
+        record, message = replace(record, reason=None), None
     read = container.actual is not None
     in_force = container.running and read
     return replace(
@@ -164,12 +188,14 @@ def _observed(turn: Turn, record: WorkloadRecord, container: ContainerReport, st
         stamp=stamp,
         running=container.running,
         busy=container.busy,
+        exit_code=None if container.running else container.exit_code,
+        oom_killed=None if container.running else container.oom_killed,
         runtime_id=container.runtime_id or record.runtime_id,
         image_id=container.image_id or record.image_id,
         model=container.model,
         policy=container.policy,
         started_at=container.started_at,
-        fence=turn.credible(container.fence),
+        fence=work.credible(container.fence),
         usage=container.usage if read else record.usage,
         actual=container.actual if in_force else record.actual,
         actual_known=read if container.running else record.actual_known,
@@ -179,7 +205,7 @@ def _observed(turn: Turn, record: WorkloadRecord, container: ContainerReport, st
     )
 
 
-def _same_workload(turn: Turn, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
+def _same_workload(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
     """Forget what was asked for when the name now belongs to a container of another image.
 
     Also when the container was recreated with other limits than before: its owner wants the new limits.
@@ -187,8 +213,10 @@ def _same_workload(turn: Turn, record: WorkloadRecord, container: ContainerRepor
     other_image = container.image_id and record.image_id and container.image_id != record.image_id
     if other_image and container.runtime_id != record.runtime_id:
         text = f"{record.name} has another image now; its earlier limits do not apply"
-        record = release(turn, container_gone(turn, record, text))
-    born = _first_reported(turn, record, container)
+        if record.managed:
+            work.notice(*record.key, f"{text} ({record.desired})")
+        record = release(work, container_gone(work, record, text))
+    born = _first_reported(work, record, container)
     if born is None:
         return record
     if record.managed and record.created_with not in (None, born):
@@ -196,48 +224,51 @@ def _same_workload(turn: Turn, record: WorkloadRecord, container: ContainerRepor
             f"re-created with {born} (before: {record.created_with}). These limits stay. "
             f"The desired limits ({record.desired}) were dropped; scale it again if you need them"
         )
-        record = replace(release(turn, container_gone(turn, record, text)), message=text)
-    return turn.save(replace(record, created_with=born, created_id=container.runtime_id))
+        work.notice(*record.key, text)
+        record = replace(release(work, container_gone(work, record, text)), message=text)
+    return work.save(replace(record, created_with=born, created_id=container.runtime_id))
 
 
-def _release_if_disabled(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
+def _release_if_disabled(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     """Forget what was asked for when the container's label says that nobody may touch it."""
     if not record.managed or record.policy is None or not record.policy.untouchable:
         return record
     text = f"{record.policy.refusal(record.name)}; the desired limits ({record.desired}) were dropped"
-    return turn.save(replace(release(turn, container_gone(turn, record, text)), message=text))
+    work.notice(*record.key, text)
+    return work.save(replace(release(work, container_gone(work, record, text)), message=text))
 
 
-def _release_held(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
+def _release_held(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     """Forget desired limits that are not in force and whose bound is unreadable: a reconcile would change them."""
     why = why_held(record, record.desired_limits) if record.running and record.actual_known else ""
     if not why or record.policy is None:
         return record
     names = record.policy.held.intersection(record.wrong)
     text = f"{why}. The desired limits ({record.desired_limits.only(names)}) were dropped"
-    return turn.save(replace(release_limits(turn, container_gone(turn, record, text), names), message=text))
+    work.notice(*record.key, text)
+    return work.save(replace(release_limits(work, container_gone(work, record, text), names), message=text))
 
 
-def _first_reported(turn: Turn, record: WorkloadRecord, container: ContainerReport) -> Limits | None:
+def _first_reported(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> Limits | None:
     """The limits a container was created with, at their first report; None: already known, or not trusted.
 
     Since Podman 5.1 these values follow updates, so a report after our update may show our own limits.
     """
     if container.created_with is None or record.created_id == container.runtime_id:
         return None
-    sent_to = {row.runtime_id for row in turn.ledger.active_rows(record.key)} | {record.confirmed_start[0]}
+    sent_to = {row.runtime_id for row in work.ledger.active_rows(record.key)} | {record.confirmed_start[0]}
     if record.reconcile is not None:
         sent_to.add(record.reconcile.runtime_id)
-    lost = turn.ledger.replaces_lost and record.managed
+    lost = work.ledger.replaces_lost and record.managed
     return None if lost or container.runtime_id in sent_to else container.created_with
 
 
-def _renamed(turn: Turn, report: NodeSnapshot | StatusReply, stamp: Stamp) -> list[ContainerReport]:
+def _renamed(work: UnitOfWork, report: NodeSnapshot | StatusReply, stamp: Stamp) -> list[ContainerReport]:
     """Move a renamed container's desired state to its new name, before the report under that name is applied.
 
     Returns the containers, except those that a late report still calls by an earlier name.
     """
-    by_id = {record.runtime_id: record for record in turn.ledger.workloads_of(report.node) if record.runtime_id}
+    by_id = {record.runtime_id: record for record in work.ledger.workloads_of(report.node) if record.runtime_id}
     # An answer about one container does not tell what has become of another that had its name.
     about_one = isinstance(report, StatusReply) and Query.LEASE.is_answered_by(report)
     moved, named = [], []
@@ -245,41 +276,41 @@ def _renamed(turn: Turn, report: NodeSnapshot | StatusReply, stamp: Stamp) -> li
         record = by_id.get(container.runtime_id)
         if record is None or record.name == container.workload_id:
             named.append(container)
-        elif turn.newer(record, stamp) and not about_one:
+        elif work.newer(record, stamp) and not about_one:
             named.append(container)
             moved.append((record, container.workload_id))
     # All containers leave their names before any takes a new one: two may have swapped names.
-    left = [(*_leave(turn, record, name), name) for record, name in moved]
+    left = [(*_leave(work, record, name), name) for record, name in moved]
     for record, rows, name in left:
-        _arrive(turn, record, rows, name)
+        _arrive(work, record, rows, name)
     return named
 
 
-def _leave(turn: Turn, record: WorkloadRecord, name: str) -> tuple[WorkloadRecord, list[ActionRow]]:
+def _leave(work: UnitOfWork, record: WorkloadRecord, name: str) -> tuple[WorkloadRecord, list[ActionRow]]:
     """Give up a name. Returns the actions whose commands may still be written: it is the same container."""
     text = f"{record.name} was renamed to {name}"
-    sent = [row for row in turn.ledger.active_rows(record.key) if row.stage is not Stage.RESERVED]
-    record = container_gone(turn, record, text)
-    turn.forget(record.key)
-    turn.clear(record.key)
+    sent = [row for row in work.ledger.active_rows(record.key) if row.stage is not Stage.RESERVED]
+    record = container_gone(work, record, text)
+    work.forget(record.key)
+    work.clear(record.key)
     return record, sent
 
 
-def _arrive(turn: Turn, record: WorkloadRecord, sent: list[ActionRow], name: str) -> None:
+def _arrive(work: UnitOfWork, record: WorkloadRecord, sent: list[ActionRow], name: str) -> None:
     """Keep a workload under its new name, with a new generation: generations and fences belong to a name."""
-    there = turn.ledger.workloads.get((record.node, name))
+    there = work.ledger.workloads.get((record.node, name))
     if not record.managed:
         return  # any desired state of that name is judged as for any other container that takes the name
     if there is not None:
-        container_gone(turn, there, f"another container has the name {name} now")
+        container_gone(work, there, f"another container has the name {name} now")
     revision = there.revision if there else 0
     moved = replace(record, name=name, fence=None, attempt=0, confirmed_generation=0, revision=revision)
-    generation = turn.ledger.next_generation(moved)
-    moved = turn.save(replace(moved, generation=generation), SyncEvent.RECORDED)
-    turn.save(
+    generation = work.ledger.next_generation(moved)
+    moved = work.save(replace(moved, generation=generation), SyncEvent.RECORDED)
+    work.save(
         replace(moved, message=f"was called {record.name} before; its limits are confirmed under the new name")
     )
     for row in sent:
         held = replace(row, stage=Stage.HELD, verdict=Verdict.FAILED, rollback_generation=generation, closed_ms=0)
         there_too = f"{name}:{generation}:{row.action_id}"
-        turn.ledger.save_row(replace(held, action_id=there_too, workload=name))
+        work.ledger.save_row(replace(held, action_id=there_too, workload=name))

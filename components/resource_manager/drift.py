@@ -9,6 +9,7 @@ from typing import Final
 from components.common.component import Refusal
 from components.common.repeater import FIRST_REPEAT_S, request_id
 from components.resource_manager.ending import confirm
+from components.resource_manager.live import ADOPTED, Contest
 from components.resource_manager.records import (
     ATTEMPT_CREDIBLE_MAX,
     NO_START,
@@ -18,7 +19,7 @@ from components.resource_manager.records import (
     WorkloadRecord,
     replace,
 )
-from components.resource_manager.turn import ADOPTED, Contest, Turn
+from components.resource_manager.unit_of_work import UnitOfWork
 from schemas.enums import Reason, ReconcileCause, SyncState
 from schemas.limits import Limits
 from schemas.message import Message
@@ -37,56 +38,56 @@ QUIET_S: Final = 300.0
 _HEALED_BY_A_REPORT: Final = frozenset({Reason.NODE_UNAVAILABLE, Reason.QUERY_FAILED})
 
 
-def consider(turn: Turn, record: WorkloadRecord, cause: ReconcileCause) -> WorkloadRecord:
+def consider(work: UnitOfWork, record: WorkloadRecord, cause: ReconcileCause) -> WorkloadRecord:
     """Check a workload after a new report: heal, note drift, reconcile, as the rules say."""
-    if not _may_judge(turn, record):
+    if not _may_judge(work, record):
         return record
     if record.confirmed_generation < record.generation:
-        rows = turn.ledger.active_rows(record.key)
+        rows = work.ledger.active_rows(record.key)
         failed = record.last_failure and any(row.rollback_generation == record.generation for row in rows)
-        return _reconcile(turn, record, ReconcileCause.ROLLBACK if failed else cause)
+        return _reconcile(work, record, ReconcileCause.ROLLBACK if failed else cause)
     if not record.actual_known:
         return record
     wrong = record.wrong
-    contest = _contest(turn, record, wrong, cause)
+    contest = _contest(work, record, wrong, cause)
     if contest is not None:
-        return _leave_to_other(turn, record, wrong, contest)
+        return _leave_to_other(work, record, wrong, contest)
     if wrong:
-        return _drifted(turn, record, wrong, cause)
+        return _drifted(work, record, wrong, cause)
     healthy = record.sync_state is SyncState.SYNCHRONIZED and record.confirmed_start == record.start
-    return record if healthy else confirm(turn, record, record.stamp)
+    return record if healthy else confirm(work, record, record.stamp)
 
 
-def retry_due(turn: Turn) -> None:
+def retry_due(work: UnitOfWork) -> None:
     """Retry failed reconciles that are due, and end contests that have become quiet."""
-    now = turn.now.monotonic
-    for key in [key for key, at in turn.live.retry_at.items() if at <= now]:
-        del turn.live.retry_at[key]
-        _consider_again(turn, key, ReconcileCause.PERIODIC)
-    for key, contest in list(turn.live.contests.items()):
-        record = turn.ledger.workloads.get(key)
+    now = work.now.monotonic
+    for key in [key for key, at in work.live.retry_at.items() if at <= now]:
+        del work.live.retry_at[key]
+        _consider_again(work, key, ReconcileCause.PERIODIC)
+    for key, contest in list(work.live.contests.items()):
+        record = work.ledger.workloads.get(key)
         if record is None or not record.managed or (contest.seen is None and now >= contest.at + OFTEN_S):
-            del turn.live.contests[key]
+            del work.live.contests[key]
         elif contest.seen is not None and now >= contest.changed_at + QUIET_S:
-            consider(turn, record, ReconcileCause.PERIODIC)
-    for key in list(turn.ledger.active):
-        _consider_again(turn, key, ReconcileCause.ROLLBACK)
+            consider(work, record, ReconcileCause.PERIODIC)
+    for key in list(work.ledger.active):
+        _consider_again(work, key, ReconcileCause.ROLLBACK)
 
 
-def _consider_again(turn: Turn, key: Key, cause: ReconcileCause) -> None:
-    record = turn.ledger.workloads.get(key)
+def _consider_again(work: UnitOfWork, key: Key, cause: ReconcileCause) -> None:
+    record = work.ledger.workloads.get(key)
     if record is not None:
-        consider(turn, record, cause)
+        consider(work, record, cause)
 
 
-def _may_judge(turn: Turn, record: WorkloadRecord) -> bool:
+def _may_judge(work: UnitOfWork, record: WorkloadRecord) -> bool:
     return (
         record.managed
         and record.running
         and not (record.busy or record.dormant or record.withheld)
         and record.reconcile is None
-        and turn.ledger.open_row(record.key) is None
-        and turn.agent(record.node).reachable
+        and work.ledger.open_row(record.key) is None
+        and work.agent(record.node).reachable
     )
 
 
@@ -94,49 +95,49 @@ def _report_heals(record: WorkloadRecord) -> bool:
     return record.sync_state is SyncState.FAILED and record.reason in _HEALED_BY_A_REPORT
 
 
-def _drifted(turn: Turn, record: WorkloadRecord, wrong: list[str], cause: ReconcileCause) -> WorkloadRecord:
+def _drifted(work: UnitOfWork, record: WorkloadRecord, wrong: list[str], cause: ReconcileCause) -> WorkloadRecord:
     text = difference(record.desired_limits, record.in_force, wrong)
     same_start = record.confirmed_start == record.start
-    changed = set(wrong) & set(record.in_force.by_name) if turn.rules.drift == "adopt" and same_start else set()
+    changed = set(wrong) & set(record.in_force.by_name) if work.rules.drift == "adopt" and same_start else set()
     if changed:
-        record = _adopt(turn, record, record.in_force.only(changed))
+        record = _adopt(work, record, record.in_force.only(changed))
         if changed == set(wrong):
-            return turn.save(replace(confirm(turn, record, record.stamp), message=f"adopted: {text}"))
-        return _reconcile(turn, record, cause)  # what was removed is put back, together with what was adopted
-    leave_it = turn.rules.drift == "report" and same_start
+            return work.save(replace(confirm(work, record, record.stamp), message=f"adopted: {text}"))
+        return _reconcile(work, record, cause)  # what was removed is put back, together with what was adopted
+    leave_it = work.rules.drift == "report" and same_start
     before = record.sync_state
-    record = turn.save(record, SyncEvent.REAPPEARED if leave_it and _report_heals(record) else SyncEvent.DRIFTED)
+    record = work.save(record, SyncEvent.REAPPEARED if leave_it and _report_heals(record) else SyncEvent.DRIFTED)
     if record.sync_state is SyncState.DRIFT_DETECTED:
-        record = turn.save(replace(record, reason=None, message=text))
+        record = work.save(replace(record, reason=None, message=text))
         if before is not SyncState.DRIFT_DETECTED:
-            turn.count(turn.live.drifts, record.node, cause)
+            work.count(work.live.drifts, record.node, cause)
     if leave_it:
         return record
     by_others = same_start or record.confirmed_start == NO_START
-    return _reconcile(turn, record, cause, frozenset(wrong) if by_others else frozenset())
+    return _reconcile(work, record, cause, frozenset(wrong) if by_others else frozenset())
 
 
-def _adopt(turn: Turn, record: WorkloadRecord, present: Limits) -> WorkloadRecord:
+def _adopt(work: UnitOfWork, record: WorkloadRecord, present: Limits) -> WorkloadRecord:
     """Take limits that others gave a running container as the desired ones; not confirmed yet."""
-    turn.count(turn.live.drifts, record.node, ADOPTED)
+    work.count(work.live.drifts, record.node, ADOPTED)
     adopted = replace(
         record,
         desired=record.desired_limits.merged(present),
-        generation=turn.ledger.next_generation(record),
+        generation=work.ledger.next_generation(record),
         unlimited=record.unlimited - set(present.by_name),
         attempt=0,
     )
-    return turn.save(adopted, SyncEvent.RECORDED)
+    return work.save(adopted, SyncEvent.RECORDED)
 
 
 # Reconciles: sent, repeated until they are reported, tried again later.
 
 
 def _reconcile(
-    turn: Turn, record: WorkloadRecord, cause: ReconcileCause, corrects: frozenset[str] = frozenset()
+    work: UnitOfWork, record: WorkloadRecord, cause: ReconcileCause, corrects: frozenset[str] = frozenset()
 ) -> WorkloadRecord:
     """Send a reconcile, to be repeated until it is reported; it `corrects` what others changed."""
-    if turn.now.monotonic < turn.live.retry_at.get(record.key, 0.0):
+    if work.now.monotonic < work.live.retry_at.get(record.key, 0.0):
         return record
     fence, attempt = record.fence, record.attempt
     if fence is not None and fence.generation == record.generation:
@@ -144,22 +145,22 @@ def _reconcile(
     ahead = fence is not None and fence.generation > record.generation
     if ahead or attempt > ATTEMPT_CREDIBLE_MAX:
         # This ledger is an old copy, or somebody spent the attempts: its own generation would be refused for ever.
-        record = replace(record, generation=turn.ledger.next_generation(record), attempt=0)
+        record = replace(record, generation=work.ledger.next_generation(record), attempt=0)
         attempt = 0
     under_way = ReconcileRecord(
-        action_id=turn.ledger.reconcile_id(record),
+        action_id=work.ledger.reconcile_id(record),
         attempt=attempt + 1,
         cause=cause,
-        boot_id=turn.node(record.node).boot_id,
+        boot_id=work.node(record.node).boot_id,
         runtime_id=record.runtime_id,
         corrects=corrects,
     )
-    record = turn.save(replace(record, reconcile=under_way, reconciles=record.reconciles + 1))
-    turn.send(repeat(turn, record))
+    record = work.save(replace(record, reconcile=under_way, reconciles=record.reconciles + 1))
+    work.send(repeat(work, record))
     return record
 
 
-def repeat(turn: Turn, record: WorkloadRecord, *, first_s: float = FIRST_REPEAT_S) -> Message:
+def repeat(work: UnitOfWork, record: WorkloadRecord, *, first_s: float = FIRST_REPEAT_S) -> Message:
     """Repeat an open reconcile until its report arrives. The first repeat comes after `first_s`."""
     under_way = record.reconcile
     if under_way is None or record.desired is None:
@@ -178,37 +179,37 @@ def repeat(turn: Turn, record: WorkloadRecord, *, first_s: float = FIRST_REPEAT_
         actual=record.actual if record.actual_known else None,
         unlimited=tuple(sorted(record.unlimited & record.restoring)) or None,
     )
-    return turn.live.requests.repeat((Reconcile, record.key), message, turn.now.monotonic, first_s=first_s)
+    return work.live.requests.repeat((Reconcile, record.key), message, work.now.monotonic, first_s=first_s)
 
 
-def try_later(turn: Turn, record: WorkloadRecord, failure: Refusal) -> None:
+def try_later(work: UnitOfWork, record: WorkloadRecord, failure: Refusal) -> None:
     """Retry with growing delays. A reconcile that was merely outdated is retried soon and does not set FAILED."""
     out_of_step = failure.reason in (Reason.EXPIRED, Reason.SUPERSEDED, Reason.UNKNOWN_WORKLOAD)
-    first = STEP_AGAIN_S if out_of_step else 2 * turn.settings.action_controller.retry_interval_s
-    wait = min(BACKOFF_LONGEST_S, max(STEP_AGAIN_S, first) * 2 ** min(10, turn.live.backoff[record.key]))
-    turn.live.backoff[record.key] += 1
-    turn.live.retry_at[record.key] = turn.now.monotonic + wait
+    first = STEP_AGAIN_S if out_of_step else 2 * work.settings.action_controller.retry_interval_s
+    wait = min(BACKOFF_LONGEST_S, max(STEP_AGAIN_S, first) * 2 ** min(10, work.live.backoff[record.key]))
+    work.live.backoff[record.key] += 1
+    work.live.retry_at[record.key] = work.now.monotonic + wait
     if not out_of_step:
-        turn.fail(record, failure.reason, failure.message)
+        work.fail(record, failure.reason, failure.message)
 
 
 # Contests: if somebody changes a corrected limit again, the conflict is reported, not fought, until it ends.
 
 
-def note_correction(turn: Turn, record: WorkloadRecord, names: frozenset[str]) -> None:
+def note_correction(work: UnitOfWork, record: WorkloadRecord, names: frozenset[str]) -> None:
     """Note that limits which somebody else had changed are as desired again."""
-    last = turn.live.contests.get(record.key)
+    last = work.live.contests.get(record.key)
     again = last is not None and last.start == record.start and not last.names.isdisjoint(names)
     times = last.times + 1 if last and again else 1
     if names:
-        turn.live.contests[record.key] = Contest(record.start, names, times, turn.now.monotonic)
+        work.live.contests[record.key] = Contest(record.start, names, times, work.now.monotonic)
 
 
-def _contest(turn: Turn, record: WorkloadRecord, wrong: list[str], cause: ReconcileCause) -> Contest | None:
+def _contest(work: UnitOfWork, record: WorkloadRecord, wrong: list[str], cause: ReconcileCause) -> Contest | None:
     """Update a workload's contest from the limits in force, and return it; None: there is no contest."""
-    now, contest = turn.now.monotonic, turn.live.contests.get(record.key)
+    now, contest = work.now.monotonic, work.live.contests.get(record.key)
     if contest is not None and contest.start != record.start:
-        del turn.live.contests[record.key]  # a container start undoes the other party's change
+        del work.live.contests[record.key]  # a container start undoes the other party's change
         return None
     if contest is None or contest.seen is None:
         soon_s = AGAIN_WITHIN_S if contest and contest.times == 1 else OFTEN_S
@@ -222,15 +223,17 @@ def _contest(turn: Turn, record: WorkloadRecord, wrong: list[str], cause: Reconc
     if seen != contest.seen:
         contest = replace(contest, seen=seen, changed_at=contest.changed_at if contest.seen == Limits() else now)
     elif now >= contest.changed_at + QUIET_S:
-        del turn.live.contests[record.key]
+        del work.live.contests[record.key]
         return None
-    turn.live.contests[record.key] = contest
+    work.live.contests[record.key] = contest
     return contest
 
 
-def _leave_to_other(turn: Turn, record: WorkloadRecord, wrong: list[str], contest: Contest) -> WorkloadRecord:
+def _leave_to_other(
+    work: UnitOfWork, record: WorkloadRecord, wrong: list[str], contest: Contest
+) -> WorkloadRecord:
     """Report that the drift is not corrected, why not, and how to end the contest."""
-    record = turn.save(record, SyncEvent.REAPPEARED if _report_heals(record) else SyncEvent.DRIFTED)
+    record = work.save(record, SyncEvent.REAPPEARED if _report_heals(record) else SyncEvent.DRIFTED)
     if record.sync_state is not SyncState.DRIFT_DETECTED:
         return record
     text = difference(record.desired_limits, record.in_force, wrong or sorted(record.desired_limits.by_name))
@@ -239,4 +242,4 @@ def _leave_to_other(turn: Turn, record: WorkloadRecord, wrong: list[str], contes
         f"piriscale stops correcting it until it is unchanged for {QUIET_S / 60:g} minutes. Either stop the other "
         f"program and run `piriscale own {record.name}`, or run `piriscale release {record.name}`"
     )
-    return turn.save(replace(record, reason=Reason.CONTESTED, message=message))
+    return work.save(replace(record, reason=Reason.CONTESTED, message=message))

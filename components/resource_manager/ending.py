@@ -7,6 +7,7 @@ from typing import Final, TypeVar
 
 from components.common.component import Refusal
 from components.common.repeater import request_id
+from components.resource_manager.live import Lease, Query
 from components.resource_manager.records import (
     NO_START,
     SYNCHRONIZED,
@@ -19,8 +20,8 @@ from components.resource_manager.records import (
     failed,
     replace,
 )
-from components.resource_manager.turn import Lease, Query, Turn
-from schemas.enums import Reason
+from components.resource_manager.unit_of_work import UnitOfWork
+from schemas.enums import Reason, Verdict
 from schemas.limits import mismatches
 from schemas.node import StatusReply, StatusRequest
 from schemas.resources import LastFailure, Reconcile
@@ -33,26 +34,35 @@ _CONCLUSIVE: Final = frozenset({Reason.UNKNOWN_WORKLOAD, Reason.NOT_RUNNING, Rea
 _End = TypeVar("_End", bound=Ended | Refusal)
 
 
-def close(turn: Turn, row: ActionRow, end: _End) -> _End:
+def close(work: UnitOfWork, row: ActionRow, end: _End) -> _End:
     """Close a row. A verdict stays the answer for a day. Without a verdict, another attempt is judged again."""
-    _end_lease(turn, row.action_id)
-    turn.ended[row.key] = None
-    free(turn, row.answered(end))
+    _end_lease(work, row.action_id)
+    work.ended[row.key] = None
+    free(work, row.answered(end))
     return end
 
 
-def free(turn: Turn, row: ActionRow) -> None:
-    """Free the room of a row's target and rollback."""
-    turn.ledger.save_row(replace(row, stage=Stage.CLOSED, closed_ms=turn.now.epoch_ms))
+def defer(work: UnitOfWork, row: ActionRow) -> Ended:
+    """End a recorded action on a killed container. Its target stays desired; a reconcile applies it later."""
+    text = (
+        f"{row.workload} was killed for lack of memory, so nothing is in force yet; "
+        f"it gets {row.target} at its next start from the same image"
+    )
+    return close(work, row, Ended(Verdict.SYNCHRONIZED, None, text))
 
 
-def confirm(turn: Turn, record: WorkloadRecord, stamp: Stamp) -> WorkloadRecord:
+def free(work: UnitOfWork, row: ActionRow) -> None:
+    """Free the capacity of a row's target and rollback."""
+    work.ledger.save_row(replace(row, stage=Stage.CLOSED, closed_ms=work.now.epoch_ms))
+
+
+def confirm(work: UnitOfWork, record: WorkloadRecord, stamp: Stamp) -> WorkloadRecord:
     """Note that the kernel shows the present generation; close the rows that waited for that."""
-    for row in turn.ledger.active_rows(record.key):
+    for row in work.ledger.active_rows(record.key):
         if row.stage is Stage.RECORDED and row.generation == record.generation:
-            close(turn, row, SYNCHRONIZED)
+            close(work, row, SYNCHRONIZED)
         elif row.stage is Stage.HELD:
-            free(turn, row)  # the confirmed generation is the row's rollback, or a later one
+            free(work, row)  # the confirmed generation is the row's rollback, or a later one
     # A newer observation may already show that the confirmed limits are gone again.
     lost_since = record.stamp > stamp and (not record.actual_known or bool(record.wrong))
     confirmed = replace(
@@ -61,24 +71,26 @@ def confirm(turn: Turn, record: WorkloadRecord, stamp: Stamp) -> WorkloadRecord:
         confirmed_generation=record.generation,
         confirmed_start=NO_START if lost_since else record.start,
     )
-    record = turn.save(confirmed, SyncEvent.CONFIRMED)
-    turn.ended[record.key] = None
+    record = work.save(confirmed, SyncEvent.CONFIRMED)
+    work.ended[record.key] = None
     if record.restoring:
-        record = release_limits(turn, record, record.restoring)
-    turn.live.backoff.pop(record.key, None)
-    turn.live.retry_at.pop(record.key, None)
+        record = release_limits(work, record, record.restoring)
+    work.live.backoff.pop(record.key, None)
+    work.live.retry_at.pop(record.key, None)
     return record
 
 
-def roll_back(turn: Turn, record: WorkloadRecord, row: ActionRow, reason: Reason, text: str) -> WorkloadRecord:
+def roll_back(
+    work: UnitOfWork, record: WorkloadRecord, row: ActionRow, reason: Reason, text: str
+) -> WorkloadRecord:
     """Make the rollback the desired state, under a new generation that is always sent and confirmed.
 
     Until then target and rollback both stay allocated, and the workload is FAILED with the action's reason.
     """
-    generation = turn.ledger.next_generation(record)
-    _end_lease(turn, row.action_id)
+    generation = work.ledger.next_generation(record)
+    _end_lease(work, row.action_id)
     ended = row.answered(failed(reason, text))
-    turn.ledger.save_row(replace(ended, stage=Stage.HELD, rollback_generation=generation))
+    work.ledger.save_row(replace(ended, stage=Stage.HELD, rollback_generation=generation))
     taken_back = replace(
         record,
         desired=record.desired_limits.merged(row.rollback),
@@ -86,24 +98,24 @@ def roll_back(turn: Turn, record: WorkloadRecord, row: ActionRow, reason: Reason
         unlimited=(record.unlimited - set(row.rollback.by_name)) | row.rollback_unlimited,
         restoring=record.restoring | row.added | row.restoring,
         attempt=0,
-        last_failure=LastFailure(reason=reason, action_id=row.action_id, ts=turn.now.epoch_ms),
+        last_failure=LastFailure(reason=reason, action_id=row.action_id, ts=work.now.epoch_ms),
     )
-    return turn.fail(taken_back, reason, text)
+    return work.fail(taken_back, reason, text)
 
 
-def release_limits(turn: Turn, record: WorkloadRecord, names: frozenset[str]) -> WorkloadRecord:
+def release_limits(work: UnitOfWork, record: WorkloadRecord, names: frozenset[str]) -> WorkloadRecord:
     """Remove the named limits from the desired state. If none remain, the workload is no longer managed."""
     desired = record.desired_limits.only(set(record.desired_limits.by_name) - names)
     record = replace(record, restoring=record.restoring - names)
     if desired.empty:
-        return turn.save(replace(record, desired=None, synchronized=None), SyncEvent.RELEASED)
+        return work.save(replace(record, desired=None, synchronized=None), SyncEvent.RELEASED)
     synchronized = record.synchronized and record.synchronized.only(set(desired.by_name))
-    return turn.save(replace(record, desired=desired, synchronized=synchronized))
+    return work.save(replace(record, desired=desired, synchronized=synchronized))
 
 
-def release(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
+def release(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     """Release a workload: it has no desired limits any more. Its generation is remembered."""
-    record = end_reconcile(turn, record, failed(Reason.SUPERSEDED, "released"))
+    record = end_reconcile(work, record, failed(Reason.SUPERSEDED, "released"))
     released = replace(
         record,
         desired=None,
@@ -115,103 +127,103 @@ def release(turn: Turn, record: WorkloadRecord) -> WorkloadRecord:
         withheld=False,
         attempt=0,
     )
-    return turn.save(released, SyncEvent.RELEASED)
+    return work.save(released, SyncEvent.RELEASED)
 
 
-def container_gone(turn: Turn, record: WorkloadRecord, text: str) -> WorkloadRecord:
+def container_gone(work: UnitOfWork, record: WorkloadRecord, text: str) -> WorkloadRecord:
     """End all open work on a container that is gone. It cannot run now, and must not if the container returns."""
-    for row in turn.ledger.active_rows(record.key):
+    for row in work.ledger.active_rows(record.key):
         if row.stage is Stage.RECORDED:
-            record = roll_back(turn, record, row, Reason.UNKNOWN_WORKLOAD, text)
+            record = roll_back(work, record, row, Reason.UNKNOWN_WORKLOAD, text)
         elif row.stage is Stage.RESERVED:
-            close(turn, row, failed(Reason.UNKNOWN_WORKLOAD, text))
-    for row in turn.ledger.active_rows(record.key):
-        free(turn, row)
-    return end_reconcile(turn, record, failed(Reason.UNKNOWN_WORKLOAD, text))
+            close(work, row, failed(Reason.UNKNOWN_WORKLOAD, text))
+    for row in work.ledger.active_rows(record.key):
+        free(work, row)
+    return end_reconcile(work, record, failed(Reason.UNKNOWN_WORKLOAD, text))
 
 
-def end_reconcile(turn: Turn, record: WorkloadRecord, end: Ended) -> WorkloadRecord:
+def end_reconcile(work: UnitOfWork, record: WorkloadRecord, end: Ended) -> WorkloadRecord:
     """Forget a reconcile under way, if there is one, leaving a closed row that answers its late reports."""
     under_way = record.reconcile
     if under_way is None:
         return record
-    turn.live.requests.answered((Reconcile, record.key))
-    turn.count(turn.live.reconciles, end.verdict)
+    work.live.requests.answered((Reconcile, record.key))
+    work.count(work.live.reconciles, end.verdict)
     row = ActionRow(
         under_way.action_id, *record.key, Stage.CLOSED, under_way.attempt, generation=record.generation
     )
-    free(turn, row.answered(end))
-    return turn.save(replace(record, reconcile=None))
+    free(work, row.answered(end))
+    return work.save(replace(record, reconcile=None))
 
 
 # Leases run on this process's own clock, from its own start.
 
 
-def start_lease(turn: Turn, action_id: str) -> Lease:
+def start_lease(work: UnitOfWork, action_id: str) -> Lease:
     """Start or restart an action's lease."""
-    _end_lease(turn, action_id)
-    turn.live.leases[action_id] = lease = Lease(turn.now.monotonic + turn.rules.lease_s)
+    _end_lease(work, action_id)
+    work.live.leases[action_id] = lease = Lease(work.now.monotonic + work.rules.lease_s)
     return lease
 
 
-def _end_lease(turn: Turn, action_id: str) -> None:
+def _end_lease(work: UnitOfWork, action_id: str) -> None:
     """Forget an action's lease, and the question sent when it expired."""
-    turn.live.leases.pop(action_id, None)
-    turn.live.requests.answered((Query.LEASE, action_id))
+    work.live.leases.pop(action_id, None)
+    work.live.requests.answered((Query.LEASE, action_id))
 
 
-def trust(turn: Turn) -> None:
+def end_recovery(work: UnitOfWork) -> None:
     """Let a replacement ledger grant again after one lease period: all unknown reservations have ended by then."""
-    if turn.now.monotonic - turn.live.started >= turn.rules.lease_s:
-        turn.live.claims.clear()
-        turn.ledger.trust()
+    if work.now.monotonic - work.live.started >= work.rules.lease_s:
+        work.live.claims.clear()
+        work.ledger.end_recovery()
 
 
-def expire(turn: Turn) -> None:
+def expire(work: UnitOfWork) -> None:
     """Handle expired leases: free the rows that are not recorded, and ask the agent about the recorded ones."""
-    for key in list(turn.ledger.active):
-        row = turn.ledger.open_row(key)
+    for key in list(work.ledger.active):
+        row = work.ledger.open_row(key)
         if row is not None:
-            _expire(turn, row)
+            _expire(work, row)
 
 
-def _expire(turn: Turn, row: ActionRow) -> None:
-    now, lease = turn.now.monotonic, turn.live.leases.get(row.action_id) or start_lease(turn, row.action_id)
+def _expire(work: UnitOfWork, row: ActionRow) -> None:
+    now, lease = work.now.monotonic, work.live.leases.get(row.action_id) or start_lease(work, row.action_id)
     if now < lease.until:
         return
     if row.stage is Stage.RESERVED:
-        close(turn, row, Refusal(Reason.EXPIRED, "nothing was recorded before its lease ended"))
+        close(work, row, Refusal(Reason.EXPIRED, "nothing was recorded before its lease ended"))
     elif not lease.queried:
-        turn.live.leases[row.action_id] = Lease(now + ANSWER_WITHIN_S, queried=True)
+        work.live.leases[row.action_id] = Lease(now + ANSWER_WITHIN_S, queried=True)
         question = StatusRequest(
             id=request_id(Query.LEASE, row.action_id), node=row.node, workload_id=row.workload
         )
-        turn.send(turn.live.requests.repeat((Query.LEASE, row.action_id), question, now))
-    elif (record := turn.ledger.workloads.get(row.key)) is not None:
+        work.send(work.live.requests.repeat((Query.LEASE, row.action_id), question, now))
+    elif (record := work.ledger.workloads.get(row.key)) is not None:
         text = f"its lease ended and the agent of {row.node} did not report its limits"
-        roll_back(turn, record, row, Reason.QUERY_FAILED, text)
+        roll_back(work, record, row, Reason.QUERY_FAILED, text)
 
 
-def lease_answered(turn: Turn, report: StatusReply) -> None:
+def lease_answered(work: UnitOfWork, report: StatusReply) -> None:
     """Confirm or roll back a row, depending on the limits that its agent reports."""
-    asked = (action_id for action_id, lease in turn.live.leases.items() if lease.queried)
-    row = next((turn.ledger.row(one) for one in asked if request_id(Query.LEASE, one) == report.in_reply_to), None)
-    record = turn.ledger.workloads.get(row.key) if row else None
+    asked = (action_id for action_id, lease in work.live.leases.items() if lease.queried)
+    row = next((work.ledger.row(one) for one in asked if request_id(Query.LEASE, one) == report.in_reply_to), None)
+    record = work.ledger.workloads.get(row.key) if row else None
     if row is None or row.stage is not Stage.RECORDED or record is None:
         return
     here = next((c for c in report.containers if c.workload_id == row.workload), None)
     if not report.success and report.reason not in _CONCLUSIVE:
         return
-    if report.boot_id < turn.node(report.node).boot_id or (here is not None and here.busy):
+    if report.boot_id < work.node(report.node).boot_id or (here is not None and here.busy):
         return  # asked again until the container has settled, or the time is over
     if here is None or not here.running:
         text = report.message or f"{row.workload} is not running"
-        roll_back(turn, record, row, report.reason or Reason.NOT_RUNNING, text)
+        roll_back(work, record, row, report.reason or Reason.NOT_RUNNING, text)
     elif here.actual is None:
         text = f"its lease ended and the limits of {row.workload} cannot be read"
-        roll_back(turn, record, row, Reason.QUERY_FAILED, text)
+        roll_back(work, record, row, Reason.QUERY_FAILED, text)
     elif (wrong := mismatches(record.desired_limits, here.actual)) or record.generation != row.generation:
         text = f"its lease ended: {difference(record.desired_limits, here.actual, wrong)}"
-        roll_back(turn, record, row, Reason.VERIFY_FAILED, text)
+        roll_back(work, record, row, Reason.VERIFY_FAILED, text)
     else:
-        confirm(turn, record, (report.boot_id, report.seq))
+        confirm(work, record, (report.boot_id, report.seq))

@@ -9,6 +9,7 @@ from components.resource_manager.drift import note_correction, repeat, try_later
 from components.resource_manager.ending import (
     close,
     confirm,
+    defer,
     end_reconcile,
     free,
     release_limits,
@@ -16,6 +17,7 @@ from components.resource_manager.ending import (
     start_lease,
 )
 from components.resource_manager.records import (
+    ABSENT,
     SYNCHRONIZED,
     ActionRow,
     Ended,
@@ -28,7 +30,7 @@ from components.resource_manager.records import (
     replace,
     verdict_of,
 )
-from components.resource_manager.turn import Turn
+from components.resource_manager.unit_of_work import UnitOfWork
 from schemas.enums import Reason, SyncState, UpdateResult, Verdict
 from schemas.limits import Limits, mismatches
 from schemas.resources import ActualReply, ActualReport, credible
@@ -38,22 +40,22 @@ LOST_AFTER_S: Final = 5.0
 """An attempt that is this late is sent again: ActionController lost it while it waited to retry."""
 
 
-def judge(turn: Turn, report: ActualReport) -> None:
+def judge(work: UnitOfWork, report: ActualReport) -> None:
     """Answer `resources/actual` with the verdict: SYNCHRONIZED, RETRY or FAILED."""
-    record = turn.ledger.workloads.get((report.node, report.workload_id))
+    record = work.ledger.workloads.get((report.node, report.workload_id))
     if record is not None:
-        record = _observe(turn, record, report)
-    row = turn.ledger.row(report.action_id)
+        record = _observe(work, record, report)
+    row = work.ledger.row(report.action_id)
     if record is not None and record.reconcile and record.reconcile.action_id == report.action_id:
-        judged = _judge_reconcile(turn, report, record, record.reconcile)
+        judged = _judge_reconcile(work, report, record, record.reconcile)
     elif row is not None:
-        judged = _judge_action(turn, report, row)
+        judged = _judge_action(work, report, row)
     else:
         text = "this action is not in the ledger; what it did is judged by the next snapshot"
         unknown = ActionRow(report.action_id, report.node, report.workload_id, Stage.CLOSED, report.attempt)
-        judged = close(turn, unknown, failed(Reason.EXPIRED, text))
-    record = turn.ledger.workloads.get((report.node, report.workload_id))
-    turn.send(
+        judged = close(work, unknown, failed(Reason.EXPIRED, text))
+    record = work.ledger.workloads.get((report.node, report.workload_id))
+    work.send(
         ActualReply(
             in_reply_to=report.id,
             wire=report.wire,
@@ -67,65 +69,67 @@ def judge(turn: Turn, report: ActualReport) -> None:
     )
 
 
-def _observe(turn: Turn, record: WorkloadRecord, report: ActualReport) -> WorkloadRecord:
+def _observe(work: UnitOfWork, record: WorkloadRecord, report: ActualReport) -> WorkloadRecord:
     """Take over what a report says is in force, if it is newer than what is known."""
-    seen, stamp, fence = record, (report.boot_id, report.seq), turn.credible(report.fence)
-    if report.actual is not None and turn.newer(record, stamp):
+    seen, stamp, fence = record, (report.boot_id, report.seq), work.credible(report.fence)
+    if report.actual is not None and work.newer(record, stamp):
         seen = replace(seen, actual=report.actual, actual_known=True, stamp=stamp)
     if fence is not None and (record.fence is None or fence.key > record.fence.key):
         seen = replace(seen, fence=fence)
     if report.generation == record.generation and report.attempt > record.attempt:
         seen = replace(seen, attempt=report.attempt)
-    if report.generation > record.generation and credible(report.generation, turn.now.epoch_ms):
+    if report.generation > record.generation and credible(report.generation, work.now.epoch_ms):
         # This ledger is an old copy. The newer ledger that recorded this generation may have left no other trace.
-        turn.ledger.doubt(record.key, report.generation)
-    return record if seen is record else turn.save(seen)
+        work.ledger.begin_recovery(record.key, report.generation)
+    return record if seen is record else work.save(seen)
 
 
-def _judge_action(turn: Turn, report: ActualReport, row: ActionRow) -> Ended | Retry:
+def _judge_action(work: UnitOfWork, report: ActualReport, row: ActionRow) -> Ended | Retry:
     """Confirm an action, let it try again, or roll it back."""
     if row.ended is not None:
         return row.ended
     if report.attempt <= row.failed_attempt and row.reason is not None:
         return Retry(row.reason, row.message)
-    record = turn.ledger.workloads.get(row.key)
+    record = work.ledger.workloads.get(row.key)
     if row.stage is not Stage.RECORDED or record is None:
         text = "its reservation has ended before anything was recorded"
-        return close(turn, row, failed(Reason.EXPIRED, text))
+        return close(work, row, failed(Reason.EXPIRED, text))
     if report.generation != row.generation:
         text = f"reported generation {report.generation}, recorded was {row.generation}"
         return Retry(Reason.EXPIRED, text)
     failure = _failure_of(report, record.desired_limits)
     if failure is None:
-        confirm(turn, record, (report.boot_id, report.seq))
+        confirm(work, record, (report.boot_id, report.seq))
         return SYNCHRONIZED
+    if record.awaits_start and failure.reason in ABSENT:
+        return defer(work, row)
     # If the agent restarted, its earlier process may have written what this one refused.
-    one_boot = report.boot_id == row.boot_id == turn.node(row.node).boot_id
+    one_boot = report.boot_id == row.boot_id == work.node(row.node).boot_id
     row = replace(row, untouched=row.untouched and one_boot and report.written is False)
-    remain = row.failures < turn.settings.action_controller.retries
+    remain = row.failures < work.settings.action_controller.retries
     if failure.reason.retried and remain and record.running and record.runtime_id == row.runtime_id:
         again = replace(row, failures=row.failures + 1, failed_attempt=report.attempt)
-        turn.ledger.save_row(again.answered(failure))
-        start_lease(turn, row.action_id)
-        turn.save(replace(record, reason=failure.reason, message=failure.message))
+        work.ledger.save_row(again.answered(failure))
+        start_lease(work, row.action_id)
+        work.save(replace(record, reason=failure.reason, message=failure.message))
         return failure
-    record = roll_back(turn, record, row, failure.reason, failure.message)
+    record = roll_back(work, record, row, failure.reason, failure.message)
     if row.untouched:
-        _skip_rollback(turn, record, turn.ledger.row(row.action_id) or row, (report.boot_id, report.seq))
+        _skip_rollback(work, record, work.ledger.row(row.action_id) or row, (report.boot_id, report.seq))
     return failed(failure.reason, failure.message)
 
 
-def _skip_rollback(turn: Turn, record: WorkloadRecord, row: ActionRow, stamp: Stamp) -> None:
+def _skip_rollback(work: UnitOfWork, record: WorkloadRecord, row: ActionRow, stamp: Stamp) -> None:
     """Skip the rollback of an update refused before any write. The agent's fence or boot_id stops late copies.
 
     Limits that nobody had asked for before are left to whoever set them. Other desired limits are sent as usual if
     they are not confirmed yet or not in force.
     """
-    record = release_limits(turn, record, row.added)
+    record = release_limits(work, record, row.added)
     if record.desired is None:
-        free(turn, row)
+        free(work, row)
     elif row.settled and record.stamp == stamp and not record.wrong:
-        confirm(turn, record, stamp)
+        confirm(work, record, stamp)
 
 
 def _failure_of(report: ActualReport, desired: Limits) -> Retry | None:
@@ -140,28 +144,28 @@ def _failure_of(report: ActualReport, desired: Limits) -> Retry | None:
 
 
 def _judge_reconcile(
-    turn: Turn, report: ActualReport, record: WorkloadRecord, under_way: ReconcileRecord
+    work: UnitOfWork, report: ActualReport, record: WorkloadRecord, under_way: ReconcileRecord
 ) -> Ended | Retry:
     if record.desired is None or report.generation != record.generation:
         superseded = failed(Reason.SUPERSEDED, "another state is desired now")
-        end_reconcile(turn, record, superseded)
+        end_reconcile(work, record, superseded)
         return superseded
     failure = _failure_of(report, record.desired)
     if failure is None:
-        note_correction(turn, record, under_way.corrects)
-        record = end_reconcile(turn, record, SYNCHRONIZED)
-        confirm(turn, record, (report.boot_id, report.seq))
+        note_correction(work, record, under_way.corrects)
+        record = end_reconcile(work, record, SYNCHRONIZED)
+        confirm(work, record, (report.boot_id, report.seq))
         return SYNCHRONIZED
     if report.attempt < under_way.attempt:
         return failure
-    remain = under_way.failures < turn.settings.action_controller.retries
+    remain = under_way.failures < work.settings.action_controller.retries
     ends_it = failure.reason is Reason.EXPIRED or not failure.reason.retried
     if remain and not ends_it and record.runtime_id == under_way.runtime_id:
         again = replace(under_way, failures=under_way.failures + 1, attempt=report.attempt + 1)
-        settings = turn.settings.action_controller
+        settings = work.settings.action_controller
         patience = settings.retry_interval_s + settings.deadline_ms / 1000 + LOST_AFTER_S
-        repeat(turn, turn.save(replace(record, reconcile=again)), first_s=patience)
+        repeat(work, work.save(replace(record, reconcile=again)), first_s=patience)
         return failure
     ended = failed(failure.reason, failure.message)
-    try_later(turn, end_reconcile(turn, record, ended), failure)
+    try_later(work, end_reconcile(work, record, ended), failure)
     return ended

@@ -6,7 +6,7 @@ from collections.abc import Collection, ItemsView, Mapping, ValuesView
 from enum import StrEnum
 from pathlib import Path
 from types import MappingProxyType
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from pydantic import TypeAdapter
 
@@ -31,11 +31,14 @@ _MIGRATIONS: Final = (
     ) WITHOUT ROWID;
     CREATE INDEX actions_by_closing ON actions (closed_ms);
     """,
+    # Records have more keys, among them further kinds of limit. All have defaults, so the bodies stay as they are.
+    "CREATE TABLE notice (at_ms INTEGER NOT NULL, node TEXT, workload TEXT, message TEXT NOT NULL)",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
 """How long a closed row goes on answering."""
 CLOSED_MAX: Final = 50_000
 """The most closed rows kept. Endless requests would otherwise fill the disk."""
+NOTICES_MAX: Final = 1000
 
 _NODE, _WORKLOAD, _ACTION = TypeAdapter(NodeRecord), TypeAdapter(WorkloadRecord), TypeAdapter(ActionRow)
 _NO_TRIAL: Final[Mapping[str, Share]] = MappingProxyType({})
@@ -51,8 +54,17 @@ class _Flag(StrEnum):
     TAKES_OVER = "takes_over"
 
 
+class Notice(NamedTuple):
+    """Desired limits ended without an action. `piriscale history` shows it."""
+
+    at_ms: int
+    node: str
+    workload: str | None
+    message: str
+
+
 class Table(UserDict[K, V]):
-    """Frozen values by key. `before` holds the old value of each key that a turn changes; None: it was absent."""
+    """Frozen values by key. `before` holds the old value of each key changed since the commit; None: absent."""
 
     def __init__(self) -> None:
         self.before: dict[K, V | None] = {}
@@ -75,7 +87,7 @@ class Table(UserDict[K, V]):
         return self.data.items()
 
     def undo(self) -> None:
-        """Restore the state before the turn."""
+        """Restore the state before the unit of work."""
         for key, value in self.before.items():
             if value is None:
                 self.data.pop(key, None)
@@ -97,7 +109,7 @@ def tables_of(owner: object) -> list[Table[object, object]]:
 
 
 class Ledger:
-    """Nodes, workloads and actions. A turn changes them in memory; `commit` writes that down, `undo` undoes it."""
+    """Nodes, workloads and actions. They change in memory; `commit` stores the changes, `undo` reverts them."""
 
     def __init__(self, path: Path | None, epoch_s: int) -> None:
         """Open or begin a ledger. Generations of this process begin above `epoch_s`, the present UTC seconds.
@@ -113,7 +125,7 @@ class Ledger:
         """The highest generation ever used for a name. It is kept when the container goes."""
         self._active_rows: Table[str, ActionRow] = Table()
         self.tables = tables_of(self)
-        """The tables that a turn changes all together or not at all. The owner adds others that are not stored."""
+        """The tables that change all together or not at all. The owner adds others that are not stored."""
         meta = {str(key): str(value) for key, value in self.database.query("SELECT key, value FROM meta")}
         self._generation_base = int(meta.get("generation_base", epoch_s))
         self._flags.update({flag: meta.get(flag) == "yes" for flag in _Flag})
@@ -145,7 +157,7 @@ class Ledger:
     def _index(self) -> None:
         """Find workloads by node and actions by workload; count again what each takes."""
         self.by_node: defaultdict[str, dict[str, Share]] = defaultdict(dict)
-        """The room that each workload takes, by node and name. Entries in `_uncounted` are out of date."""
+        """The capacity that each workload takes, by node and name. Entries in `_uncounted` are out of date."""
         self._uncounted = set(self.workloads)
         self.active: defaultdict[Key, set[str]] = defaultdict(set)
         """Ids of actions that are open or held, by workload."""
@@ -185,7 +197,7 @@ class Ledger:
         return next((row for row in self.active_rows(key) if row.open), None)
 
     def taken(self, node: str, trial: Mapping[str, Share] = _NO_TRIAL) -> tuple[Amount, tuple[str, ...]]:
-        """The room that a node's workloads take, and the names of unlimited ones. `trial` overrides shares."""
+        """The capacity that a node's workloads take, and the names of unlimited ones. `trial` overrides shares."""
         for key in self._uncounted:
             self.by_node[key[0]][key[1]] = share(self.workloads[key], self.active_rows(key))
         self._uncounted.clear()
@@ -209,12 +221,12 @@ class Ledger:
 
     # Changes: in memory at once, on disk with `commit`.
 
-    def doubt(self, key: Key, generation: int) -> None:
+    def begin_recovery(self, key: Key, generation: int) -> None:
         """Grant nothing for now: a newer ledger reached this generation, and its grants are unknown here."""
         self._flags[_Flag.REPLACES_LOST] = True
         self.generations[key] = max(self.generations.get(key, 0), generation)
 
-    def trust(self) -> None:
+    def end_recovery(self) -> None:
         """Note that the grants of a lost ledger have expired."""
         self._flags.update({flag: False for flag in _Flag if self._flags[flag]})
 
@@ -250,14 +262,14 @@ class Ledger:
         rows = (self._active_rows[action_id].node for action_id in self._active_rows.before)
         return {*self.nodes.before, *(node for node, _ in self.workloads.before), *rows}
 
-    def commit(self) -> None:
-        """Store the changes, all or nothing. Raises StorageError."""
+    def commit(self, notices: Collection[Notice] = ()) -> None:
+        """Store the changes and the notices about them, all or nothing. Raises StorageError."""
         changed = [key for key in self.workloads.before if self._must_store(key)]
-        if changed or any(
-            table.before for table in (self._flags, self.nodes, self.generations, self._active_rows)
-        ):
+        stored = (self._flags, self.nodes, self.generations, self._active_rows)
+        if changed or notices or any(table.before for table in stored):
             with self.database.transaction() as connection:
                 self._write(connection, changed)
+                connection.executemany("INSERT INTO notice VALUES (?, ?, ?, ?)", notices)
         for action_id in list(self._active_rows.before):
             if not self._active_rows[action_id].counts:
                 del self._active_rows[action_id]
@@ -306,10 +318,14 @@ class Ledger:
         )
 
     def prune(self, now_ms: int, keep: int = CLOSED_MAX) -> None:
-        """Forget rows that closed more than a day ago, or before the latest `keep`."""
+        """Forget rows that closed more than a day ago, or before the latest `keep`; and old notices."""
         with self.database.transaction() as connection:
             connection.execute(
                 "DELETE FROM actions WHERE closed_ms > 0 AND closed_ms < max(?, ifnull("
                 "(SELECT closed_ms FROM actions ORDER BY closed_ms DESC LIMIT 1 OFFSET ?), 0))",
                 (now_ms - KEEP_CLOSED_MS, keep - 1),
+            )
+            connection.execute(
+                "DELETE FROM notice WHERE at_ms < ? OR rowid <= (SELECT max(rowid) FROM notice) - ?",
+                (now_ms - KEEP_CLOSED_MS, NOTICES_MAX),
             )

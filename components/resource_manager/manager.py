@@ -1,5 +1,6 @@
-"""ResourceManager: the component. Each message is one turn over the ledger; the steps are in modules beside."""
+"""ResourceManager: the component. Each message is one unit of work over the ledger."""
 
+import logging
 import math
 from collections.abc import Callable, Iterable, Iterator
 from itertools import product
@@ -23,8 +24,9 @@ from components.resource_manager import (
     retained,
 )
 from components.resource_manager.ledger import Ledger, tables_of
+from components.resource_manager.live import DRIFT_CAUSES, Live
 from components.resource_manager.records import replace
-from components.resource_manager.turn import DRIFT_CAUSES, Live, Turn
+from components.resource_manager.unit_of_work import UnitOfWork
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
 from schemas.limits import KINDS, ROOMS, Limits
@@ -43,6 +45,8 @@ from schemas.resources import (
 from schemas.scaling import VehicleMode
 from schemas.topics import Role, address_of
 
+_log = logging.getLogger(__name__)
+
 HOUSEKEEPING_S: Final = 0.25
 """How often leases, holds and withheld workloads are checked."""
 REFRESH_S: Final = 30.0
@@ -58,7 +62,7 @@ Retained = ResourceState | ComponentStatus | Cleared
 
 
 class ResourceManager(Durable):
-    """Owner of the desired state and of the room on every node."""
+    """Owner of the desired state and of the capacity on every node."""
 
     role = Role.RESOURCE_MANAGER
 
@@ -88,11 +92,11 @@ class ResourceManager(Durable):
         self._on(Cleared, self._cleared)
         self._on(BadRequest, _refuse)
 
-    def _on(self, kind: type[_Item], step: Callable[[Turn, _Item], None]) -> None:
-        """Handle each item of this type as one turn. If its changes cannot be stored, nothing changes."""
+    def _on(self, kind: type[_Item], step: Callable[[UnitOfWork, _Item], None]) -> None:
+        """Handle each item of this type as one unit of work. If its changes cannot be stored, nothing changes."""
 
         def handle(item: _Item, now: Instant) -> list[Output]:
-            out = self._turn(now, lambda turn: step(turn, item))
+            out = self._transact(now, lambda work: step(work, item))
             if self._later and isinstance(item, Retained):
                 self._later.pop(_address(item), None)
             return out
@@ -110,7 +114,11 @@ class ResourceManager(Durable):
     def connected(self, now: Instant) -> list[Output]:
         """Republish all retained topics, repeat open requests, and ask every agent what runs."""
         self.live.started = min(self.live.started, now.monotonic)
-        return [*self._turn(now, _publish_all), *super().connected(now), *self._turn(now, presence.ask_all)]
+        return [
+            *self._transact(now, _publish_all),
+            *super().connected(now),
+            *self._transact(now, presence.ask_all),
+        ]
 
     def failed(self, item: object, error: Exception, now: Instant) -> list[Output] | None:
         """Answer what could not be judged or recorded; nothing was granted."""
@@ -121,10 +129,10 @@ class ResourceManager(Durable):
         if isinstance(item, ValidateRequest | DesiredRequest) and not abandons:
             self.live.term += 1
             names = {"id": item.id, "node": item.node, "workload_id": item.workload_id}
-            turn = Turn(self.ledger, self.live, self._settings, now)
+            work = UnitOfWork(self.ledger, self.live, self._settings, now)
             wire = item.wire or Wire.MSGPACK
-            _refuse(turn, BadRequest(type(item), names, reason, text, wire))
-            return turn.out
+            _refuse(work, BadRequest(type(item), names, reason, text, wire))
+            return work.out
         if not isinstance(error, StorageError):
             return None
         if isinstance(item, Retained) and len(self._later) < LATER_MAX:
@@ -132,11 +140,11 @@ class ResourceManager(Durable):
         return []  # the sender repeats a report until it could be recorded; observations come again
 
     def due(self, now: Instant) -> Iterator[Output]:
-        """End leases and holds, look for room for withheld limits, and store what the disk could not take."""
+        """End leases and holds, look for capacity for withheld limits, and store what the disk could not take."""
         if now.monotonic < self._next_housekeeping:
             return
         self._next_housekeeping = now.monotonic + HOUSEKEEPING_S
-        yield from self._turn(now, self._keep_house)
+        yield from self._transact(now, self._keep_house)
         for item in list(self._later.values()):
             yield from self.handle(item, now)
         if now.monotonic >= self._next_refresh:
@@ -148,74 +156,76 @@ class ResourceManager(Durable):
         self.ledger.prune(now.epoch_ms)
         return []
 
-    def _turn(self, now: Instant, step: Callable[[Turn], None]) -> list[Output]:
+    def _transact(self, now: Instant, step: Callable[[UnitOfWork], None]) -> list[Output]:
         """Change ledger and process state together, or neither. Raises StorageError."""
-        turn = Turn(self.ledger, self.live, self._settings, now)
+        work = UnitOfWork(self.ledger, self.live, self._settings, now)
         requests = dict(self.requests)
         try:
-            step(turn)
-            containers.judge_ended(turn)
-            out = turn.finish()
-            self.ledger.commit()
+            step(work)
+            containers.judge_ended(work)
+            out = work.finish()
+            self.ledger.commit(work.notices)
         except BaseException as error:
             self.ledger.undo()
             self.requests.clear()
             self.requests.update(requests)
             self._missed |= isinstance(error, StorageError)
             raise
-        for counted in turn.counted:
+        for counted in work.counted:
             counted.inc()
+        for notice in work.notices:
+            _log.warning("%s: %s", "/".join(filter(None, (notice.node, notice.workload))), notice.message)
         return out
 
-    def _keep_house(self, turn: Turn) -> None:
+    def _keep_house(self, work: UnitOfWork) -> None:
         """Do what is due."""
-        ending.trust(turn)
-        ending.expire(turn)
+        ending.end_recovery(work)
+        ending.expire(work)
         if self.problem is None:  # otherwise the agents only seem silent: their reports cannot be stored
             if self._missed:
                 self._missed = False
-                presence.ask_all(turn)
-            presence.check_silence(turn)
+                presence.ask_all(work)
+            presence.check_silence(work)
         if not self._later:  # a postponed message may say that a node is away
-            presence.check_holds(turn)
-        presence.judge_withheld(turn)
-        retained.restate(turn)
-        drift.retry_due(turn)
+            presence.check_holds(work)
+        presence.judge_withheld(work)
+        retained.restate(work)
+        drift.retry_due(work)
 
-    def _mode(self, _turn: Turn, message: VehicleMode) -> None:
+    def _mode(self, _work: UnitOfWork, message: VehicleMode) -> None:
         self._settings = self._configured.in_mode(message.mode)
 
-    def _cleared(self, turn: Turn, cleared: Cleared) -> None:
+    def _cleared(self, work: UnitOfWork, cleared: Cleared) -> None:
         if cleared.message is VehicleMode:
             self._settings = self._configured
-        retained.cleared(turn, cleared)
+        retained.cleared(work, cleared)
 
 
-def _publish_all(turn: Turn) -> None:
+def _publish_all(work: UnitOfWork) -> None:
     """Publish everything again: the broker may have lost it, and other components may have restarted."""
-    turn.live.capacities.clear()
-    turn.live.echoes.update({key: replace(echo, revision=0) for key, echo in turn.live.echoes.items()})
-    for record in turn.ledger.workloads.values():
+    work.live.capacities.clear()
+    work.live.echoes.update({key: replace(echo, revision=0) for key, echo in work.live.echoes.items()})
+    for record in work.ledger.workloads.values():
         if record.dormant:
-            turn.live.cleared[record.key] = turn.now.monotonic  # the echo may have waited for this connection
+            work.live.cleared[record.key] = work.now.monotonic  # the echo may have waited for this connection
         else:
-            turn.send(record.view())
+            work.send(record.view())
         if record.reconcile is not None:
-            drift.repeat(turn, record)
-    for node in turn.ledger.nodes:
-        turn.publish_capacity(node)
+            drift.repeat(work, record)
+    for node in work.ledger.nodes:
+        work.publish_capacity(node)
 
 
-def _refuse(turn: Turn, bad: BadRequest) -> None:
+def _refuse(work: UnitOfWork, bad: BadRequest) -> None:
     """Answer a request that has a bad value, or could not be written down."""
     wrong = {"in_reply_to": bad.identity["id"], "reason": bad.reason, "message": bad.text, "wire": bad.wire}
     names = {"node": bad.identity["node"], "workload_id": bad.identity["workload_id"]}
     if bad.request is ValidateRequest:
-        turn.send(ValidateReply(allowed=False, **names, available=turn.available(names["node"]), **wrong))
+        work.send(ValidateReply(allowed=False, **names, available=work.available(names["node"]), **wrong))
     elif bad.request is DesiredRequest:
-        turn.send(DesiredReply(success=False, **wrong))
+        work.send(DesiredReply(success=False, **wrong))
     elif bad.request is ActualReport:
-        turn.send(ActualReply(verdict=Verdict.FAILED, sync_state=SyncState.UNKNOWN, **wrong))
+        work.send(ActualReply(verdict=Verdict.FAILED, sync_state=SyncState.UNKNOWN, **wrong))
 
 
 def _address(item: Retained) -> str:
@@ -249,7 +259,7 @@ def _families(ledger: Ledger, live: Live) -> Iterator[Metric]:
     yield from from_zero(live.overwrites, zip(nodes))
     yield gauges(
         "piriscale_reservations",
-        "Actions that hold room: open, or ended with unknown limits in force",
+        "Actions that hold capacity: open, or ended with unknown limits in force",
         (),
         [((), sum(map(len, ledger.active.values())))],
     )

@@ -3,8 +3,8 @@
 from typing import Final
 
 from components.common.component import Refusal
-from components.resource_manager.admission import why_held, why_no_room
-from components.resource_manager.ending import close, roll_back, start_lease
+from components.resource_manager.admission import why_held, why_no_capacity
+from components.resource_manager.ending import close, defer, roll_back, start_lease
 from components.resource_manager.records import (
     ActionRow,
     Ended,
@@ -17,7 +17,7 @@ from components.resource_manager.records import (
     replace,
     verdict_of,
 )
-from components.resource_manager.turn import Turn
+from components.resource_manager.unit_of_work import UnitOfWork
 from schemas.enums import DesiredOperation, Reason, SyncState
 from schemas.limits import KINDS, ROOMS, Amount, Limits
 from schemas.node import why_unsupported
@@ -32,14 +32,14 @@ ActionController must first check whether another action on that container comes
 """
 
 
-def record_or_abandon(turn: Turn, request: DesiredRequest) -> None:
+def record_or_abandon(work: UnitOfWork, request: DesiredRequest) -> None:
     """Answer `resources/desired`: record a granted target as desired, or abandon the action."""
     abandons = request.operation is DesiredOperation.ABANDON
-    result = _abandon(turn, request) if abandons else _record(turn, request)
-    row = turn.ledger.row(request.action_id)
+    result = _abandon(work, request) if abandons else _record(work, request)
+    row = work.ledger.row(request.action_id)
     recorded = row if isinstance(result, Granted) else None
-    record = turn.ledger.workloads.get(recorded.key) if recorded else None
-    turn.send(
+    record = work.ledger.workloads.get(recorded.key) if recorded else None
+    work.send(
         DesiredReply(
             in_reply_to=request.id,
             wire=request.wire,
@@ -47,65 +47,67 @@ def record_or_abandon(turn: Turn, request: DesiredRequest) -> None:
             generation=row.generation if row else 0,
             desired=record.desired if record else None,
             runtime_id=recorded.runtime_id if recorded else "",
-            boot_id=turn.node(request.node).boot_id if recorded else 0,
+            boot_id=work.node(request.node).boot_id if recorded else 0,
             reason=result.reason,
             message=result.message,
             verdict=verdict_of(result),
         )
     )
     if record is not None and record.sync_state is SyncState.PENDING:
-        record = turn.publish(record)  # publishes PENDING, then APPLYING
-        turn.publish(turn.save(record, SyncEvent.HANDED_OVER))
+        record = work.publish(record)  # publishes PENDING, then APPLYING
+        work.publish(work.save(record, SyncEvent.HANDED_OVER))
 
 
-def _record(turn: Turn, request: DesiredRequest) -> Result:
+def _record(work: UnitOfWork, request: DesiredRequest) -> Result:
     """Record a target, if its reservation still holds."""
-    row = turn.ledger.row(request.action_id)
+    row = work.ledger.row(request.action_id)
     if row is not None and row.ended is not None:
         return row.ended
     if row is None or row.stage is Stage.CLOSED:
         return _EARLY_RECORD_REFUSED if request.term else _OVER
     if row.stage is Stage.RECORDED:
         if request.attempt > row.attempt:
-            turn.ledger.save_row(replace(row, attempt=request.attempt))
+            work.ledger.save_row(replace(row, attempt=request.attempt))
         return Granted()
-    if request.term is not None and (request.term != str(turn.live.term) or request.workload_id != row.workload):
+    if request.term is not None and (request.term != str(work.live.term) or request.workload_id != row.workload):
         return _EARLY_RECORD_REFUSED
-    lease = turn.live.leases.get(row.action_id)
-    if lease is not None and lease.until <= turn.now.monotonic:
-        return close(turn, row, _OVER)  # do not wait for housekeeping
-    record = turn.ledger.workloads.get(row.key)
-    if record is None or not record.running:
+    lease = work.live.leases.get(row.action_id)
+    if lease is not None and lease.until <= work.now.monotonic:
+        return close(work, row, _OVER)  # do not wait for housekeeping
+    record = work.ledger.workloads.get(row.key)
+    if record is None or not (record.running or record.awaits_start):
         text = f"{row.workload} stopped in the meantime"
-        return close(turn, row, failed(Reason.NOT_RUNNING, text))
-    end = _why_not_recorded(turn, request, row, record)
+        return close(work, row, failed(Reason.NOT_RUNNING, text))
+    end = _why_not_recorded(work, request, row, record)
     if end is not None:
-        return close(turn, row, end)
-    _record_granted(turn, request, row, record)
-    return Granted()
+        return close(work, row, end)
+    recorded = _record_granted(work, request, row, record)
+    return defer(work, recorded) if record.awaits_start else Granted()
 
 
 def _why_not_recorded(
-    turn: Turn, request: DesiredRequest, row: ActionRow, record: WorkloadRecord
+    work: UnitOfWork, request: DesiredRequest, row: ActionRow, record: WorkloadRecord
 ) -> Refusal | Ended | None:
     """Why a reservation cannot be recorded with this target."""
     asked = request.target.only(ROOMS)
     if asked != row.target:
         text = f"target ({asked}) is not what was reserved, ({row.target})"
         return failed(Reason.INVALID_TARGET, text)
-    late = why_no_room(turn, record, row.target) if record.withheld else None
+    late = why_no_capacity(work, record, row.target) if record.withheld else None
     if late is not None:
-        # Recording would count the withheld limits again. They were not reserved, and others took their room.
+        # Recording would count the withheld limits again. They were not reserved, and others took their capacity.
         return Refusal(Reason.EXPIRED, late.message)
-    unsupported = turn.node(row.node).unsupported
+    unsupported = work.node(row.node).unsupported
     text = why_unsupported(row.node, unsupported, request.target) or why_held(record, request.target)
     return failed(Reason.UNSUPPORTED, text) if text else None
 
 
-def _record_granted(turn: Turn, request: DesiredRequest, row: ActionRow, record: WorkloadRecord) -> None:
-    rollback, unlimited = rollback_of(turn, record, request.target)
-    generation = turn.ledger.next_generation(record)
-    turn.live.contests.pop(record.key, None)
+def _record_granted(
+    work: UnitOfWork, request: DesiredRequest, row: ActionRow, record: WorkloadRecord
+) -> ActionRow:
+    rollback, unlimited = rollback_of(work, record, request.target)
+    generation = work.ledger.next_generation(record)
+    work.live.contests.pop(record.key, None)
     names = frozenset(request.target.by_name)
     desired = replace(
         record,
@@ -116,8 +118,8 @@ def _record_granted(turn: Turn, request: DesiredRequest, row: ActionRow, record:
         attempt=0,
         withheld=False,
     )
-    turn.save(desired, SyncEvent.RECORDED)
-    start_lease(turn, row.action_id)
+    work.save(desired, SyncEvent.RECORDED)
+    start_lease(work, row.action_id)
     recorded = replace(
         row,
         stage=Stage.RECORDED,
@@ -129,21 +131,21 @@ def _record_granted(turn: Turn, request: DesiredRequest, row: ActionRow, record:
         added=names - set(record.desired_limits.by_name),
         restoring=names & record.restoring,
         settled=not record.managed or record.confirmed_generation == record.generation,
-        boot_id=turn.node(row.node).boot_id,
+        boot_id=work.node(row.node).boot_id,
         runtime_id=record.runtime_id,
     )
-    turn.ledger.save_row(recorded)
+    return work.ledger.save_row(recorded)
 
 
-def rollback_of(turn: Turn, record: WorkloadRecord, target: Limits) -> tuple[Limits, frozenset[str]]:
+def rollback_of(work: UnitOfWork, record: WorkloadRecord, target: Limits) -> tuple[Limits, frozenset[str]]:
     """The value that each limit of `target` returns to if the action fails, and which of them mean "unlimited".
 
     Each limit returns to its last synchronized desired value, else to the value in force. While an earlier failure
     is rolled back, that rollback is used, since the value in force may be the failed target. Unlimited is desired
     as the node's total; the agent then lifts a limit that nobody had asked for before.
     """
-    total = turn.node(record.node).total or Amount()
-    held = any(row.stage is Stage.HELD for row in turn.ledger.active_rows(record.key))
+    total = work.node(record.node).total or Amount()
+    held = any(row.stage is Stage.HELD for row in work.ledger.active_rows(record.key))
     before = record.desired if held else record.synchronized
     settled = {} if record.withheld or before is None else before.by_name
     present, desired = record.in_force.by_name, record.desired_limits.by_name
@@ -161,16 +163,16 @@ def rollback_of(turn: Turn, record: WorkloadRecord, target: Limits) -> tuple[Lim
     return Limits(**values), frozenset(unlimited)
 
 
-def _abandon(turn: Turn, request: DesiredRequest) -> Ended:
+def _abandon(work: UnitOfWork, request: DesiredRequest) -> Ended:
     """End an action that is not to be carried out."""
-    row = turn.ledger.row(request.action_id)
+    row = work.ledger.row(request.action_id)
     if row is None:  # its row keeps a late copy of the action from opening one
         row = ActionRow(request.action_id, request.node, request.workload_id, Stage.CLOSED)
     if row.ended is not None:
         return row.ended
-    record, text = turn.ledger.workloads.get(row.key), "abandoned by its ActionController"
+    record, text = work.ledger.workloads.get(row.key), "abandoned by its ActionController"
     ended = failed(Reason.SUPERSEDED, text)
     if row.stage is Stage.RECORDED and record is not None:
-        roll_back(turn, record, row, Reason.SUPERSEDED, text)
+        roll_back(work, record, row, Reason.SUPERSEDED, text)
         return ended
-    return close(turn, row, ended)
+    return close(work, row, ended)

@@ -40,6 +40,9 @@ REVISION_CREDIBLE_MAX: Final = LARGEST_INTEGER // 2
 ATTEMPT_CREDIBLE_MAX: Final = ATTEMPT_MAX // 2
 """After a higher attempt a new generation is begun, since the next attempts might not fit into a message."""
 
+ABSENT: Final = frozenset({Reason.NOT_RUNNING, Reason.UNKNOWN_WORKLOAD})
+"""The reasons that say that a container is stopped or gone."""
+
 _NO_LIMITS: Final = Limits()
 _NOTHING: Final = Amount()
 NO_START: tuple[str, int] = ("", 0)
@@ -150,6 +153,10 @@ class WorkloadRecord:
     started_at: int = 0
     running: bool = False
     busy: bool = False
+    exit_code: int | None = None
+    """How the container ended; None: it runs, or that is not known."""
+    oom_killed: bool | None = None
+    """Whether the kernel ended it for lack of memory; None: it runs, or that is not known."""
 
     desired: Limits | None = None
     generation: int = 0
@@ -186,7 +193,7 @@ class WorkloadRecord:
     reconciles: int = 0
     """How many reconciles were begun. The count makes their ids unique."""
     dormant: bool = False
-    """Absent for longer than the hold: remembered, but its room is free and its topic gone."""
+    """Absent for longer than the hold: remembered, but its capacity is free and its topic gone."""
     withheld: bool = False
     """The container came back when its desired limits did not fit. Until they do, they do not count or apply."""
 
@@ -221,6 +228,11 @@ class WorkloadRecord:
         return self.desired is not None
 
     @property
+    def awaits_start(self) -> bool:
+        """Whether it was lately killed for lack of memory. It may be given limits for its next start."""
+        return bool(self.oom_killed) and not (self.running or self.dormant)
+
+    @property
     def shown(self) -> dict[str, object]:
         """The published fields of the workload."""
         return {
@@ -234,6 +246,8 @@ class WorkloadRecord:
             "since": self.since,
             "revision": self.revision,
             "policy": self.policy,
+            "exit_code": self.exit_code,
+            "oom_killed": self.oom_killed,
         }
 
     def view(self) -> ResourceState:

@@ -9,6 +9,7 @@ from typing import Final
 from components.resource_manager import presence
 from components.resource_manager.drift import consider
 from components.resource_manager.ending import free, release
+from components.resource_manager.live import Echo
 from components.resource_manager.records import (
     REVISION_CREDIBLE_MAX,
     Key,
@@ -17,7 +18,7 @@ from components.resource_manager.records import (
     WorkloadRecord,
     replace,
 )
-from components.resource_manager.turn import Echo, Turn
+from components.resource_manager.unit_of_work import UnitOfWork
 from schemas.codec import Cleared
 from schemas.enums import ReconcileCause
 from schemas.node import NodeInfo
@@ -33,22 +34,22 @@ CLAIMS_MAX: Final = 10_000
 """The bound on states newer than ours that are remembered until a fence proves them."""
 
 
-def state(turn: Turn, received: ResourceState) -> None:
+def state(work: UnitOfWork, received: ResourceState) -> None:
     """Handle a workload's retained state from the bus."""
     key = (received.node, received.workload_id)
-    before = turn.ledger.workloads.get(key)
-    take_over(turn, received)
-    record = turn.ledger.workloads.get(key)
+    before = work.ledger.workloads.get(key)
+    take_over(work, received)
+    record = work.ledger.workloads.get(key)
     if record is None or (before is not None and before.dormant and record is before):
-        turn.clear(key)
-    elif record is before and _is_overwritten(turn, record, received):
-        turn.live.echoes[key] = replace(turn.live.echoes[key], overwritten=True)
+        work.clear(key)
+    elif record is before and _is_overwritten(work, record, received):
+        work.live.echoes[key] = replace(work.live.echoes[key], overwritten=True)
 
 
-def _is_overwritten(turn: Turn, record: WorkloadRecord, received: ResourceState) -> bool:
+def _is_overwritten(work: UnitOfWork, record: WorkloadRecord, received: ResourceState) -> bool:
     """Whether a received state is neither the current one nor the echo of an earlier one."""
-    echo = turn.live.echoes.get(record.key) or Echo()
-    turn.live.echoes[record.key] = replace(
+    echo = work.live.echoes.get(record.key) or Echo()
+    work.live.echoes[record.key] = replace(
         echo, revision=max(echo.revision, min(received.revision, record.revision))
     )
     if received.revision == record.revision:
@@ -57,85 +58,88 @@ def _is_overwritten(turn: Turn, record: WorkloadRecord, received: ResourceState)
     return beyond or received.revision < echo.revision
 
 
-def restate(turn: Turn) -> None:
+def restate(work: UnitOfWork) -> None:
     """Republish states that somebody else overwrote. Forget deletions whose echo can no longer arrive."""
-    now = turn.now.monotonic
-    for key, echo in list(turn.live.echoes.items()):
+    now = work.now.monotonic
+    for key, echo in list(work.live.echoes.items()):
         if not echo.overwritten or now < echo.restate_at:
             continue
-        turn.live.echoes[key] = Echo(echo.revision, restate_at=now + RESTATE_S)
-        record = turn.ledger.workloads.get(key)
+        work.live.echoes[key] = Echo(echo.revision, restate_at=now + RESTATE_S)
+        record = work.ledger.workloads.get(key)
         if record is not None and not record.dormant:
-            turn.count(turn.live.overwrites, record.node)
+            work.count(work.live.overwrites, record.node)
             _log.warning(
                 "resources/state/%s/%s: somebody else overwrote it; published again from the ledger", *key
             )
-            turn.publish(record)
-    for key in [key for key, at in turn.live.cleared.items() if now >= at + ECHO_S]:
-        del turn.live.cleared[key]
+            work.publish(record)
+    for key in [key for key, at in work.live.cleared.items() if now >= at + ECHO_S]:
+        del work.live.cleared[key]
 
 
-def take_over(turn: Turn, received: ResourceState) -> None:
+def take_over(work: UnitOfWork, received: ResourceState) -> None:
     """Adopt a newer retained desired state, if the ledger was lost or a fence proves it to be old."""
     key = (received.node, received.workload_id)
-    record = turn.ledger.workloads.get(key)
-    known = record.generation if record else turn.ledger.generations.get(key, 0)
+    record = work.ledger.workloads.get(key)
+    known = record.generation if record else work.ledger.generations.get(key, 0)
     if (
         received.generation <= known
         or received.desired is None
-        or not credible(received.generation, turn.now.epoch_ms)
+        or not credible(received.generation, work.now.epoch_ms)
     ):
         return
     if received.revision > REVISION_CREDIBLE_MAX:
         return
-    new_ledger = turn.ledger.takes_over and not (record and record.managed)
+    new_ledger = work.ledger.takes_over and not (record and record.managed)
     old_copy = record is not None and record.fence is not None and record.fence.generation > known
     if not (new_ledger or old_copy):
-        if turn.now.monotonic < turn.live.started + turn.rules.lease_s and len(turn.live.claims) < CLAIMS_MAX:
-            turn.live.claims.setdefault(key, received)
+        if work.now.monotonic < work.live.started + work.rules.lease_s and len(work.live.claims) < CLAIMS_MAX:
+            work.live.claims.setdefault(key, received)
         return
-    turn.ledger.doubt(key, received.generation)
-    record = record or WorkloadRecord(*key, since=turn.now.epoch_ms)
+    work.ledger.begin_recovery(key, received.generation)
+    record = record or WorkloadRecord(*key, since=work.now.epoch_ms)
     taken = replace(
         record,
         desired=received.desired,
         generation=received.generation,
-        synchronized=None,  # it came from an old copy; another workload may have that room now
+        synchronized=None,  # it came from an old copy; another workload may have that capacity now
         confirmed_generation=0,
         dormant=False,
         withheld=True,  # until it is known to fit
         revision=max(record.revision, received.revision),
     )
-    record = turn.save(taken, SyncEvent.RECORDED)
+    record = work.save(taken, SyncEvent.RECORDED)
     record = replace(record, message="taken over from the retained state of a lost ledger; not confirmed yet")
-    record = presence.recognize_unlimited(turn, turn.save(record))
-    consider(turn, presence.admit_again(turn, record), ReconcileCause.STARTUP)
+    record = presence.recognize_unlimited(work, work.save(record))
+    consider(work, presence.admit_again(work, record), ReconcileCause.STARTUP)
 
 
-def cleared(turn: Turn, item: Cleared) -> None:
+def cleared(work: UnitOfWork, item: Cleared) -> None:
     """A person deleted a retained topic: a state is released, a node without an agent is forgotten."""
     if item.message is ResourceState:
-        _release(turn, (item.values["node"], item.values["workload_id"]))
-    elif item.message is NodeInfo and not turn.agent(item.values["node"]).here:
-        presence.forget_node(turn, item.values["node"], f"node {item.values['node']} was forgotten")
+        _release(work, (item.values["node"], item.values["workload_id"]))
+    elif item.message is NodeInfo and not work.agent(item.values["node"]).here:
+        node = item.values["node"]
+        presence.forget_node(work, node, f"node {node} was forgotten, since its retained info was deleted")
 
 
-def _release(turn: Turn, key: Key) -> None:
-    record = turn.ledger.workloads.get(key)
+def _release(work: UnitOfWork, key: Key) -> None:
+    record = work.ledger.workloads.get(key)
     if record is None or record.dormant:
         return
-    if record.managed and key not in turn.live.cleared and _may_end(turn, record):
-        for row in turn.ledger.active_rows(key):
-            free(turn, row)
-        record = release(turn, record)
-    turn.publish(record)
+    if record.managed and key not in work.live.cleared and _may_end(work, record):
+        for row in work.ledger.active_rows(key):
+            free(work, row)
+        text = f"it keeps its limits, but the desired ones ({record.desired}) are no longer enforced"
+        work.notice(*key, f"released, since its retained state was deleted: {text}")
+        record = release(work, record)
+    work.publish(record)
 
 
-def _may_end(turn: Turn, record: WorkloadRecord) -> bool:
-    """Whether nothing is under way. An open correction may still be written, so it keeps its room.
+def _may_end(work: UnitOfWork, record: WorkloadRecord) -> bool:
+    """Whether nothing is under way. An open correction may still be written, so it keeps its capacity.
 
     Rows that wait for a refused rollback do not count: they could wait for ever.
     """
-    rows = turn.ledger.active_rows(record.key)
-    refused = record.key in turn.live.retry_at and all(row.stage is Stage.HELD for row in rows)
+    rows = work.ledger.active_rows(record.key)
+    refused = record.key in work.live.retry_at and all(row.stage is Stage.HELD for row in rows)
     return record.reconcile is None and (not rows or refused)

@@ -1,4 +1,4 @@
-"""The arithmetic of room: what is allocated, what is available, and whether a change may be granted.
+"""The arithmetic of capacity: what is allocated, what is available, and whether a change may be granted.
 
 available = total × overcommit − allocated − reserved, per node, for CPU and for memory. Pure functions of records.
 """
@@ -34,7 +34,7 @@ class Share(NamedTuple):
 
 
 def allocated(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Amount:
-    """The room one workload takes: the largest of the limits that it has, may have, or may return to.
+    """The capacity one workload takes: the largest of the limits that it has, may have, or may return to.
 
     That is desired, actual (last known; measured use where unlimited), and target and rollback of every action
     open or held.
@@ -49,7 +49,8 @@ def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
     active = [row for row in rows if row.counts]
     unset = [name for name in ROOMS if record.in_force.number(name) is None]
     sources: list[Numbers] = [_NOTHING]
-    if record.managed or record.running:  # a container that is gone keeps its room only if managed
+    # A container that does not run keeps its capacity only if somebody asks for limits.
+    if record.managed or record.running or (active and record.awaits_start):
         # While an action replaces "unlimited", the node's total that was written for it is still in force.
         by_use = record.unlimited.union(unset, *(row.rollback_unlimited for row in active))
         sources.append(_counted(record.in_force, record, by_use))
@@ -70,7 +71,7 @@ def _counted(limits: Limits, record: WorkloadRecord, by_use: frozenset[str]) -> 
 
 
 def together(shares: Iterable[Share]) -> Amount:
-    """The room that workloads take together. Members of a pod or slice take at most its limits."""
+    """The capacity that workloads take together. Members of a pod or slice take at most its limits."""
     return _amount(_sum(shares))
 
 
@@ -114,7 +115,7 @@ def why_refused(
     `taken` is the node's allocation after the change: a member of a pod or slice may grow within its limit.
 
     INFEASIBLE is reported first, since it is final. Current shortages come next, CPU first. A limit that does not
-    rise needs no room.
+    rise needs no capacity.
     """
     never, short = [], []
     for name, kind in ROOMS.items():
@@ -145,7 +146,7 @@ def _infeasible(kind: Kind, room: NodeCapacity, rises: bool, limit: int | None, 
 
 
 def _short(kind: Kind, room: NodeCapacity, more: int) -> str:
-    """Why there is no room for `more` now; empty: there is."""
+    """Why there is no capacity for `more` now; empty: there is."""
     total, taken, held = (kind.room(amount) for amount in (room.total, room.allocated, room.reserved))
     most, write = kind.room(room.grantable), kind.show
     if more <= max(0, most - taken):

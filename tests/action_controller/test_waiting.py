@@ -114,7 +114,7 @@ def test_at_its_deadline_it_has_expired(bench: Bench) -> None:
 
     status = bench.only(ScalingStatus)
     assert (status.outcome, status.reason) == (ActionOutcome.REJECTED, Reason.EXPIRED)
-    assert status.message == "no room came within 12 s: needs 3000m more"
+    assert status.message == "no capacity became free within 12 s: needs 3000m more"
     bench.after(60)
     assert bench.said == []
 

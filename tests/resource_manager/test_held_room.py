@@ -32,7 +32,7 @@ def test_an_unmanaged_container_that_stopped_holds_nothing_and_says_so(bench: Be
     assert bench.capacity().allocated.cpu == 3000
     state = bench.state()
     assert (state.sync_state, state.reason, state.actual) == (SyncState.UNKNOWN, Reason.NOT_RUNNING, None)
-    assert state.message == "stopped; nobody asked for limits, so no room is kept for it"
+    assert state.message == "stopped; nobody asked for limits, so no capacity is kept for it"
 
 
 @pytest.mark.parametrize(
@@ -48,7 +48,7 @@ def test_what_does_not_run_is_not_called_synchronized_and_nothing_of_it_is_in_fo
     state = bench.state()
     assert (state.sync_state, state.reason) == (SyncState.UNKNOWN, reason)
     assert (state.desired, state.actual) == (Limits(cpu_limit=2500), None)
-    assert state.message == f"{word}; its limits and its room are kept for it until 22:18:20 UTC"
+    assert state.message == f"{word}; its limits and its capacity are kept for it until 22:18:20 UTC"
     bench.after(5)
     assert bench.said == []
 

@@ -18,8 +18,8 @@ def test_doubt_and_trust_are_read_from_the_file_again(tmp_path: Path) -> None:
     for doubts in (True, False):
         ledger = Ledger(path, 1)
         with closing(ledger.database):
-            ledger.doubt(("hpc-1", "cam"), 9)
+            ledger.begin_recovery(("hpc-1", "cam"), 9)
             if not doubts:
-                ledger.trust()
+                ledger.end_recovery()
             ledger.commit()
         assert flags(path) == (doubts, doubts)

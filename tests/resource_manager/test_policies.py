@@ -1,0 +1,24 @@
+"""A workload's policy is looked up when something changes, not at each request or report."""
+
+from components.common.labelled import policy_for
+from components.resource_manager import unit_of_work
+from schemas.labels import OwnPolicy
+from schemas.scaling import VehicleMode
+from tests.resource_manager.bench import Bench, container, settings
+
+
+def test_it_is_looked_up_once_and_again_after_a_change_of_labels_or_mode(monkeypatch):
+    lookups = []
+    monkeypatch.setattr(unit_of_work, "policy_for", lambda *given: lookups.append(given) or policy_for(*given))
+    bench = Bench(rules=settings(policy=[{"workload": "cam", "mode": "parked", "max": {"cpu": "1000m"}}]))
+    bench.info()
+    for _ in range(3):
+        bench.snapshot(container("cam"))
+        assert bench.validate(cpu=3000, reserve=False).allowed
+    assert len(lookups) == 1
+
+    bench.snapshot(container("cam", policy=OwnPolicy(cpu_max=2500)))
+    assert not bench.validate(cpu=3000, reserve=False).allowed
+    assert bench.validate(cpu=2500, reserve=False).allowed
+    bench.deliver(VehicleMode(mode="parked"))
+    assert not bench.validate(cpu=2500, reserve=False).allowed
