@@ -1,0 +1,208 @@
+"""The simulation is worth something: take one rule of the protocol out of the code, and an invariant fails.
+
+These tests quote the source, so only `.ci/run all` runs them. Whoever changes a quoted line changes its rule here.
+"""
+
+import ast
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+
+ROOT = Path(__file__).parents[3]
+SEEDS = 400
+"""At most so many are tried; the run ends at the first violation."""
+
+
+class Rule(NamedTuple):
+    without_it: str
+    file: str
+    """In components/."""
+    function: str
+    old: str
+    """Once in that function, as `ast.unparse` writes it: on one line, with single quotes."""
+    new: str
+
+
+RULES = {
+    "base-generation": Rule(
+        "what was decided on an old generation is granted",
+        "resource_manager/admission.py",
+        "_refusal",
+        "request.base_generation is not None and request.base_generation != generation",
+        "False",
+    ),
+    "one-open-row": Rule(
+        "an action is granted while another is under way",
+        "resource_manager/admission.py",
+        "_refusal",
+        "other is not None and other.action_id != request.action_id",
+        "False",
+    ),
+    "reservation-counts": Rule(
+        "a grant holds no room until it is recorded",
+        "resource_manager/records.py",
+        "counts",
+        "self.stage is not Stage.CLOSED",
+        "self.stage in (Stage.RECORDED, Stage.HELD)",
+    ),
+    "rollback-counts": Rule(
+        "the rollback of an action takes no room",
+        "resource_manager/room.py",
+        "share",
+        "sources.append(_counted(row.rollback, record, row.rollback_unlimited))",
+        "pass",
+    ),
+    "lease-ends": Rule(
+        "a reservation never ends",
+        "resource_manager/ending.py",
+        "_expire",
+        "now < lease.until",
+        "True",
+    ),
+    "lost-ledger-waits": Rule(
+        "a ledger in place of a lost one grants at once",
+        "resource_manager/admission.py",
+        "_refusal",
+        "turn.ledger.replaces_lost",
+        "False",
+    ),
+    "generations-stay": Rule(
+        "a generation is forgotten with its container",
+        "resource_manager/ledger.py",
+        "save",
+        "record.generation > self.generations.get(record.key, 0)",
+        "False",
+    ),
+    "rollback-to-synchronized": Rule(
+        "a rollback goes to what is in force, not to what was synchronized last",
+        "resource_manager/recording.py",
+        "rollback_of",
+        "settled[name]",
+        "present[name] if name in present else KINDS[name].none(total)",
+    ),
+    "only-newer-replaces": Rule(
+        "an older observation replaces a newer one",
+        "resource_manager/turn.py",
+        "newer",
+        "stamp > record.stamp",
+        "True",
+    ),
+    "other-image-other-workload": Rule(
+        "limits of one image are given to another",
+        "resource_manager/containers.py",
+        "_same_workload",
+        "other_image and container.runtime_id != record.runtime_id",
+        "False",
+    ),
+    "rebuilt-from-retained": Rule(
+        "a lost ledger learns nothing from the retained states",
+        "resource_manager/retained.py",
+        "take_over",
+        "received.desired is None",
+        "True",
+    ),
+    "one-action-at-a-time": Rule(
+        "an action starts while another is under way",
+        "action_controller/controller.py",
+        "_admit",
+        "lane.append(task)",
+        "lane.insert(0, task)",
+    ),
+    "ended-stays-ended": Rule(
+        "an action that ended begins anew when it comes again",
+        "action_controller/controller.py",
+        "_accept",
+        "known is not None",
+        "False",
+    ),
+    "accepted-written-first": Rule(
+        "an action is accepted though it could not be written down",
+        "action_controller/controller.py",
+        "_accept",
+        "self._journal.accept(action, now.epoch_ms)",
+        "pass",
+    ),
+    "fenced": Rule(
+        "whatever comes is carried out, in the order it comes",
+        "node_agent/commands.py",
+        "_known_command",
+        "known is None or fence.key > known.fence.key",
+        "True",
+    ),
+    "boot-of-command": Rule(
+        "a command for another boot is carried out",
+        "node_agent/commands.py",
+        "request",
+        "request.boot_id is not None and request.boot_id != self._boot_id",
+        "False",
+    ),
+    "memory-not-below-use": Rule(
+        "memory is lowered below what is in use",
+        "node_agent/podman/kinds.py",
+        "_below_use",
+        "falls and wanted < needed + margin_mib",
+        "False",
+    ),
+    "busy-waits": Rule(
+        "a write begins while an earlier one may still take effect",
+        "node_agent/turns.py",
+        "_is_held",
+        "(write.order.runtime_id or id_of(write.name)) in self._settling",
+        "False",
+    ),
+    "synced-before-said": Rule(
+        "what a turn says leaves before its changes are on disk",
+        "common/shell/outbox.py",
+        "send",
+        "self._component.sync()",
+        "pass",
+    ),
+    "acknowledged-after-effect": Rule(
+        "a message is acknowledged before it is handled",
+        "common/shell/dispatch.py",
+        "_take",
+        "self._route(self._decoded(delivery), delivery)",
+        "self._outbox._bus.ack(delivery); self._route(self._decoded(delivery), delivery); return",
+    ),
+}
+
+
+def without(rule, source):
+    """The source of a module without a rule."""
+    tree = ast.parse(source)
+    functions = [
+        node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef) and node.name == rule.function
+    ]
+    found = sum(ast.unparse(function).count(rule.old) for function in functions)
+    assert found == 1, f"{rule.old!r} is {found} times in {rule.function} of {rule.file}: quote it as it is now"
+    for function in functions:
+        function.body = ast.parse(ast.unparse(function).replace(rule.old, rule.new)).body[0].body
+    return ast.unparse(tree)
+
+
+@pytest.mark.parametrize("rule", RULES.values(), ids=RULES)
+def test_the_simulation_notices_that_a_rule_is_gone(rule, tmp_path):
+    file = shutil.copytree(ROOT / "components", tmp_path / "components") / rule.file
+    file.write_text(without(rule, file.read_text(encoding="utf-8")), encoding="utf-8")
+
+    done = subprocess.run(
+        [sys.executable, "-m", "tests.simulation", "--seeds", str(SEEDS), "--jobs", "1"],
+        cwd=tmp_path,  # comes first in sys.path
+        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+    assert "VIOLATED" in done.stdout, f"nothing noticed that {rule.without_it}\n{done.stderr}"
+    assert done.returncode == 1
+    assert "replay: " in done.stdout, "it says how to see it again"
+    for error in ("NameError", "AttributeError", "TypeError"):
+        assert error not in done.stdout, f"{rule.new!r} does not fit the code any more, so this proves nothing"
