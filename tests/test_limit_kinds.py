@@ -12,9 +12,10 @@ from components.common.settings import Settings
 from components.node_agent.podman.kinds import CGROUP_KINDS, CgroupKind
 from components.node_agent.podman.rest import before, full_set, resources_for
 from components.resource_manager.ledger import Ledger
+from components.resource_manager.live import Live
 from components.resource_manager.recording import rollback_of
 from components.resource_manager.records import NodeRecord, WorkloadRecord
-from components.resource_manager.turn import Live, Turn
+from components.resource_manager.unit_of_work import UnitOfWork
 from schemas import limits
 from schemas.limits import Amount, Limits, mismatches
 from schemas.scaling import ScalingAction
@@ -166,7 +167,7 @@ def test_a_real_container_gets_it_and_nothing_else(box: MakeBox, update: Updater
 def test_a_kind_that_had_no_limit_can_be_taken_back(kind: str) -> None:
     ledger = Ledger(None, 0)
     ledger.nodes["hpc-1"] = NodeRecord(node="hpc-1", total=Amount(cpu=8000, memory=8192))
-    turn = Turn(ledger, Live(started=0.0), Settings(), Instant(0.0, 0))
+    turn = UnitOfWork(ledger, Live(started=0.0), Settings(), Instant(0.0, 0))
     record = WorkloadRecord(node="hpc-1", name="cam", actual=Limits())
 
     with step(1, "`none`"):

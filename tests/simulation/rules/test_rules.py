@@ -70,7 +70,7 @@ RULES = {
         "a ledger in place of a lost one grants at once",
         "resource_manager/admission.py",
         "_refusal",
-        "turn.ledger.replaces_lost",
+        "work.ledger.replaces_lost",
         "False",
     ),
     "generations-stay": Rule(
@@ -89,7 +89,7 @@ RULES = {
     ),
     "only-newer-replaces": Rule(
         "an older observation replaces a newer one",
-        "resource_manager/turn.py",
+        "resource_manager/unit_of_work.py",
         "newer",
         "stamp > record.stamp",
         "True",
