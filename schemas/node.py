@@ -119,7 +119,7 @@ class ContainerReport(Frozen):
     exit_code: int | None = Field(None, description="how its last run ended; absent: it has not, or not known")
     oom_killed: bool | None = Field(None, description="whether the kernel ended its last run for lack of memory")
     address: Annotated[str, Field(max_length=64)] | None = Field(
-        None, description="the IP address at which its node reaches it; absent: it has none, or no label needs it"
+        None, description="the IP address at which its node reaches it; absent: it has none"
     )
     labels: dict[str, str] | None = None
     policy: OwnPolicy | None = None

@@ -84,6 +84,9 @@ class Reporter:
             fence=self._fence_of(container.name),
             busy=self._was_busy(container.name, container.id, began_at),
             created_with=container.created_with,
+            exit_code=container.exit_code,
+            oom_killed=container.oom_killed,
+            address=container.address,
             labels=pullpiris(container.labels),
             policy=own_policy(container.labels),
         )

@@ -60,7 +60,15 @@ class Container:
     """Whether it only holds the namespaces of a pod."""
     pod: str = ""
     created_with: Limits | None = None
-    """Its initial limits, or those that an update has stored since; None: not inspected yet."""
+    """Its initial limits; None: not inspected yet. Podman 5.1 and later forget them, so: the first ones seen."""
+    starts_with: Limits | None = None
+    """The limits that the runtime has stored for its next start; None: not inspected yet."""
+    address: str | None = None
+    """The IP address at which this machine reaches it; None: it has none, or is not inspected yet."""
+    exit_code: int | None = None
+    """How its last run ended; None: it runs, or never ran."""
+    oom_killed: bool | None = None
+    """Whether the kernel ended that run for lack of memory; None: not known."""
     labels: Mapping[str, str] = field(default_factory=lambda: _NOTHING)
 
     @property

@@ -157,7 +157,8 @@ class UpdateProcedure:
         if changes.empty:
             message = f"{container.name} already has {_in_force(order.target, present.limits)}; nothing to do"
             return replace(seen, success=True, message=message)
-        refusal = refuse_target(order.target, changes, present, self._runtime.host(), self._margin_mib)
+        margin_mib = 0 if _keeps_own_memory(container, order.target) else self._margin_mib
+        refusal = refuse_target(order.target, changes, present, self._runtime.host(), margin_mib)
         if refusal := refusal or self._runtime.refuse_changes(container, changes):
             return seen.failed(refusal)
         try:
@@ -208,6 +209,15 @@ class UpdateProcedure:
             seq, done = self._stamp(), replace(done, container=now, restarted=restarted)
             actual = self._runtime.read(now).limits
         return judge(target, changes, failure, replace(done, seq=seq), actual)
+
+
+def _keeps_own_memory(container: Container, target: Limits) -> bool:
+    """Whether a target leaves a container the memory it was created with. Going back there needs no margin.
+
+    Its owner chose that limit, however tight. The recent peak must still fit, or cgroup v2 would kill at once.
+    """
+    own = container.created_with.memory_limit if container.created_with else None
+    return own is not None and (target.memory_limit or 0) >= own
 
 
 def steps(changes: Limits, present: Limits) -> list[Limits]:

@@ -4,6 +4,7 @@ import logging
 import threading
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any, Final
@@ -39,6 +40,10 @@ _STATES: Final = {
     "restarting": ContainerState.RESTARTING,
 }
 """Between two runs Podman reports "stopped" or "initialized". If no run follows, it soon reports "exited"."""
+_ENDED: Final = ("stopped", "exited")
+_ROOTFUL_NAMESPACES: Final = ("/run/netns/", "/var/run/netns/")
+"""Only these networks can be reached from the machine. A rootless bridge is inside a namespace of its own."""
+LOOPBACK: Final = "127.0.0.1"
 
 
 def from_list(row: Mapping[str, Any]) -> Container:
@@ -56,6 +61,7 @@ def from_list(row: Mapping[str, Any]) -> Container:
         infra=bool(row.get("IsInfra")),
         pod=str(row.get("PodName") or row.get("Pod") or ""),
         labels=row.get("Labels") or {},
+        exit_code=int(row.get("ExitCode") or 0) if row.get("State") in _ENDED else None,
     )
 
 
@@ -67,6 +73,7 @@ def from_inspect(body: Mapping[str, Any]) -> Container:
     starts_again = started_at > 0 and _restarts(body, failed=bool(state.get("ExitCode")))
     if status is ContainerState.RESTARTING and not starts_again:
         status = ContainerState.STOPPED
+    stored, ended = _created_with(body.get("HostConfig") or {}), state.get("Status") in _ENDED
     return Container(
         name=workload_name(str(body["Name"]), str(body["Id"])),
         id=str(body["Id"]),
@@ -77,9 +84,29 @@ def from_inspect(body: Mapping[str, Any]) -> Container:
         restarts=_restarts(body, failed=True),
         infra=bool(body.get("IsInfra")),
         pod=str(body.get("Pod") or ""),
-        created_with=_created_with(body.get("HostConfig") or {}),
+        created_with=stored,
+        starts_with=stored,
+        address=_address(body),
+        exit_code=int(state.get("ExitCode") or 0) if ended else None,
+        oom_killed=(ended and bool(state.get("OOMKilled"))) or None,  # false proves nothing: many versions miss it
         labels=(body.get("Config") or {}).get("Labels") or {},
     )
+
+
+def _network_mode(body: Mapping[str, Any]) -> str:
+    return str((body.get("HostConfig") or {}).get("NetworkMode") or "")
+
+
+def _address(body: Mapping[str, Any]) -> str | None:
+    """The address of a container that has its own network, or the machine's."""
+    if _network_mode(body) == "host":
+        return LOOPBACK
+    settings = body.get("NetworkSettings") or {}
+    if not str(settings.get("SandboxKey")).startswith(_ROOTFUL_NAMESPACES):
+        return None
+    networks = [settings, *(settings.get("Networks") or {}).values()]
+    found = (network.get(key) for key in ("IPAddress", "GlobalIPv6Address") for network in networks)
+    return next((str(address) for address in found if address), None)
 
 
 def _created_with(host: Mapping[str, Any]) -> Limits | None:
@@ -181,8 +208,15 @@ class Catalog:
 
     def inspect(self, workload: str) -> Container:
         """Ask Podman for one container. It replaces any other container with the same name."""
-        container = from_inspect(self._rest.get(f"/containers/{quote(workload, safe='')}/json"))
+        body = self._rest.get(f"/containers/{quote(workload, safe='')}/json")
+        container = from_inspect(body)
+        kind, _, owner = _network_mode(body).partition(":")
+        if kind == "container" and container.address is None:  # a pod's members use its infra container's network
+            with suppress(UnknownContainerError):
+                container = replace(container, address=_address(self._rest.get(f"/containers/{owner}/json")))
         with self._lock:
+            if first := self._starts.get(container.id):
+                container = replace(container, created_with=first.created_with)
             others = {key: one for key, one in self._containers.items() if one.name != container.name}
             self._containers = others | {container.id: container}
             self._starts[container.id] = container
@@ -210,5 +244,11 @@ class Catalog:
         if known.started_at // 1000 != container.started_at // 1000:
             return None
         return replace(
-            container, started_at=known.started_at, created_with=known.created_with, restarts=known.restarts
+            known,
+            name=container.name,
+            state=container.state,
+            pid=container.pid,
+            pod=container.pod,
+            address=known.address if container.alive else None,
+            exit_code=container.exit_code,
         )

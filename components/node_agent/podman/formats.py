@@ -26,6 +26,7 @@ class V1:
     version = 1
     memory_file = "memory.usage_in_bytes"
     """Memory in use, with page cache."""
+    tasks_file = "tasks"
     no_limit = "-1"
     """What is written to a file of CPU or memory to lift its limit."""
 
@@ -89,6 +90,7 @@ class V2:
 
     version = 2
     memory_file = "memory.current"
+    tasks_file = "cgroup.threads"
     no_limit = "max"
 
     def __init__(self, weights: Weights) -> None:

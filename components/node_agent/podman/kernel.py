@@ -3,6 +3,7 @@
 import errno
 import logging
 import os
+import threading
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -16,6 +17,7 @@ from components.node_agent.meters import MemoryUse, RecentPeaks
 from components.node_agent.podman.cgroups import Cgroups, Levels, Placement, read_text
 from components.node_agent.podman.formats import V1, V2, Format, number, throttling
 from components.node_agent.podman.kinds import CGROUP_KINDS, CONTROLLERS, CgroupKind, OwnValues, Resources
+from components.node_agent.podman.runqueue import RunQueue
 from components.node_agent.podman.weights import Weights
 from components.node_agent.runtime import (
     DEFAULT_PERIOD_US,
@@ -74,6 +76,8 @@ class Kernel:
         self.weights = Weights()
         self._form: Format = V1() if self.cgroups.version == 1 else V2(self.weights)
         self._peaks = RecentPeaks()
+        self._queues: dict[tuple[str, int], RunQueue] = {}
+        self._lock = threading.Lock()
 
     # The machine.
 
@@ -134,6 +138,8 @@ class Kernel:
             left = most is not None and use.reclaimable >= CACHE_LEFT * most * BYTES_PER_MIB
             counters = replace(form.counters(cpu.own, memory.own[-1]), cache_left=left)
             cpu_time = form.cpu_time_us(placement.levels.get("cpuacct", cpu).own[-1])
+            if counters.cpu_pressure_us is None:
+                counters = replace(counters, cpu_pressure_us=self._waited_us(container, cpu.own[0]))
         return Enforced(
             limits=Limits(**limits),
             parents=Limits(**parents),
@@ -145,6 +151,15 @@ class Kernel:
             counters=counters,
             groups=_groups(form, placement),
         )
+
+    def _waited_us(self, container: Container, directory: str) -> int | None:
+        run = (container.id, container.pid)
+        with self._lock:
+            queue = self._queues.pop(run, None)
+            self._queues[run] = queue or RunQueue(str(self._root / "proc"), f"{directory}/{self._form.tasks_file}")
+            if len(self._queues) > CGROUPS_MAX:
+                del self._queues[next(iter(self._queues))]
+            return self._queues[run].waited_us(time.monotonic())
 
     def read_quickly(self, container: Container, *, memory: bool) -> QuickReading:
         """The earliest signs of shortage, in the fewest reads. Empty for a container that was never read."""

@@ -154,9 +154,10 @@ def _below_use(target: Limits, present: Enforced, margin_mib: int) -> Refusal | 
     wanted, limit, needed = target.memory_limit or 0, present.limits.memory_limit, present.memory_needed
     falls = limit is None or wanted < limit
     if falls and wanted < needed + margin_mib:
+        margin = f" + {MEMORY.show(margin_mib)} margin" if margin_mib else ""
         text = (
-            f"memory_limit {MEMORY.show(wanted)} is below the {MEMORY.show(needed)} recently in use + "
-            f"{MEMORY.show(margin_mib)} margin; free memory in the container and wait a minute, or ask for more"
+            f"memory_limit {MEMORY.show(wanted)} is below the {MEMORY.show(needed)} recently in use{margin}"
+            "; free memory in the container and wait a minute, or ask for more"
         )
         return Refusal(Reason.BELOW_USAGE, text)
     return None
