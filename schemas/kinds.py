@@ -40,6 +40,8 @@ class Kind:
     """A hint that tells people how to write a value."""
     parse: Callable[[str], Value]
     """Reads a value as people write it. Raises ValueError."""
+    warning: Callable[[Any], str | None] = lambda _: None
+    """What a valid written value means, if its writer probably meant something else."""
     unit: str = ""
     """The unit of an exact value: the "m" of "500m"."""
     exact: Callable[[Any], str] = str

@@ -39,10 +39,15 @@ class OwnPolicy(Frozen):
     probe: Text | None = Field(None, description=":PORT/PATH; its response time is the latency")
     prometheus: Text | None = Field(None, description=":PORT/PATH of its Prometheus endpoint")
     metric: Text | None = Field(None, description="the metric to read at the Prometheus endpoint")
-    unreadable: dict[str, Text] | None = Field(None, description="labels that are ignored, and why")
+    unreadable: dict[str, Text] | None = Field(None, description="labels that cannot be read, and why")
+    warnings: dict[str, Text] | None = Field(
+        None, description="labels that are read, but probably mean something else than their writer meant"
+    )
 
     def refusal(self, name: str) -> str:
         """The text that explains why the container with this name is not scaled or corrected."""
+        if why := (self.unreadable or {}).get("piriscale.enabled"):
+            return f"nobody scales or corrects {name}, since its label piriscale.enabled is unreadable: {why}"
         return f"{name} has the label piriscale.enabled=false: nobody scales or corrects it"
 
     @property

@@ -1,7 +1,9 @@
-"""What every message has in common."""
+"""What every message has in common, and how names are recognised that somebody spelt nearly right."""
 
 import math
 import re
+from collections.abc import Iterable
+from difflib import get_close_matches
 from enum import StrEnum
 from typing import Annotated, Any, ClassVar, Final, Literal
 
@@ -17,6 +19,10 @@ _NAME = re.compile(NAME_PATTERN[1:-1])
 Name = Annotated[str, Field(pattern=NAME_PATTERN)]
 """One topic level."""
 ID_LENGTH_MAX: Final = 256
+LIKENESS: Final = 0.8
+"""From this similarity on, a word is a near miss: one wrong letter in five."""
+LETTERS_MAX: Final = 64
+"""Only so many letters are compared. The time to compare grows with the square of the length."""
 
 Id = Annotated[str, Field(min_length=1, max_length=ID_LENGTH_MAX)]
 Count = Annotated[int, Field(strict=True, ge=0, le=LARGEST_INTEGER)]
@@ -31,6 +37,21 @@ def _whole(value: Any) -> Any:
 def is_name(text: str) -> bool:
     """Whether `text` may name a node or a workload."""
     return _NAME.fullmatch(text) is not None
+
+
+def letters(word: str) -> str:
+    """A word without case and punctuation: the same for `dry_run`, `dryRun` and `Dry-Run`."""
+    return re.sub(r"[\W_]", "", word[: 4 * LETTERS_MAX]).casefold()[:LETTERS_MAX]
+
+
+def nearest(word: str, known: Iterable[str]) -> str | None:
+    """The known name that `word` probably means; None: it resembles none. The order of words does not count."""
+    names = {letters(name): name for name in known}
+    turned = "".join(reversed(re.split(r"[\W_]+", word[: 4 * LETTERS_MAX])))
+    for spelling in (letters(word), letters(turned)):
+        if found := get_close_matches(spelling, names, 1, LIKENESS):
+            return names[found[0]]
+    return None
 
 
 class Wire(StrEnum):

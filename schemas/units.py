@@ -1,4 +1,4 @@
-"""Parses and formats quantities. CPU is in millicores, memory in MiB."""
+"""Parses and formats quantities and durations. CPU is in millicores, memory in MiB."""
 
 import re
 from typing import Any, Final
@@ -13,30 +13,38 @@ CPU_LIMIT_MIN: Final = 10
 MEMORY_LIMIT_MAX: Final = 2**24
 """MiB. No machine has 16 TiB for one container, so a larger number probably means bytes."""
 
-_CPU = re.compile(r"(?P<number>\d{1,18}(?:\.\d{1,18})?)(?P<unit>m?)")
-_MEMORY = re.compile(r"(?P<number>\d{1,18}(?:\.\d{1,18})?)(?P<unit>Ki|Mi|Gi|Ti|k|M|G|T|)")
-_BYTES_PER_UNIT: Final = {
-    "": 1,
-    "k": 10**3,
-    "M": 10**6,
-    "G": 10**9,
-    "T": 10**12,
-    "Ki": 2**10,
-    "Mi": 2**20,
-    "Gi": 2**30,
-    "Ti": 2**40,
+BARE_DOUBTED_BELOW: Final = 100
+"""A smaller number without a unit was probably meant as CPUs or GiB, and a larger number of CPUs as millicores."""
+
+_NUMBER: Final = r"(?P<number>\d{1,18}(?:\.\d{0,18})?|\.\d{1,18})\s*"
+_CPU = re.compile(_NUMBER + r"(?P<unit>m|(?i:cpus?|cores?)|)")
+_MEMORY = re.compile(_NUMBER + r"(?P<unit>(?P<prefix>[kmgt]?)(?:(?<=[kmgt])i)?b?)", re.IGNORECASE | re.ASCII)
+_DURATION = re.compile(_NUMBER + r"([a-zµ]*)\s*")
+_POWERS: Final = {"": 0, "k": 1, "m": 2, "g": 3, "t": 4}
+_DECIMAL: Final = ("k", "M", "G", "T")
+"""These count in thousands, as in Kubernetes. Every other spelling counts in 1024s, as all do in Podman."""
+_SECONDS: Final = {
+    "us": 1e-6,
+    "µs": 1e-6,
+    "ms": 0.001,
+    "s": 1,
+    "sec": 1,
+    "m": 60,
+    "min": 60,
+    "h": 3600,
+    "d": 86_400,
 }
 
 
 def parse_cpu(text: str) -> int:
-    """Millicores of a CPU quantity as Kubernetes writes it: "2" and "2000m" are both 2000.
+    """Millicores of a CPU quantity: "2", "2 CPUs" and "2000m" are all 2000.
 
     Raises ValueError if the text is not a quantity or is finer than a millicore.
     """
     match = _CPU.fullmatch(text.strip())
     if match is None:
         raise ValueError(f"{text!r} is not a CPU quantity; write CPUs (2, 0.5) or millicores (500m)")
-    scale = 1 if match["unit"] else MILLICORES_PER_CPU
+    scale = 1 if match["unit"] == "m" else MILLICORES_PER_CPU
     millicores = float(match["number"]) * scale
     if abs(millicores - round(millicores)) > 1e-6:
         raise ValueError(f"{text!r} is finer than a millicore")
@@ -44,22 +52,38 @@ def parse_cpu(text: str) -> int:
 
 
 def parse_memory(text: str) -> int:
-    """MiB of a memory quantity: "2Gi" is 2048, "512Mi" is 512; a bare number counts bytes, as in Kubernetes.
+    """MiB of a memory quantity: "512Mi", "512 MiB" and Podman's "512m" are all 512. A bare number counts bytes.
 
     Rounded down to the MiB. Raises ValueError if the text is not a quantity or is less than 1 MiB.
     """
-    match = _MEMORY.fullmatch(text.strip())
+    match = _MEMORY.fullmatch(" ".join(text.split()))
     if match is None:
-        raise ValueError(f"{text!r} is not a memory quantity; write 512Mi, 2Gi, 500M or bytes")
-    mib = int(float(match["number"]) * _BYTES_PER_UNIT[match["unit"]]) // BYTES_PER_MIB
+        raise ValueError(f"{text!r} is not a memory quantity; write 512Mi, 2Gi, 512m or bytes")
+    base = 1000 if match["unit"] in _DECIMAL else 1024
+    mib = int(float(match["number"]) * base ** _POWERS[match["prefix"].lower()]) // BYTES_PER_MIB
     if mib < 1:
-        raise ValueError(f"{text!r} is less than 1 MiB; write 512Mi, 2Gi, 500M or bytes")
+        raise ValueError(f"{text!r} is less than 1 MiB; write 512Mi, 2Gi, 512m or bytes")
     return mib
 
 
+def parse_duration(text: str, unit: str = "s") -> float:
+    """A duration such as "180ms", "30 s" or "1m30s", in `unit`. A bare number has that unit. Raises ValueError."""
+    parts = _DURATION.findall(text) if not _DURATION.sub("", text.strip()) else []
+    if len(parts) == 1:
+        parts = [(parts[0][0], parts[0][1] or unit)]
+    if not parts or any(written not in _SECONDS for _, written in parts):
+        raise ValueError(f"{text!r} is not a duration; write 180ms, 30s, 5m or 1h")
+    return round(sum(float(number) * _SECONDS[written] / _SECONDS[unit] for number, written in parts), 9)
+
+
 def read_cpu(written: Any) -> int:
-    """Millicores of a configured CPU limit, a number or a text. Raises ValueError if no kernel can enforce it."""
-    millicores: int = parse_cpu(written) if isinstance(written, str) else written
+    """Millicores of a configured CPU limit: a text, whole millicores, or CPUs with a decimal point.
+
+    Raises ValueError if no kernel can enforce it.
+    """
+    if isinstance(written, bool):
+        raise ValueError('this is no CPU quantity; write "2", 0.5 or "500m"')
+    millicores: int = parse_cpu(str(written)) if isinstance(written, str | float) else written
     if isinstance(millicores, int) and millicores < CPU_LIMIT_MIN:
         raise ValueError(f'this is {millicores}m, at least {CPU_LIMIT_MIN}m are needed; "2" in quotes is 2 CPUs')
     if isinstance(millicores, int) and millicores > LARGEST_QUANTITY:
@@ -68,13 +92,38 @@ def read_cpu(written: Any) -> int:
 
 
 def read_memory(written: Any) -> int:
-    """MiB of a configured memory limit, a number or a text. Raises ValueError if it is invalid."""
+    """MiB of a configured memory limit: a text, or whole MiB. Raises ValueError if it is invalid."""
+    if isinstance(written, bool | float):
+        raise ValueError('this is no memory quantity; write it with its unit, such as "512Mi" or "1.5Gi"')
     mib: int = parse_memory(written) if isinstance(written, str) else written
     if isinstance(mib, int) and mib > MEMORY_LIMIT_MAX:
         raise ValueError(f"this is {mib} MiB, at most {MEMORY_LIMIT_MAX} are allowed; bytes are written in quotes")
     if mib == 0:
         raise ValueError("this is 0 MiB; a limit is greater than 0")
     return mib
+
+
+def cpu_warning(written: object) -> str | None:
+    """What a valid CPU quantity means, if its writer probably meant something else; else None."""
+    if isinstance(written, int):
+        doubted = written < BARE_DOUBTED_BELOW
+        return f'{written} is {written}m; write "{written}" for CPUs, or "{written}m"' if doubted else None
+    match = _CPU.fullmatch(str(written).strip())
+    if match is None or match["unit"] or (number := float(match["number"])) < BARE_DOUBTED_BELOW:
+        return None
+    return f"{number:g} is {number:g} CPUs; millicores are written {number:g}m"
+
+
+def memory_warning(written: object) -> str | None:
+    """What a valid memory quantity means, if its writer probably meant something else; else None."""
+    if isinstance(written, int):
+        doubted = written < BARE_DOUBTED_BELOW
+        return f'{written} is {written} MiB; write "{written}Gi" or "{written}Mi"' if doubted else None
+    text = " ".join(str(written).split())
+    match = _MEMORY.fullmatch(text)
+    if match is None or match["unit"] not in _DECIMAL:
+        return None
+    return f"{text} is {parse_memory(text)} MiB; Podman's {text} is {match['number']}{match['unit'].upper()}i"
 
 
 def parse_number(text: str) -> int:

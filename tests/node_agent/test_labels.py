@@ -12,6 +12,7 @@ from schemas.labels import OwnPolicy
 from schemas.limits import Limits
 from tests.node_agent.driver import Driver
 
+LABELS = [f"piriscale.{name}" for name in _READ]
 ALL = {
     "piriscale.enabled": "true",
     "piriscale.latency-ms": "180",
@@ -44,7 +45,12 @@ def test_without_a_label_of_ours_nothing_is_said() -> None:
 @pytest.mark.parametrize(
     ("label", "text", "why"),
     [
-        ("piriscale.enabled", "no", '"true" nor "false"'),
+        ("piriscale.lend", "maybe", '"true" nor "false"'),
+        ("piriscale.probe", "http://example.invalid:80/", "not :PORT/PATH"),
+        ("piriscale.probe", ":70000/", "not :PORT/PATH"),
+        ("piriscale.prometheus", ":80@example.invalid/", "not :PORT/PATH"),
+        ("piriscale.probe", ":80/" + "x" * 300, "longer than 256"),
+        ("piriscale.metric", "", "not the name of a metric"),
         ("piriscale.latency-ms", "soon", "not a number above 0"),
         ("piriscale.latency-ms", "nan", "not a number above 0"),
         ("piriscale.latency-ms", "-1", "not a number above 0"),
@@ -56,7 +62,7 @@ def test_without_a_label_of_ours_nothing_is_said() -> None:
         ("piriscale.priority", "101", "not a whole number from 0 to 100"),
         ("piriscale.priority", "-1", "not a whole number from 0 to 100"),
         ("piriscale.priority", "1.5", "not a whole number from 0 to 100"),
-        ("piriscale.cpus-max", "2", "no such label; there are piriscale.enabled"),
+        ("piriscale.colour", "2", "no such label; after piriscale. there are enabled, "),
     ],
 )
 def test_one_that_cannot_be_read_is_told_and_says_nothing(label: str, text: str, why: str) -> None:
@@ -66,11 +72,90 @@ def test_one_that_cannot_be_read_is_told_and_says_nothing(label: str, text: str,
     assert told.model_copy(update={"unreadable": None}) == OwnPolicy(cpu_min=100)
 
 
-@given(st.dictionaries(st.sampled_from(list(_READ)), st.from_regex(r"\A[0-9]{1,22}(\.[0-9]+)?(m|Mi|Gi)?\Z")))
+@given(st.dictionaries(st.sampled_from(LABELS), st.from_regex(r"\A[0-9]{1,22}(\.[0-9]+)?(m|Mi|Gi)?\Z")))
 def test_no_number_in_a_label_stops_the_agent_or_a_policy(labels: dict[str, str]) -> None:
     own = own_policy(labels)
     assert policy_for(Settings(), "app", own).factor > 1
-    assert (thresholds_for(Settings(), "app", own) is None) is (own is None or own.latency_ms is None)
+    assert thresholds_for(Settings(), "app", own) is not None or own is None or own.latency_ms is None
+
+
+@pytest.mark.parametrize(
+    ("label", "text", "read"),
+    [
+        *(
+            ("piriscale.enabled", no, {"enabled": False})
+            for no in ("False", "NO", "off", "0", '"false"', " false")
+        ),
+        *(("piriscale.enabled", yes, {"enabled": True}) for yes in ("True", "yes", "On", "1")),
+        *((key, "false", {"enabled": False}) for key in ("Piriscale.Enabled", "PIRISCALE_ENABLED")),
+        ("io.piriscale.enabled", "false", {"enabled": False}),
+        ("piriscale.enable", "true", {"enabled": True}),
+        ("piriscale.memory-max", "128m", {"memory_max": 128}),
+        ("piriscale.memory_max", "2g", {"memory_max": 2048}),
+        ("piriscale.cpuMax", ".5", {"cpu_max": 500}),
+        ("piriscale.latency-ms", "180ms", {"latency_ms": 180}),
+        ("piriscale.latency-ms", "0.2s", {"latency_ms": 200}),
+        ("piriscale.startup-s", "2m", {"startup_s": 120}),
+        ("piriscale.fps-min", "25", {"fps_min": 25}),
+        ("piriscale.throughput-min", "1e3", {"throughput_min": 1000}),
+        ("piriscale.reclaim", "False", {"reclaim": False}),
+        ("piriscale.observe", "True", {"observe": True}),
+        ("piriscale.probe", ":8080/health?deep=1", {"probe": ":8080/health?deep=1"}),
+        ("piriscale.probe", "http://localhost:8080/health", {"probe": ":8080/health"}),
+        ("piriscale.prometheus", "9100/metrics", {"prometheus": ":9100/metrics"}),
+        ("piriscale.metric", "http_request_duration_seconds", {"metric": "http_request_duration_seconds"}),
+    ],
+)
+def test_a_label_is_read_as_people_write_it(label, text, read) -> None:
+    assert own_policy({label: text}) == OwnPolicy(**read)
+
+
+@pytest.mark.parametrize(
+    "labels",
+    [
+        {"piriscale.enabled": "flase"},
+        {"piriscale.enabled": ""},
+        {"piriscale.enabled:false": ""},
+        {"piriscale.enabeld": "false"},
+        {"pirscale.enabled": "false"},
+        {"piriscale.disable": "true"},
+        {"piriscale.ignore": "true"},
+        {"piriscale.enabled": "true", "piriscale.Enabled": "false"},
+        {"piriscale.enabled": "nope", **{f"piriscale.a{number}": "" for number in range(100)}},
+    ],
+)
+def test_an_unreadable_enabled_travels_as_false_and_the_refusal_says_why(labels) -> None:
+    told = own_policy(labels)
+    assert told.model_dump()["enabled"] is False
+    assert told.unreadable["piriscale.enabled"] in told.refusal("app")
+
+
+@pytest.mark.parametrize("label", ["piriscale.observe", "piriscale.obsrve", "piriscale.dry-run"])
+def test_an_unreadable_observe_changes_nothing(label) -> None:
+    assert own_policy({label: "ture"}).observe is True
+
+
+@pytest.mark.parametrize(
+    ("label", "text", "held"),
+    [
+        ("piriscale.memory-max", "128", "memory_limit"),
+        ("piriscale.max-memory", "128m", "memory_limit"),
+        ("piriscale.mem-max", "128m", "memory_limit"),
+        ("piriscale.cpus-max", "2", "cpu_limit"),
+        ("piriscale.cpu-min", "0,5", "cpu_limit"),
+    ],
+)
+def test_an_unreadable_bound_holds_its_limit(label, text, held) -> None:
+    assert own_policy({label: text}).held == {held}
+
+
+def test_labels_of_other_programs_are_not_mistaken_for_ours() -> None:
+    assert own_policy({"traefik.enable": "false", "tailscale.enabled": "no", "autoscale.cpu-max": "x"}) is None
+
+
+def test_a_decimal_unit_keeps_its_meaning_and_is_told() -> None:
+    warnings = {"piriscale.memory-max": "512M is 488 MiB; Podman's 512M is 512Mi"}
+    assert own_policy({"piriscale.memory-max": "512M"}) == OwnPolicy(memory_max=488, warnings=warnings)
 
 
 def test_a_least_above_the_most_is_ignored() -> None:
