@@ -5,12 +5,15 @@ There are two forms:
 - For people, in the views: "0.5 CPU". It may be rounded.
 """
 
+import math
 import re
 from collections.abc import Iterable
 from typing import Final
 
 from schemas.enums import Reason
+from schemas.kinds import Kind
 from schemas.limits import KINDS, ROOMS, Amount, Limits
+from schemas.resources import NodeCapacity
 
 _BY_UNIT: Final = {kind.unit: kind for kind in reversed([*KINDS.values()]) if kind.unit}
 """If several kinds have the same unit, the first one formats it."""
@@ -59,6 +62,16 @@ def describe_actual(actual: Limits | None, desired: Limits | None = None) -> str
 def describe_amount(amount: Amount) -> str:
     """An amount: "2 CPU, 2 GiB"."""
     return ", ".join(kind.words(kind.room(amount)) for kind in ROOMS.values())
+
+
+def overcommit_remedy(kind: Kind, node: NodeCapacity, more: int = 0) -> str:
+    """What to do about a node whose limits exceed what it may grant, so that `more` fits in as well."""
+    factor = (kind.room(node.allocated + node.reserved) + more) / (kind.room(node.total) or 1)
+    steps = 1 if kind.falls_freely else 10  # overcommitted memory can kill, so no more than is needed
+    return (
+        "lower other limits, or, if they are not all used at once, set "
+        f"`[resource_manager] overcommit = {{ {kind.part} = {math.ceil(factor * steps) / steps:.1f} }}`"
+    )
 
 
 def for_people(message: str) -> str:

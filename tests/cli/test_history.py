@@ -11,9 +11,8 @@ from pathlib import Path
 import pytest
 
 from components.action_controller.journal import Journal as ActionJournal
-from components.common.component import Instant
 from components.common.settings import load_settings
-from components.policy_manager.journal import Change, Journal
+from components.policy_manager.journal import Journal
 from components.tools.cli.history import history
 from components.tools.cli.screen import console
 from schemas.enums import ActionOutcome, CauseType, EventOutcome, Phase, Reason, TaskState
@@ -21,6 +20,9 @@ from schemas.limits import Limits
 from schemas.performance import PerfEffect, PerfOutcome
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from tests.cli.system import PROGRAM, Configuration, configuration
+from tests.overview.shared_node import WOULD, observed, scaling, taken_back
+
+FIRST_EVENTS = "CREATE TABLE event (event_id TEXT PRIMARY KEY, wire TEXT, outcome TEXT, decided_ms INTEGER)"
 
 HELPED = PerfEffect(
     event_id="e1",
@@ -47,11 +49,26 @@ def outcome(event_id: str) -> PerfOutcome:
     )
 
 
+def decisions_in(folder: Path, *outcomes: PerfOutcome, at_ms=1_700_000_000_003, effect=None, table=None) -> None:
+    """Add rows to PolicyManager's journal, or to one that has only this `table`."""
+    path = folder / "policy_manager.sqlite3"
+    if table is None and not path.exists():
+        Journal(path).database.close()
+    with closing(sqlite3.connect(path)) as connection, connection:
+        connection.execute(table or "")
+        for one in outcomes:
+            row = (one.event_id, one.model_dump_json(), at_ms)
+            connection.execute("INSERT INTO event (event_id, outcome, decided_ms) VALUES (?, ?, ?)", row)
+        if effect is not None:
+            row = (effect.model_dump_json(), effect.event_id)
+            connection.execute("UPDATE event SET effect = ? WHERE event_id = ?", row)
+
+
 def decided(folder: Path) -> tuple[Configuration, Journal]:
     """A configuration, and PolicyManager's journal with two decisions, still open."""
     journal = Journal(folder / "policy_manager.sqlite3")
     for number in (1, 2):
-        journal.write(Change(outcomes=(outcome(f"e{number}"),)), Instant(number, 1_700_000_000_000 + number))
+        decisions_in(folder, outcome(f"e{number}"), at_ms=1_700_000_000_000 + number)
     return configuration(folder), journal
 
 
@@ -89,7 +106,7 @@ def test_a_scaling_tells_who_asked_what_was_before_and_whether_it_helped(tmp_pat
     ended(tmp_path, 1, cause=Cause(type=CauseType.CLI), actual=1000, asked_by="cli/alice")
     ended(tmp_path, 2, cause=perf, actual=2000, action_id="act-e1")
     ended(tmp_path, 3, cause=perf, actual=None)
-    journal.write(Change(outcomes=(outcome("e3"),), effect=HELPED), Instant(3, 1_700_000_000_003))
+    decisions_in(tmp_path, outcome("e3"), effect=HELPED)
     journal.database.close()
 
     forged, helped, first = json.loads(settings.cli("history", "--json").stdout)["actions"]
@@ -144,14 +161,13 @@ def test_decisions_are_read_beside_a_running_policy_manager(tmp_path: Path) -> N
     assert "nothing was scaled" not in shown.stdout
     assert "2023-11-14 22:13:20" in shown.stdout
     assert "AT_MAXIMUM 4 is the maximum" in shown.stdout
-    journal.write(Change(outcomes=(outcome("e3"),)), Instant(3, 1_700_000_000_003))
+    decisions_in(tmp_path, outcome("e3"))
     journal.database.close()
 
 
 def test_whether_a_scaling_helped_stands_beside_its_event(tmp_path: Path) -> None:
     settings, journal = decided(tmp_path)
-    now = Instant(3, 1_700_000_000_003)
-    journal.write(Change(outcomes=(outcome("e3"),), effect=HELPED), now)
+    decisions_in(tmp_path, outcome("e3"), effect=HELPED)
     journal.database.close()
 
     decisions = json.loads(settings.cli("history", "--json").stdout)["decisions"]
@@ -170,7 +186,7 @@ def test_decisions_are_read_when_policy_manager_is_stopped(tmp_path: Path) -> No
 
 def test_after_the_clock_was_set_back_the_newest_is_still_on_top(tmp_path: Path) -> None:
     settings, journal = decided(tmp_path)
-    journal.write(Change(outcomes=(outcome("e3"),)), Instant(3, 1_600_000_000_000))
+    decisions_in(tmp_path, outcome("e3"), at_ms=1_600_000_000_000)
     journal.database.close()
 
     result = settings.cli("history", "--json", "--limit", "2")
@@ -241,3 +257,62 @@ def test_a_decision_that_repeats_is_one_row_with_its_count(tmp_path: Path) -> No
 
     (row,) = (line for line in settings.cli("history").stdout.splitlines() if "AT_MAXIMUM" in line)
     assert "NOT_REQUIRED (2 ×)" in row
+
+
+def journalled(folder: Path, *scalings) -> list[str]:
+    """The rows of `history`, after these pairs of an action and its final status."""
+    journal = ActionJournal(folder / "action_controller.sqlite3")
+    for action, final in scalings:
+        journal.end(action, final, 1, 1_700_000_000_000)
+    journal.database.close()
+    shown = configuration(folder).cli("history")
+    assert shown.exit_code == 0, shown.stderr
+    return [" ".join(line.split()) for line in shown.stdout.splitlines()]
+
+
+def test_a_fall_names_who_gets_it_and_a_correction_where_it_came_from(tmp_path: Path) -> None:
+    correction = Cause(type=CauseType.RECONCILE)
+    action, final = scaling("reconcile:2", "indexer", 1200, 1000, correction)
+    unknown = (action.model_copy(update={"current": None}), final)
+    told = "\n".join(
+        journalled(tmp_path, taken_back(), scaling("reconcile:1", "indexer", 1200, 1000, correction), unknown)
+    )
+
+    assert "indexer COMPLETED CPU 1.6 → 1, for camera camera ranks higher RESTORE" in told
+    assert "CPU 1.2 → 1 RECONCILE" in told
+    assert "CPU → 1 RECONCILE" in told
+    assert "stays" not in told
+
+
+def test_an_observed_episode_is_one_row_that_claims_nothing(tmp_path: Path) -> None:
+    events = [observed(event_id) for event_id in ("e1", "e2")]
+    decisions_in(tmp_path, *(messages[1] for messages in events))
+
+    (row,) = (row for row in journalled(tmp_path, events[0][2:4]) if "radar" in row)
+
+    assert row.endswith(f"radar observed {WOULD} PERF")
+
+
+def test_the_first_release_s_journal_is_read_before_policy_manager_has_migrated_it(tmp_path: Path) -> None:
+    decisions_in(tmp_path, outcome("e1"), table=FIRST_EVENTS)
+
+    assert any("AT_MAXIMUM 4 is the maximum" in row for row in journalled(tmp_path, taken_back()))
+
+
+def test_a_pause_that_ended_and_a_release_are_told(tmp_path: Path) -> None:
+    notices = {
+        "policy_manager": (1000, None, None, "resumed: control/scaling was deleted"),
+        "resource_manager": (2000, "hpc-1", "cam", "released: its state was deleted"),
+    }
+    decisions_in(tmp_path)
+    for role, notice in notices.items():
+        with closing(sqlite3.connect(tmp_path / f"{role}.sqlite3")) as connection, connection:
+            connection.execute("CREATE TABLE IF NOT EXISTS notice (at_ms, node, workload, message)")
+            connection.execute("INSERT INTO notice VALUES (?, ?, ?, ?)", notice)
+
+    assert journalled(tmp_path)[-2:] == [
+        "1970-01-01 00:00:02 hpc-1 cam released: its state was deleted",
+        "1970-01-01 00:00:01 resumed: control/scaling was deleted",
+    ]
+    of_other = json.loads(configuration(tmp_path).cli("history", "--json", "--workload", "other").stdout)
+    assert of_other["notices"] == [{"at_ms": 1000, "message": "resumed: control/scaling was deleted"}]

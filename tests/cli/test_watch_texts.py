@@ -63,7 +63,7 @@ def test_problems_that_are_no_workloads_stand_above_them() -> None:
     lost = component(Role.POLICY_MANAGER, state=ConnectionState.LOST)
     seen = picture([*well("hpc-1"), workload("cam", SyncState.FAILED), lost])
 
-    assert problems(attention(seen, NOW_MS)).plain == "✗ policy_manager is lost"
+    assert problems(attention(seen, NOW_MS), seen.workloads).plain == "✗ policy_manager is lost"
     assert problems([]) == Text("")
 
 

@@ -53,7 +53,7 @@ CONTRASTS = """() => {
     const style = getComputedStyle(element);
     found.push([ratio(style.borderTopColor, ground(element.parentElement)), 3, `edge of ${element.id}`]);
   }
-  for (const element of document.querySelectorAll('.part.allocated, .meter > span, .phase-bar span')) {
+  for (const element of document.querySelectorAll('.bar .part.own, .meter > span, .phase-bar span')) {
     const colour = getComputedStyle(element).backgroundColor;
     found.push([ratio(colour, ground(element.parentElement)), 2, element.className]);
   }

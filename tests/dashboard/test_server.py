@@ -296,3 +296,16 @@ def test_a_port_that_is_taken_is_told_with_what_to_do() -> None:
 def test_switched_off_it_cannot_be_run() -> None:
     with pytest.raises(ValueError, match="switched off"):
         build(Settings(dashboard=DashboardSettings(port=0)), lambda _: None)
+
+
+@pytest.mark.parametrize("path", ["/", "/app.js", "/api/events", "/api/series?node=x&workload=y", "/nothing"])
+def test_head_answers_as_get_does_and_ends(site: Site, path: str) -> None:
+    with contextlib.closing(site.connect()) as connection:
+        connection.request("GET", path)
+        got = connection.getresponse()
+    with contextlib.closing(site.connect()) as connection:
+        for _ in range(2):  # the second answer comes only if the first has ended
+            connection.request("HEAD", path)
+            head = connection.getresponse()
+            assert (head.status, head.getheader("content-type")) == (got.status, got.getheader("content-type"))
+            assert head.read() == b""

@@ -188,3 +188,11 @@ def test_topics_that_fell_silent_are_forgotten() -> None:
     say(tap, ACTION, {"n": 1}, now=5.0)
 
     assert len(tap._seconds) == 1
+
+
+def test_topics_of_jobs_that_have_ended_are_forgotten() -> None:
+    tap = DebugTap()
+    for second in range(1000):
+        say(tap, f"resources/state/hpc-1/job-{second}", b"", second)
+        tap.tick(at(second))
+    assert len(tap._seconds) <= 61

@@ -42,7 +42,13 @@ def test_latency_and_limits_of_a_workload_that_measures_itself_are_kept() -> Non
 
     series = kept(history, "cam")
     assert series is not None
-    assert series.measured.since() == {"at": [1_000], "latency_ms": [10], "throughput": [None], "fps": [None]}
+    assert series.measured.since() == {
+        "at": [1_000],
+        "latency_ms": [10],
+        "throughput": [None],
+        "fps": [None],
+        "value": [None],
+    }
     assert (series.used.since()["at"], series.used.since()["cpu_limit"]) == ([1_001], [500])
     assert kept(history, "other") is None, "nobody cares for it"
 
@@ -109,3 +115,15 @@ def test_old_points_give_way_and_what_is_gone_is_forgotten() -> None:
 
     history.update(Cleared(ResourceState, {"node": "n", "workload_id": "cam"}), 1)
     assert kept(history, "cam") is None
+
+
+def test_points_do_not_pile_up_while_ever_other_workloads_are_scaled() -> None:
+    overview, kept = Overview(), {}
+    for number in range(240):  # an hour
+        action = ScalingAction(action_id=f"a-{number}", node="n", workload_id=f"w-{number}", target=Limits())
+        overview.update(action, number * 15_000)
+        overview.update(AppMetrics(node="n", workload_id="measured", latency_ms=1), number * 15_000)
+        kept[number] = len(overview.history._series)
+
+    assert kept[239] == kept[60] < 50
+    assert len(overview.history.follow("n", "measured").measured) == 240

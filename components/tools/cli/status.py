@@ -22,11 +22,12 @@ from components.tools.overview.conditions import presence_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.rows import node_rows, workload_row
-from components.tools.overview.words import in_order, joined
+from components.tools.overview.sharing import share_of
+from components.tools.overview.words import describe_pace, describe_threshold, in_order, joined
 from schemas.limits import ROOMS
 from schemas.metrics import ContainerMetrics
 from schemas.operations import DeadLetter
-from schemas.scaling import ScalingStatus, VehicleMode
+from schemas.scaling import ScalingStatus
 from schemas.wording import describe, for_people
 
 ATTENTION_MAX: Final = 20
@@ -57,7 +58,7 @@ def status(
 
     Exit code 1 when something needs attention; with --json it is 0.
     """
-    topics = subscriptions_to(*RETAINED, VehicleMode, ScalingStatus, DeadLetter)
+    topics = subscriptions_to(*RETAINED, ScalingStatus, DeadLetter)
     with Session(settings.broker, (*topics, *subscriptions_to(ContainerMetrics, qos=0))) as session:
         overview = session.overview()
         measures = session.until(time.monotonic() + MEASURED_WITHIN_S)
@@ -84,6 +85,9 @@ def show(overview: Overview, screen: Console, settings: Settings, selection: Sel
         _nodes(overview, screen, selection)
     if keys or not brief:
         _workloads(overview, screen, keys)
+    if keys and not selection.needs:
+        _sharing(overview, screen, keys)
+        _watched(overview, screen, keys)
     if brief:
         screen.print(
             f"{len(overview.workloads) - len(keys)} workloads are left out; --node lists them", style="dim"
@@ -117,7 +121,7 @@ def _nodes(overview: Overview, screen: Console, selection: Selection) -> None:
     show_table(screen, "nodes", ("NODE", "AGENT", *(f"{head} FREE" for head in ROOM_HEADS), "RUNTIME"), rows)
     for node, capacity in overview.nodes.items():
         for held in capacity.reservations if selection.has(node) else ():
-            screen.print(f"  {node} keeps room for {printable(for_people(held))}")
+            screen.print(f"  {node} holds capacity for {printable(for_people(held))}")
 
 
 def _workloads(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
@@ -128,6 +132,31 @@ def _workloads(overview: Overview, screen: Console, keys: Sequence[Key]) -> None
         state = Text(row.state, STYLE_OF_LEVEL[row.level])
         rows.append((*key, state, ago(row.since, now), *(part.text for part in row.rooms.values()), row.note))
     show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", "SINCE", *ROOM_HEADS, "NOTE"), rows)
+
+
+def _sharing(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
+    rows = []
+    for key in keys:
+        if key in overview.demands:
+            one = share_of(overview.demands[key], overview.workloads[key].actual)
+            rows.append((*key, str(one.priority), one.own, one.extra, one.demand, one.why))
+    heads = ("NODE", "WORKLOAD", "PRIORITY", "OWN LIMITS", "EXTRA", "DEMAND", "WHY")
+    show_table(
+        screen, "sharing", heads, rows, none="each has just its own limits: no extra, and no demand for more"
+    )
+    if 0 < len(rows) < len(keys):
+        screen.print("  the others have just their own limits", style="dim")
+
+
+def _watched(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
+    rows = [
+        (*key, describe_threshold(one), Text(describe_pace(one), "" if one.fresh else "yellow"))
+        for key in keys
+        if key in overview.health
+        for one in overview.health[key].watched
+    ]
+    if rows:
+        show_table(screen, "own metrics", ("NODE", "WORKLOAD", "DEGRADED WHEN", "PACE"), rows)
 
 
 def _actions(overview: Overview, screen: Console, selection: Selection) -> None:

@@ -1,4 +1,13 @@
-"""dashboard: the live picture of the system as a web page, on loopback by default. Decides nothing."""
+"""dashboard: the live picture of the system as a web page, on loopback by default. Decides nothing.
+
+- `dashboard` is the component; `picture` makes its rows; `requested` repeats the form's action.
+- `server` and `web` serve HTTP from a thread. They reach the component only by `items`, so it needs no locks.
+- `gate` says who may ask. `first_release` keeps the JSON keys that programs may still read.
+- `page/` is plain HTML, CSS and ES modules, without a build step. The server words all rows.
+
+Starlette on uvicorn is small enough to be a thread of `up`. Server-sent events are enough, since data flows
+one way and browsers reconnect by themselves. uPlot draws the charts, at a seventieth of Plotly's size.
+"""
 
 import uuid
 from collections.abc import Callable

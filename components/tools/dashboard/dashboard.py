@@ -3,6 +3,7 @@
 import json
 import math
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import asdict
 from typing import Any, Final, Protocol
 
 from prometheus_client import Metric
@@ -13,6 +14,7 @@ from components.common.by_hand import action_of
 from components.common.component import Component, Instant, Output
 from components.common.http_settings import FormUse
 from components.common.metrics import counter, from_zero
+from components.tools.dashboard import first_release
 from components.tools.dashboard.items import Document, Query, QueryError, Viewer
 from components.tools.dashboard.picture import Sections, difference, sections_of, timeline_row
 from components.tools.dashboard.requested import FormActions
@@ -21,6 +23,7 @@ from components.tools.overview.steps import CHAIN
 from components.tools.overview.timeline import Timelines
 from schemas.codec import Decoded, decode_once
 from schemas.enums import CauseType
+from schemas.metrics import NodeMetrics
 from schemas.scaling import ScalingAction, ScalingStatus, proved, signed
 from schemas.topics import TOPICS, Role
 
@@ -38,7 +41,7 @@ MARKS_MAX: Final = 20
 CLOCK_SET_MS: Final = 1000
 """A difference of this size means that the machine's clock was set."""
 
-_SUBSCRIBED: Final = frozenset((*SUBSCRIBED, *CHAIN))
+_SUBSCRIBED: Final = frozenset((*SUBSCRIBED, *CHAIN, NodeMetrics))
 
 
 class FineClock:
@@ -171,6 +174,8 @@ class Dashboard(Component):
             viewer.send(self._frame("picture", {"put": self._shown}, now))
         else:
             self._viewers.discard(viewer.send)
+            if not self._viewers:
+                self._shown = {}
         return []
 
     def _show(self, now: Instant) -> None:
@@ -186,7 +191,7 @@ class Dashboard(Component):
                 send(frame)
 
     def _frame(self, event: str, body: Document, now: Instant) -> bytes:
-        body = {"now": now.epoch_ms, "received": self._received_ms, **body}
+        body = {"now": now.epoch_ms, "received": self._received_ms, "heard": self._received_ms, **body}
         text = json.dumps(body, ensure_ascii=False, separators=(",", ":"), default=vars)
         return f"event: {event}\ndata: {text}\n\n".encode(errors="replace")
 
@@ -209,17 +214,24 @@ class Dashboard(Component):
             raise QueryError(f"{workload} on {node} is not known", 404)
         marks = map(timeline_row, self._timelines.of(node, workload))
         series = self._overview.history.follow(node, workload)
+        demand, advice = (
+            self._overview.demands.get((node, workload)),
+            self._overview.recommendations.get((node, workload)),
+        )
         return {
             "measured": series.measured.since(after_ms),
             "used": series.used.since(after_ms),
-            "thresholds": series.thresholds,
+            "named": series.named,
+            "thresholds": dict(series.thresholds),
+            "own": demand.baseline.numbers if demand else {},
+            "recommended": advice.recommended.numbers if advice else {},
             "marks": [mark for mark in marks if mark["scaled"]][:MARKS_MAX],
         }
 
     def _timeline(self, key: str) -> Document:
         if (line := self._timelines.get(key)) is None:
             raise QueryError("this scaling is not known, or not any more", 404)
-        steps = [vars(step) for step in line.steps]
+        steps = [asdict(step) | first_release.of_step(step) for step in line.steps]
         return {**timeline_row(line), "timings_ms": line.timings_ms, "left_out": line.left_out, "steps": steps}
 
     def _scale(self, now: Instant, form: Document) -> ScalingAction:

@@ -5,21 +5,24 @@ from dataclasses import replace
 from typing import Any, Final
 
 from components.common.http_settings import FormUse
+from components.tools.dashboard import first_release
 from components.tools.overview.attention import attention, grouped
 from components.tools.overview.conditions import presence_of
+from components.tools.overview.decisions import changed, for_whom, result_of, why_of, would
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
-from components.tools.overview.relief import changed, result_of
 from components.tools.overview.rows import node_rows, workload_row
+from components.tools.overview.sharing import stacks_of
 from components.tools.overview.timeline import Timeline, Timelines
-from components.tools.overview.words import dotted
-from schemas.enums import SyncState
+from components.tools.overview.words import describe_indicators, dotted
+from schemas.enums import Reason, SyncState
 from schemas.limits import KINDS, ROOMS
 from schemas.wording import for_people, root_reason
 
 WORKLOADS_SHOWN_MAX: Final = 2_000
 """If there are more, the healthy ones are left out first."""
 
+ACTIONS_SHOWN: Final = 500
 EVENTS_SHOWN: Final = 40
 ATTENTION_SHOWN: Final = 50
 MEMBERS_SHOWN: Final = 100
@@ -54,7 +57,9 @@ def difference(before: Sections, after: Sections) -> dict[str, Any]:
 def sections_of(overview: Overview, timelines: Timelines, form_use: FormUse, now_ms: int) -> Sections:
     """The whole picture of this moment."""
     needs = attention(overview, now_ms)
-    groups = grouped(needs)[:ATTENTION_SHOWN]
+    groups = [replace(one, members=one.members[:MEMBERS_SHOWN]) for one in grouped(needs)[:ATTENTION_SHOWN]]
+    events = list(overview.events)[-EVENTS_SHOWN:]
+    actions = (*overview.actions.present(now_ms)[:ACTIONS_SHOWN], *overview.actions.latest)
     return {
         "about": {
             "page": {
@@ -65,18 +70,25 @@ def sections_of(overview: Overview, timelines: Timelines, form_use: FormUse, now
                 "needs": len(needs),
                 "lost": overview.lost_ms,
                 "simulated": any(info.simulated for info in overview.infos.values()),
+                **first_release.of_page(overview, form_use),
             }
         },
-        "attention": {"all": {"items": [replace(one, members=one.members[:MEMBERS_SHOWN]) for one in groups]}},
-        "nodes": {row.node: row for row in node_rows(overview)},
-        "workloads": {"/".join(key): workload_row(overview, key, now_ms) for key in _shown(overview)},
+        "attention": {"all": {"count": len(needs), "items": groups}},
+        "nodes": {row.node: vars(row) | first_release.of_node(overview, row.node) for row in node_rows(overview)},
+        "stacks": stacks_of(overview),
+        "workloads": {
+            "/".join(key): vars(workload_row(overview, key, now_ms)) | first_release.of_workload(overview, key)
+            for key in _shown(overview)
+        },
+        "actions": {one.status.action_id: first_release.of_action(one) for one in actions},
         "timelines": {line.key: timeline_row(line) for line in timelines},
-        "events": {"latest": {"items": list(overview.events)[-EVENTS_SHOWN:]}},
+        "events": {"latest": {"items": [vars(event) | {"at": event.at_ms} for event in events]}},
         "components": {
             f"{component}/{instance}": {
                 "name": component if instance == "main" else f"{component} {instance}",
                 "condition": presence_of(status),
                 "version": status.version,
+                **first_release.of_component(status),
             }
             for (component, instance), status in sorted(overview.components.items())
         },
@@ -97,7 +109,16 @@ def _shown(overview: Overview) -> Iterable[Key]:
 def timeline_row(line: Timeline) -> dict[str, Any]:
     """One scaling at a glance: what was changed and whether it helped, or why not. The page fetches its steps."""
     done, target = changed(line.before, line.actual, line.target), changed(line.before, line.target, line.target)
-    reason = root_reason(line.reason, line.message)
+    reason, cause = root_reason(line.reason, line.message), line.asked_for
+    why = reason.short if reason else ""
+    done = "" if line.dry_run else done
+    text = dotted(
+        for_whom(done or (target and f"asked {target}"), cause),
+        result_of(line.effect) or describe_indicators(line.indicators),
+    )
+    if line.observed:
+        text = would(line.before, line.target, cause) if line.target and cause else line.proposal
+        why = "only observed" if reason is Reason.PAUSED else why
     return {
         "key": line.key,
         "node": line.node,
@@ -108,11 +129,15 @@ def timeline_row(line: Timeline) -> dict[str, Any]:
         "outcome": line.outcome,
         "level": line.level,
         "reason": reason,
-        "why": reason.short if reason else "",
+        "why": why,
+        "because": why_of(cause),
+        "for_workload": cause and cause.for_workload,
+        "observed": line.observed,
         "message": for_people(line.message),
         "dry_run": line.dry_run,
         "scaled": line.action_id is not None and not line.dry_run,
         "change": done,
-        "text": dotted(done or (target and f"asked {target}"), result_of(line.effect)),
+        "text": text,
         "steps": len(line.steps),
+        **first_release.of_timeline(line),
     }

@@ -21,11 +21,18 @@ PATIENCE_S: Final = 120.0
 KEPT_MAX: Final = 64
 
 
-Row = dict[str, str]
-"""What became of one action so far: a level, a title and a text."""
+Row = dict[str, str | int]
+"""One action, and what became of it so far: a level, a title and a text."""
 
-_SENT: Final = {"level": Level.BUSY, "title": "Sent,", "text": "waiting for an answer …"}
-_GIVEN_UP: Final = {
+_SENT: Final[Row] = {
+    "answered": False,
+    "given_up": False,
+    "level": Level.BUSY,
+    "title": "Sent,",
+    "text": "waiting for an answer …",
+}
+_GIVEN_UP: Final[Row] = {
+    "given_up": True,
     "level": Level.BAD,
     "title": "No answer:",
     "text": "action_controller did not answer; see what needs attention.",
@@ -43,17 +50,19 @@ class FormActions:
         """Start an action. Raises QueryError when too much is under way."""
         if len(self._open) >= OPEN_MAX:
             raise QueryError(f"{OPEN_MAX} actions of this page are under way already; wait for one to end", 429)
-        self._rows[action.action_id] = _SENT
+        about: Row = {"action_id": action.action_id, "node": action.node, "workload": action.workload_id}
+        self._rows[action.action_id] = _SENT | about | {"dry_run": action.dry_run, "since": now.epoch_ms}
         return self._open.send(action, now.monotonic, action.wait_s + PATIENCE_S)
 
     def update(self, status: ScalingStatus) -> None:
         """Note an answer; the final one ends the repeating."""
         if self._open.on_status(status):
-            self._rows[status.action_id] = _row(status)
+            self._note(status.action_id, _row(status) | {"answered": True})
 
     def due(self, now: Instant) -> Iterable[Message]:
         """The actions that are due to be repeated."""
-        self._rows |= dict.fromkeys(self._open.give_up(now.monotonic), _GIVEN_UP)
+        for action_id in self._open.give_up(now.monotonic):
+            self._note(action_id, _GIVEN_UP)
         while len(self._rows) > KEPT_MAX:
             del self._rows[next(iter(self._rows))]
         return self._open.due(now.monotonic)
@@ -65,6 +74,9 @@ class FormActions:
     def rows(self) -> dict[str, Row]:
         """For the page, by action id."""
         return dict(self._rows)
+
+    def _note(self, action_id: str, news: Row) -> None:
+        self._rows[action_id] = self._rows.get(action_id, {}) | news  # a new row, so that the change is seen
 
 
 def _row(status: ScalingStatus) -> Row:

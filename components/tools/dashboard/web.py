@@ -89,8 +89,10 @@ class Application:
         while len(self._streams) > keep:
             self._streams.popleft().send(None)
 
-    async def _events(self, _request: Request) -> Response:
+    async def _events(self, request: Request) -> Response:
         """The event stream: a whole picture first, then what changes."""
+        if request.method == "HEAD":  # it has no body, so it must end, and take no viewer's place
+            return StreamingResponse(iter(()), media_type="text/event-stream")
         self.end_streams(keep=STREAMS_MAX - 1)
         self._streams.append(stream := Stream())
 

@@ -15,7 +15,8 @@ from schemas.topics import DEBUG_PREFIX, TOPICS, Role, lookup
 
 PER_TOPIC_PER_S: Final = 20
 TOPICS_MAX: Final = 20_000
-"""Topics whose rate is watched at a time; with more, those that fell silent are forgotten."""
+"""Topics whose rate is watched at a time; with more, those that fell silent are forgotten at once."""
+SWEEP_S: Final = 60.0
 
 
 @dataclass
@@ -36,6 +37,7 @@ class DebugTap(Component):
     def __init__(self) -> None:
         self.handlers = {Delivery: self._on_delivery}
         self._seconds: dict[str, _Second] = {}
+        self._sweep_at = 0.0
         self._withheld: dict[str, bytes] = {}
         """The newest payloads of retained topics, to be shown when their second is over."""
         self._limited = counter(
@@ -52,6 +54,8 @@ class DebugTap(Component):
 
     def tick(self, now: Instant) -> list[Output]:
         """Show the newest values of retained topics that changed too fast."""
+        if now.monotonic >= self._sweep_at:
+            self._forget_silent(now)
         due = [topic for topic in self._withheld if self._has_room(topic, now)]
         return [frame for topic in due for frame in _repeat(topic, self._withheld.pop(topic))]
 
@@ -77,10 +81,15 @@ class DebugTap(Component):
         second = self._seconds.get(topic)
         if second is None or now.monotonic >= second.since + 1:
             if len(self._seconds) >= TOPICS_MAX:
-                self._seconds = {name: one for name, one in self._seconds.items() if now.monotonic < one.since + 1}
+                self._forget_silent(now)
             second = self._seconds[topic] = _Second(now.monotonic)
         second.offered += 1
         return second.offered <= PER_TOPIC_PER_S
+
+    def _forget_silent(self, now: Instant) -> None:
+        """Each job with a name of its own brings new topics."""
+        self._seconds = {name: one for name, one in self._seconds.items() if now.monotonic < one.since + 1}
+        self._sweep_at = now.monotonic + SWEEP_S
 
 
 def _repeat(topic: str, payload: bytes) -> list[Output]:

@@ -1,5 +1,6 @@
 """Actions under way."""
 
+from collections import deque
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -12,6 +13,7 @@ OPEN_MAX: Final = 10_000
 """As many as ActionController takes."""
 
 ENDED_MAX: Final = 200
+LATEST_MAX: Final = 20
 STALE_MS: Final = 60_000
 """After a lost connection, an action without news is shown for this long."""
 
@@ -25,6 +27,8 @@ class OpenAction:
     status: ScalingStatus
     began_ms: int
     target: Limits | None = None
+    since_ms: int = 0
+    """When its phase began."""
     stale_ms: int | None = None
     """When the connection came back, if there was no news of the action since."""
 
@@ -41,21 +45,28 @@ class Actions:
         self._open: dict[str, OpenAction] = {}
         self._on: dict[Key, str] = {}
         self._ended: RecentIds[str] = RecentIds(ENDED_MAX)
+        self.latest: deque[OpenAction] = deque(maxlen=LATEST_MAX)
+        """The last that ended, the latest first."""
 
     def update(self, status: ScalingStatus, now_ms: int) -> None:
         """Record an action's progress."""
         known = self._open.get(status.action_id)
+        began_ms = known.began_ms if known else now_ms - round(sum(status.timings_ms.values()))
+        since_ms = known.since_ms if known and known.status.phase is status.phase else now_ms
+        action = OpenAction(
+            status, began_ms, (known and known.target) or status.target or status.desired, since_ms
+        )
         if status.final:
             self._forget(status)
-            self._ended.add(status.action_id)
+            if self._ended.add(status.action_id):
+                self.latest.appendleft(action)
         elif status.action_id not in self._ended and (known or len(self._open) < OPEN_MAX):
-            began_ms = known.began_ms if known else now_ms - round(sum(status.timings_ms.values()))
-            self._put(OpenAction(status, began_ms, known.target if known else status.desired))
+            self._put(action)
 
     def accepted(self, action: ScalingAction, at_ms: int, status: ScalingStatus) -> None:
         """Take an open action from ActionController's journal."""
         if action.action_id not in self._open and len(self._open) < OPEN_MAX:
-            self._put(OpenAction(status, at_ms, action.target))
+            self._put(OpenAction(status, at_ms, action.target, at_ms))
 
     def mark_stale(self, now_ms: int) -> None:
         """Final statuses may have been missed. Actions without news are dropped after a while."""

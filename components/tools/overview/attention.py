@@ -7,13 +7,14 @@ from dataclasses import dataclass
 from typing import Final
 
 from components.common.presence import CONTROL_PLANE, at_odds
-from components.tools.overview.conditions import condition_of, presence_of
+from components.tools.overview.conditions import condition_of, presence_of, remarks_on
 from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
 from components.tools.overview.overview import Overview
 from components.tools.overview.words import dotted, in_order, joined, natural
 from schemas.enums import ConnectionState
 from schemas.limits import ROOMS
 from schemas.topics import Role
+from schemas.wording import overcommit_remedy
 
 CONNECTION: Final = "connection"
 """The key of the need "no connection to the broker"."""
@@ -145,25 +146,26 @@ def _unhealthy(overview: Overview) -> Iterable[Need]:
 
 
 def _workloads(overview: Overview, now_ms: int) -> Iterable[Need]:
-    """One line for each workload that is not well, and one for each label that cannot be read."""
-    for node, name in in_order(overview.workloads):
-        state, one = overview.workloads[node, name], condition_of(overview, (node, name), now_ms)
-        if one.trouble:
+    """One line for each workload that is not well, and one for each remark on a workload."""
+    sourced = ((node, one.workload_id) for node, its in overview.sources.items() for one in its.sources)
+    for node, name in in_order({*overview.workloads, *overview.health, *overview.demands, *sourced}):
+        if (node, name) in overview.workloads and (one := condition_of(overview, (node, name), now_ms)).trouble:
             key = f"{one.word.lower()} {node}/{name}"
             yield Need(dotted(name, node, one.trouble), one.level, key, node, name, one.why)
-        for label, why in ((state.policy and state.policy.unreadable) or {}).items():
-            text = f"the label {label} of {name} on {node} is ignored: {why}"
-            yield Need(text, Level.WARN, f"label {label} {node}/{name}", node, name)
+        for remark in remarks_on(overview, (node, name)):
+            key = f"{remark.kind} {node}/{name}"
+            yield Need(dotted(name, node, remark.text), Level.WARN, key, node, name, remark.why)
 
 
 def _nodes(overview: Overview) -> Iterable[Need]:
     for node, capacity in sorted(overview.nodes.items(), key=lambda entry: natural(entry[0])):
         for kind in ROOMS.values():
-            total, used, kept = map(kind.room, (capacity.total, capacity.allocated, capacity.reserved))
-            if used + kept > total:
+            used, kept, grantable = map(kind.room, (capacity.allocated, capacity.reserved, capacity.grantable))
+            if used > grantable:
                 text = (
                     f"{node} is overcommitted: {kind.plain(used)} {kind.noun} allocated and "
-                    f"{kind.plain(kept)} reserved of {kind.plain(total)}; nothing can be raised there"
+                    f"{kind.plain(kept)} reserved of {kind.plain(grantable + kept)}; nothing can be raised there. "
+                    f"To mend it, {overcommit_remedy(kind, capacity)}"
                 )
                 yield Need(text, Level.WARN, f"overcommitted {kind.noun} {node}", node, why="overcommitted")
 

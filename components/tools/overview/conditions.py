@@ -1,10 +1,12 @@
 """The condition of a workload or a component: one word, and one line on what is wrong. All views use it."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
 from components.common.presence import away
 from components.tools.overview.actions import OpenAction
+from components.tools.overview.decisions import proposal_of
 from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
@@ -26,6 +28,10 @@ WAITS_LONG_MS: Final = 5_000
 DEGRADED: Final = "degraded"
 ABSENCES: Final[dict[Reason | None, str]] = {Reason.NOT_RUNNING: "stopped", Reason.UNKNOWN_WORKLOAD: "gone"}
 """Words for a container that has no limits in force, by the reason of its state."""
+ASKED_TO_END: Final = (0, 130, 137, 143)
+"""Exit codes of success, and of SIGINT, SIGKILL and SIGTERM. An OOM kill is told by the workload's health."""
+BY_SIGNAL: Final = 128
+"""Exit codes above this tell of a signal."""
 
 
 @dataclass(frozen=True)
@@ -40,6 +46,19 @@ class Condition:
     """The trouble without numbers, by which many needs are grouped: "stuck: at its maximum"."""
     in_force: bool = True
     """Whether the last known limits can still be in force."""
+    note: str = ""
+    """What is worth knowing, and needs no attention."""
+
+
+@dataclass(frozen=True)
+class Remark:
+    """What needs attention about a workload, whatever its condition is."""
+
+    kind: str
+    """Tells it from the other remarks on the workload: "kills", "label piriscale.cpu-max"."""
+    text: str
+    why: str
+    """The text without names and numbers."""
 
 
 def presence_of(status: ComponentStatus | None) -> Condition:
@@ -61,9 +80,7 @@ def condition_of(overview: Overview, key: Key, now_ms: int) -> Condition:
     if absence := overview.measures.absence_of(key) or (
         ABSENCES.get(state.reason) if state.actual is None else ""
     ):
-        if state.desired is None:
-            return Condition(absence, Level.QUIET, in_force=False)
-        return Condition(absence, Level.WARN, state.message or absence, in_force=False)
+        return _absent(overview, key, absence)
     found = _of_state(state, now_ms) if managed else Condition("not managed", Level.QUIET)
     if key in overview.degraded:
         return _degraded(overview, key, found, now_ms)
@@ -78,6 +95,37 @@ def condition_of(overview: Overview, key: Key, now_ms: int) -> Condition:
     return found
 
 
+def remarks_on(overview: Overview, key: Key) -> Iterator[Remark]:
+    """What the components ask a person to do about a workload. Its container may be gone."""
+    health, demand, state = overview.health.get(key), overview.demands.get(key), overview.workloads.get(key)
+    if health is not None and health.oom_kills:
+        kills = f"{health.oom_kills} OOM kill{'s' * (health.oom_kills > 1)}: raise its memory limit"
+        yield Remark("kills", for_people(health.attention or kills), "OOM kills")
+    elif health is not None and health.attention:
+        yield Remark("samples", for_people(health.attention), "a threshold without samples")
+    if demand is not None and demand.attention:
+        yield Remark("demand", for_people(demand.attention), "its demand needs attention")
+    for source in overview.sources[key[0]].sources if key[0] in overview.sources else ():
+        if source.error and source.workload_id == key[1]:
+            text = f"its {source.kind} source {source.address} gives no {source.metric}: {source.error}"
+            yield Remark(f"source {source.metric} {source.address}", text, "a source gives no value")
+    for label, why in ((state and state.policy and state.policy.unreadable) or {}).items():
+        yield Remark(f"label {label}", f"its label {label} cannot be read: {why}", "a label cannot be read")
+
+
+def _absent(overview: Overview, key: Key, absence: str) -> Condition:
+    """A stopped container needs attention if it holds capacity, or crashed. A failed one-off command does not."""
+    state, code = overview.workloads[key], overview.measures.exit_code_of(key)
+    told = for_people(state.message or "") if state.actual is None else ""
+    told = told or (absence if code is None else f"{absence} with exit code {code}")
+    failed = code is not None and code not in ASKED_TO_END
+    if failed and ((code or 0) > BY_SIGNAL or key in overview.health or state.policy is not None):
+        return Condition(absence, Level.WARN, told, "crashed", in_force=False)
+    if state.desired is not None:
+        return Condition(absence, Level.WARN, told, in_force=False)
+    return Condition(absence, Level.QUIET, in_force=False, note="" if told == absence else told)
+
+
 def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Condition:
     """What is slow or short, what was done, whether it helped, and why no more is done."""
     episode, relief, action = overview.degraded[key], overview.reliefs.get(key, Relief()), overview.actions.on(key)
@@ -87,7 +135,9 @@ def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Co
     if reason is Reason.COOLDOWN:  # it passes; what counts is how the last action ended
         reason = relief.reason
     recovers = bool(episode.indicators) and not any(one.over for one in episode.indicators)
-    if action is not None:
+    if proposal := proposal_of(episode):
+        why, common = proposal, "only observed"
+    elif action is not None:
         why = _waits(action, now_ms, reason) if action.waiting else f"being scaled: {action.status.phase}"
     elif reason is not None and not recovers:
         why = common = f"stuck: {reason.short}"

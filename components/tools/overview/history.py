@@ -3,6 +3,7 @@
 from array import array
 from bisect import bisect_right
 from collections import OrderedDict
+from collections.abc import Callable, Mapping
 from math import isnan, nan
 from typing import Final
 
@@ -17,6 +18,8 @@ from schemas.scaling import ScalingAction
 WORKLOADS_MAX: Final = 200
 POINTS_MAX: Final = 600
 """Of each kind and workload: ten minutes at one a second."""
+UNNEEDED_MS: Final = 600_000
+"""Points are dropped when nothing asked for them for this long. By then a chart no longer shows the cause."""
 
 
 class Points:
@@ -48,12 +51,24 @@ class Series:
     """The last points of one workload."""
 
     def __init__(self) -> None:
-        self.measured = Points("latency_ms", "throughput", "fps")
+        self.measured = Points("latency_ms", "throughput", "fps", "value")
         """What its application measured of itself."""
+        self.named: str | None = None
+        """The metric in the column "value": the first of the application's `values` that has a threshold."""
         self.used = Points(*(f"{kind.part}_use" for kind in ROOMS.values()), *ROOMS)
         """What its container used, and the limits in force: millicores and MiB."""
         self.thresholds: dict[str, float] = {}
-        """The threshold of each metric that was over, as the last performance event says."""
+        """The threshold of each metric that is watched, or that a performance event named."""
+        self.needed_ms: int | None = None
+        """When the last sweep found it in use; None: it was used since."""
+
+    def main_metric(self) -> tuple[str, list[float]]:
+        """The name and the values of the metric to show. Of those that come, one with a threshold goes first."""
+        columns = self.measured.since()
+        names = {"latency_ms": "latency_ms", "throughput": "throughput", "fps": "fps", self.named or "": "value"}
+        values = {name: [one for one in columns[column] if one is not None] for name, column in names.items()}
+        name = min(names, key=lambda one: (not values[one], one not in self.thresholds))
+        return name, values[name]
 
 
 class History:
@@ -63,7 +78,10 @@ class History:
     gets a place: the one that was not needed for the longest time.
     """
 
-    def __init__(self, workloads: int = WORKLOADS_MAX) -> None:
+    def __init__(
+        self, workloads: int = WORKLOADS_MAX, thresholds_of: Callable[[Key], Mapping[str, float]] = lambda _: {}
+    ) -> None:
+        self._thresholds_of = thresholds_of
         self._most = workloads
         self._series: OrderedDict[Key, Series] = OrderedDict()
 
@@ -71,19 +89,25 @@ class History:
         """Keep the points of a workload from now on. The least recently followed workload makes room."""
         series = self._series.setdefault((node, workload), Series())
         self._series.move_to_end((node, workload))
+        series.needed_ms = None
+        series.thresholds.update(self._thresholds_of((node, workload)))
         while len(self._series) > self._most:
             self._series.popitem(last=False)
         return series
+
+    def expire(self, now_ms: int) -> None:
+        """Drop the points of workloads that nobody measured, scaled or viewed for ten minutes."""
+        for key, series in list(self._series.items()):
+            if series.needed_ms is None or series.needed_ms > now_ms:
+                series.needed_ms = now_ms
+            elif now_ms - series.needed_ms > UNNEEDED_MS:
+                del self._series[key]
 
     def update(self, message: Decoded, now_ms: int) -> None:
         """Take one message in; what has no points is ignored."""
         match message:
             case AppMetrics():
-                key = (message.node, message.workload_id)
-                if key not in self._series and len(self._series) < self._most:
-                    self._series[key] = Series()
-                if series := self._series.get(key):
-                    series.measured.add(now_ms, message.latency_ms, message.throughput, message.fps)
+                self._take_sample(message, now_ms)
             case ContainerMetrics():
                 for one in message.containers:
                     if series := self._series.get((message.node, one.workload_id)):
@@ -95,3 +119,14 @@ class History:
                 self.follow(message.node, message.workload_id)
             case Cleared(message=kind) if kind is ResourceState:
                 self._series.pop((message.values["node"], message.values["workload_id"]), None)
+
+    def _take_sample(self, sample: AppMetrics, now_ms: int) -> None:
+        key = (sample.node, sample.workload_id)
+        if key not in self._series and len(self._series) < self._most:
+            self._series[key] = Series()
+        if series := self._series.get(key):
+            series.needed_ms = None
+            if series.named is None and sample.values:
+                series.named = next((one for one in self._thresholds_of(key) if one in sample.values), None)
+            value = sample.values.get(series.named or "")
+            series.measured.add(now_ms, sample.latency_ms, sample.throughput, sample.fps, value)

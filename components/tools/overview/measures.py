@@ -1,11 +1,23 @@
 """The newest measures of containers and applications."""
 
 from collections.abc import Iterable
+from dataclasses import dataclass, field
 
 from components.common.aliases import Aliases
 from components.tools.overview.newest import NODES_MAX, ExpiringMap, Key
-from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse
+from schemas.metrics import MEASURES, VALUES_MAX, AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.node import ContainerReport, NodeSnapshot
+
+
+@dataclass
+class _Node:
+    """What a node's last snapshot said."""
+
+    aliases: Aliases = field(default_factory=Aliases)
+    runs: dict[str, bool] | None = None
+    """Whether each container runs. None: the snapshot was cut."""
+    exit_codes: dict[str, int] = field(default_factory=dict)
+    """How each stopped container ended."""
 
 
 class Measures:
@@ -16,14 +28,18 @@ class Measures:
         """What containers use. Until the first sample comes, the snapshot tells it."""
         self.apps: ExpiringMap[Key, AppMetrics] = ExpiringMap()
         """What applications measure of themselves."""
-        self._nodes: dict[str, tuple[Aliases, dict[str, bool] | None]] = {}
-        """From each node's last snapshot: aliases, and whether each container runs. None: the snapshot was cut."""
+        self.loads: ExpiringMap[str, NodeMetrics] = ExpiringMap()
+        """What whole nodes use."""
+        self._nodes: dict[str, _Node] = {}
 
-    def update(self, message: NodeSnapshot | ContainerMetrics | AppMetrics, now_ms: int) -> bool:
+    def update(self, message: NodeSnapshot | NodeMetrics | ContainerMetrics | AppMetrics, now_ms: int) -> bool:
         """Take one message in. Whether there was room for all of it."""
         match message:
             case AppMetrics():
-                return self.apps.put((message.node, message.workload_id), message, now_ms)
+                key = (message.node, message.workload_id)
+                return self.apps.put(key, _completed(message, self.apps.get(key)), now_ms)
+            case NodeMetrics():
+                return self.loads.put(message.node, message, now_ms)
             case NodeSnapshot():
                 self._take_snapshot(message)
                 running = (one for one in message.containers if one.running)
@@ -32,9 +48,14 @@ class Measures:
             case ContainerMetrics():
                 return self._use(message.node, message.containers, now_ms)
 
+    def expire(self, now_ms: int) -> None:
+        """Forget the measures that are too old."""
+        for kept in (self.uses, self.apps, self.loads):
+            kept.expire(now_ms)
+
     def name_of(self, node: str, given: str) -> str:
         """The name of a container that is known by its full id, or by its model of Pullpiri; else as it is."""
-        return self._nodes[node][0].name_of(given) if node in self._nodes else given
+        return self._nodes[node].aliases.name_of(given) if node in self._nodes else given
 
     @property
     def unmeasured(self) -> bool:
@@ -43,17 +64,23 @@ class Measures:
 
     def absence_of(self, key: Key) -> str:
         """The word "stopped" or "gone". Empty: the container runs, or nothing is known."""
-        _, runs = self._nodes.get(key[0], (None, None))
+        runs = self._nodes[key[0]].runs if key[0] in self._nodes else None
         if runs is None or runs.get(key[1]):
             return ""
         return "stopped" if key[1] in runs else "gone"
 
+    def exit_code_of(self, key: Key) -> int | None:
+        """How a stopped container ended; None: it runs, or that is not known."""
+        return self._nodes[key[0]].exit_codes.get(key[1]) if key[0] in self._nodes else None
+
     def _take_snapshot(self, snapshot: NodeSnapshot) -> None:
         node, runs = snapshot.node, {one.workload_id: one.running for one in snapshot.containers}
         if node in self._nodes or len(self._nodes) < NODES_MAX:
-            aliases, _ = self._nodes.get(node, (Aliases(), None))
-            aliases.learn(snapshot)
-            self._nodes[node] = (aliases, None if snapshot.truncated else runs)
+            known = self._nodes.get(node) or _Node()
+            known.aliases.learn(snapshot)
+            stopped = (one for one in snapshot.containers if not one.running)
+            codes = {one.workload_id: one.exit_code for one in stopped if one.exit_code is not None}
+            self._nodes[node] = _Node(known.aliases, None if snapshot.truncated else runs, codes)
         for name in {*runs, *(name for on, name in self.uses if on == node and not snapshot.truncated)}:
             if not runs.get(name):  # no measure outlives its container
                 self.forget((node, name))
@@ -70,3 +97,20 @@ class Measures:
     def _use(self, node: str, containers: Iterable[ContainerUse | ContainerReport], now_ms: int) -> bool:
         kept = [self.uses.put((node, one.workload_id), one, now_ms) for one in containers]
         return all(kept)
+
+
+def _completed(sample: AppMetrics, earlier: AppMetrics | None) -> AppMetrics:
+    """A sample with the earlier values that it lacks: an application may publish each metric by itself."""
+    if earlier is None:
+        return sample
+    kept = {
+        name: value
+        for name in MEASURES
+        if (value := getattr(earlier, name)) is not None and getattr(sample, name) is None
+    }
+    if (
+        earlier.values.keys() - sample.values.keys()
+        and len(values := earlier.values | sample.values) <= VALUES_MAX
+    ):
+        kept["values"] = values
+    return sample.model_copy(update=kept) if kept else sample

@@ -2,7 +2,6 @@
 
 import contextlib
 from collections import deque
-from collections.abc import Iterable
 from dataclasses import dataclass
 from operator import attrgetter, itemgetter
 from typing import Any, Final, TypeVar
@@ -10,20 +9,25 @@ from typing import Any, Final, TypeVar
 from components.common.pauses import Pause, TooManyPausesError, after, pause_of
 from components.common.presence import supersedes
 from components.tools.overview.actions import Actions
+from components.tools.overview.decisions import is_observed
 from components.tools.overview.events import Event
 from components.tools.overview.history import History
 from components.tools.overview.measures import Measures
 from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key, RecentIds
 from components.tools.overview.relief import Relief, relieved
 from components.tools.overview.steps import event_of
+from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared, Decoded
+from schemas.enums import ActionOutcome, CauseType
 from schemas.message import Message
-from schemas.metrics import AppMetrics, ContainerMetrics
+from schemas.metrics import AppMetrics, ContainerMetrics, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus, DeadLetter
-from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState
+from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState, WorkloadHealth
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import NodeLoans, ScalingAction, ScalingControl, ScalingStatus, SignedAction, VehicleMode
+from schemas.sizing import Recommendation
+from schemas.sources import NodeSources
 from schemas.topics import Role, topic_of
 
 RETAINED: Final[tuple[type[Message], ...]] = (
@@ -35,6 +39,11 @@ RETAINED: Final[tuple[type[Message], ...]] = (
     ScalingControl,
     PerfState,
     NodeLoans,
+    WorkloadDemand,
+    WorkloadHealth,
+    Recommendation,
+    NodeSources,
+    VehicleMode,
 )
 """The broker sends these at once. They give the picture of this moment."""
 
@@ -56,8 +65,8 @@ SUBSCRIBED: Final = RETAINED + TRANSIENT
 
 COMPONENTS_MAX: Final = 2_000
 EVENTS_MAX: Final = 500
-_IDS_MAX: Final = 5_000
-"""This many ids are kept, so that a repeated message makes no second event."""
+_IDS_MAX: Final = 2_000
+"""This many messages are remembered, so that a repeat makes no second event."""
 
 DEAD_LETTERS_MAX: Final = 100
 SETTLE_MS: Final = 3_000
@@ -91,12 +100,18 @@ class Overview:
         self.workloads: dict[Key, ResourceState] = {}
         self.degraded: dict[Key, PerfState] = {}
         """Workloads that perform badly now."""
+        self.demands: dict[Key, WorkloadDemand] = {}
+        """A workload without one has just its own limits."""
+        self.health: dict[Key, WorkloadHealth] = {}
+        """Thresholds and OOM kills. The kills of a job outlive its container."""
+        self.recommendations: dict[Key, Recommendation] = {}
+        self.sources: dict[str, NodeSources] = {}
         self.reliefs: dict[Key, Relief] = {}
         """What was done last for each workload, and whether it helped."""
         self.loans: dict[str, NodeLoans] = {}
         """Who lends room to whom, by node."""
         self.measures = Measures()
-        self.history = History()
+        self.history = History(thresholds_of=self.thresholds_of)
         """What was measured of workloads over the last minutes."""
         self.components: dict[tuple[str, str], ComponentStatus] = {}
         self.actions = Actions()
@@ -107,14 +122,14 @@ class Overview:
         self.pauses_known = True
         """False if a pause from before we listened may still be in force."""
         self.mode: str | None = None
-        """The mode of the vehicle, if `control/mode` is subscribed to and names one."""
+        """The mode of the vehicle, if `control/mode` names one."""
         self.dead_letters: dict[str, DeadLetters] = {}
         self.events: deque[Event] = deque(maxlen=EVENTS_MAX)
         """What happened, the latest last."""
         self.left_out = 0
         """How many messages were left out because a bound was reached."""
         self._swept_ms = 0
-        self._ids: RecentIds[tuple[type, str]] = RecentIds(_IDS_MAX)
+        self._ids: RecentIds[int] = RecentIds(_IDS_MAX)
         self.lost_ms: int | None = None
         """Since when there is no connection to the broker; None: there is one."""
         self._controls_missed = True
@@ -125,6 +140,10 @@ class Overview:
             NodeLoans: (self.loans, NODES_MAX),
             ResourceState: (self.workloads, WORKLOADS_MAX),
             PerfState: (self.degraded, WORKLOADS_MAX),
+            WorkloadDemand: (self.demands, WORKLOADS_MAX),
+            WorkloadHealth: (self.health, WORKLOADS_MAX),
+            Recommendation: (self.recommendations, WORKLOADS_MAX),
+            NodeSources: (self.sources, NODES_MAX),
             ComponentStatus: (self.components, COMPONENTS_MAX),
         }
         """Where each kind of retained message is kept, and how many."""
@@ -139,8 +158,8 @@ class Overview:
         """
         if not 0 <= now_ms - self._swept_ms < SWEEP_MS:
             self._swept_ms = now_ms
-            self.measures.uses.expire(now_ms)
-            self.measures.apps.expire(now_ms)
+            self.measures.expire(now_ms)
+            self.history.expire(now_ms)
         if isinstance(message, AppMetrics):
             name = self.measures.name_of(message.node, message.workload_id)
             message = message if name == message.workload_id else message.model_copy(update={"workload_id": name})
@@ -188,22 +207,25 @@ class Overview:
         """The pause that holds back automatic scaling of a workload, as far as it is known."""
         return pause_of(self.pauses, *key)
 
+    def thresholds_of(self, key: Key) -> dict[str, float]:
+        """The thresholds on a workload's own metrics, by metric."""
+        return {one.metric: one.threshold for one in self.health[key].watched} if key in self.health else {}
+
     def document(self) -> dict[str, list[dict[str, object]]]:
         """The picture as JSON for scripts: nodes, workloads, actions, components."""
-        parts: dict[str, Iterable[Message]] = {
-            "nodes": self.nodes.values(),
-            "workloads": self.workloads.values(),
-            "actions": (one.status for one in self.actions.present()),
-            "components": self.components.values(),
-        }
         return {
-            name: [message.model_dump(mode="json", exclude_none=True) for message in messages]
-            for name, messages in parts.items()
+            "nodes": [_plain(one, sources=self.sources.get(node)) for node, one in self.nodes.items()],
+            "workloads": [
+                _plain(one, demand=self.demands.get(key), health=self.health.get(key))
+                for key, one in self.workloads.items()
+            ],
+            "actions": [_plain(one.status) for one in self.actions.present()],
+            "components": [_plain(one) for one in self.components.values()],
         }
 
     def _take(self, message: Decoded, now_ms: int) -> None:
         match message:
-            case ContainerMetrics() | AppMetrics() | NodeSnapshot():
+            case ContainerMetrics() | AppMetrics() | NodeMetrics() | NodeSnapshot():
                 self.left_out += not self.measures.update(message, now_ms)
             case PerfDegraded() | PerfEffect() | ScalingAction():
                 self._take_relief(message)
@@ -284,12 +306,30 @@ class Overview:
                 status = self.components.get((message.component, message.instance))
                 gist = attrgetter("state", "boot_id", "problem")
                 return supersedes(status, message) and (gist(status) != gist(message) if status else not retained)
-            case ScalingControl():
+            case ScalingControl() | VehicleMode():
                 return not retained
+            case Cleared(message=kind):
+                paused = any(pause.paused for pause in self.pauses)
+                return (kind is ScalingControl and paused) or (kind is VehicleMode and self.mode is not None)
+        identity = self._identity_of(message)
+        return isinstance(message, DeadLetter) if identity is None else self._ids.add(hash(identity))
+
+    def _identity_of(self, message: Decoded) -> tuple[object, ...] | None:
+        """What the messages that make one event have in common. An observed decision is told once an episode."""
+        match message:
+            case ScalingAction() | ScalingStatus(outcome=ActionOutcome.COMPLETED) if is_observed(message):
+                relief = self.reliefs.get((message.node, message.workload_id), Relief())
+                episode = relief.episode_id if message.cause.type is CauseType.PERF else None
+                return ("observed", episode or message.action_id, str(message.target))
             case PerfDegraded() | PerfRecovered() | PerfOutcome():
-                return self._ids.add((type(message), message.event_id))
+                return (type(message), message.event_id)
             case ScalingAction():
-                return self._ids.add((ScalingAction, message.action_id))  # signed or not
+                return (ScalingAction, message.action_id)  # signed or not
             case ScalingStatus(final=True) | PerfEffect():
-                return self._ids.add((type(message), message.action_id))
-        return isinstance(message, DeadLetter)
+                return (type(message), message.action_id)
+        return None
+
+
+def _plain(message: Message, **related: Message | None) -> dict[str, object]:
+    body = message.model_dump(mode="json", exclude_none=True)
+    return body | {name: _plain(one) for name, one in related.items() if one is not None}

@@ -2,11 +2,11 @@
 
 from dataclasses import dataclass, replace
 
-from components.tools.overview.words import compared, describe_effect, joined
+from components.tools.overview.decisions import changed, for_whom, result_of
 from schemas.enums import ActionOutcome, CauseType, Reason
-from schemas.limits import KINDS, Limits
+from schemas.limits import Limits
 from schemas.performance import PerfDegraded, PerfEffect
-from schemas.scaling import ScalingAction, ScalingStatus
+from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from schemas.wording import root_reason
 
 
@@ -27,36 +27,17 @@ class Relief:
     reason: Reason | None = None
     """Why the last one that ended was not completed."""
     effect: PerfEffect | None = None
+    cause: Cause | None = None
 
     @property
     def change(self) -> str:
         """What was changed; empty: nothing."""
-        return changed(self.before, self.after, self.target)
+        return for_whom(changed(self.before, self.after, self.target), self.cause)
 
     @property
     def result(self) -> str:
         """Whether it helped; empty: not known (yet)."""
         return result_of(self.effect)
-
-
-def result_of(effect: PerfEffect | None) -> str:
-    """Whether a scaling helped: "helped: 900 → 95 ms"; empty: not known (yet)."""
-    if effect is None:
-        return ""
-    return f"{describe_effect(effect)}: {compared(effect.metric, effect.before, '→', effect.after)}"
-
-
-def changed(before: Limits | None, after: Limits | None, target: Limits | None) -> str:
-    """How the requested limits changed: "CPU 0.5 → 1", "CPU 1 → 1.8 of 2 asked"; empty: nothing was changed."""
-    parts = []
-    for limit, wanted in (target.by_name if target else {}).items():
-        then, now = getattr(before, limit, None), getattr(after, limit, None)
-        if now is None or then == now:
-            continue
-        kind = KINDS[limit]
-        short = f" of {kind.plain(wanted)} asked" if kind.part and now < wanted else ""
-        parts.append(joined(kind.noun, then and kind.plain(then), f"→ {kind.plain(now)}{short}"))
-    return ", ".join(parts)
 
 
 def relieved(
@@ -67,14 +48,15 @@ def relieved(
         case PerfDegraded() if message.episode_id != known.episode_id:
             return Relief(message.episode_id)
         case ScalingAction(dry_run=False) if message.action_id != known.action_id:
-            if message.cause.type is not CauseType.PERF:
+            if not all(one is None or one.type is CauseType.PERF for one in (known.cause, message.cause)):
                 known = Relief(known.episode_id)
             target = _most(known.target, message.target)
             before = known.before or message.current or in_force
-            return replace(known, action_id=message.action_id, before=before, target=target, outcome=None)
+            known = replace(known, action_id=message.action_id, cause=message.cause)
+            return replace(known, before=before, target=target, outcome=None)
         case ScalingStatus(dry_run=False) if message.final and message.cause.type is not CauseType.RECONCILE:
             if message.action_id != known.action_id:  # it began before we listened
-                known = Relief(known.episode_id, message.action_id, target=message.desired)
+                known = Relief(known.episode_id, message.action_id, target=message.desired, cause=message.cause)
             after = message.actual if message.outcome is ActionOutcome.COMPLETED else known.after
             return replace(
                 known, after=after, outcome=message.outcome, reason=root_reason(message.reason, message.message)

@@ -3,17 +3,28 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from components.tools.overview.conditions import DEGRADED, condition_of, presence_of
+from components.tools.overview.conditions import DEGRADED, condition_of, presence_of, remarks_on
 from components.tools.overview.events import Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
-from components.tools.overview.words import describe_loans, describe_strain, dotted, natural, number
+from components.tools.overview.sharing import Share, share_of
+from components.tools.overview.words import (
+    describe_loans,
+    describe_pace,
+    describe_strain,
+    describe_threshold,
+    dotted,
+    listed,
+    measure,
+    natural,
+    number,
+)
 from schemas.kinds import Kind
 from schemas.limits import ROOMS, Amount, Limits
-from schemas.metrics import Strain
+from schemas.metrics import MEASURES, AppMetrics, Strain
 from schemas.resources import NodeCapacity
 from schemas.topics import Role
-from schemas.wording import describe, describe_actual
+from schemas.wording import describe, describe_actual, for_people
 
 
 @dataclass(frozen=True)
@@ -60,6 +71,14 @@ class WorkloadRow:
     """What else is worth knowing: what was done last, who lends it room, what it suffers, that it is paused."""
     desired: str
     in_force: str
+    share: Share
+    """Its own limits, its extra and its demand."""
+    measured: str
+    """Its own metrics that have a threshold, else its latency: "12 ms (threshold 300)"."""
+    watched: str
+    """Its thresholds, and how soon a degradation is answered."""
+    recommended: str
+    """The limits to create it with, and why; empty: there is no recommendation."""
 
 
 def node_rows(overview: Overview) -> Iterator[NodeRow]:
@@ -77,7 +96,9 @@ def node_rows(overview: Overview) -> Iterator[NodeRow]:
 
 def _allocated(kind: Kind, node: NodeCapacity) -> Part:
     total, free, taken, kept = map(kind.room, (node.total, node.available, node.allocated, node.reserved))
-    return Part(kind.portion(free, total), taken / (total or 1), kept / (total or 1))
+    whole = max(total, kind.room(node.grantable) + kept) if total > kept else total
+    overcommit = f" ({kind.plain(total)} × {number(whole / total)})" if whole > total else ""
+    return Part(kind.portion(free, whole) + overcommit, taken / (whole or 1), kept / (whole or 1))
 
 
 def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
@@ -93,18 +114,37 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
     done = dotted(relief.change, relief.result) if relief is not None and not condition.trouble else ""
     loans = describe_loans(overview.loans.get(key[0]), key[1])
     strain = describe_strain(use) if isinstance(use, Strain) else ""
+    share = share_of(overview.demands.get(key), actual)
+    remarks = [remark.text for remark in remarks_on(overview, key)]
+    holds = "paused" if overview.pause_of(key) else "only observed" if share.observed else ""
+    watched = overview.health[key].watched if key in overview.health else ()
+    advice = overview.recommendations.get(key)
     return WorkloadRow(
         *key,
         condition.word,
-        condition.level,
+        Level.WARN if remarks and condition.level is not Level.BAD else condition.level,
         overview.degraded[key].since if condition.word == DEGRADED else state.since,
         {name: _used(kind, use.usage if use else None, limits.number(name)) for name, kind in ROOMS.items()},
         f"{number(app.latency_ms)} ms" if app is not None and app.latency_ms is not None else "",
-        condition.trouble,
-        dotted(done, loans, strain, "paused" if overview.pause_of(key) else ""),
+        dotted(condition.trouble, *remarks),
+        dotted(condition.note, done, share.brief, loans, strain, holds),
         describe(state.desired),
         describe_actual(actual, state.desired),
+        share,
+        _measured(app, overview.thresholds_of(key)) if app else "",
+        listed(*(f"{describe_threshold(one)}: {describe_pace(one)}" for one in watched)),
+        listed(describe(advice.recommended), for_people(advice.message)) if advice else "",
     )
+
+
+def _measured(app: AppMetrics, thresholds: dict[str, float]) -> str:
+    parts = []
+    for metric in thresholds or ("latency_ms",):
+        value = getattr(app, metric) if metric in MEASURES[:-1] else app.values.get(metric)
+        if value is not None:
+            threshold = f" (threshold {number(thresholds[metric])})" if thresholds else ""
+            parts.append(measure(metric, value) + threshold)
+    return ", ".join(parts)
 
 
 def _used(kind: Kind, usage: Amount | None, limit: int | None) -> Part:

@@ -3,15 +3,33 @@
 from dataclasses import dataclass
 from typing import Final, get_args
 
+from components.tools.overview.decisions import (
+    for_whom,
+    is_observed,
+    proposal_of,
+    result_of,
+    verdict_of,
+    why_of,
+    would,
+)
 from components.tools.overview.events import LEVEL_OF_OUTCOME, LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Event, Level
-from components.tools.overview.words import describe_effect, describe_indicators, joined, listed
-from schemas.codec import Decoded
-from schemas.enums import CauseType, DesiredOperation, EventOutcome, OnShortage, Phase, UpdateResult, Verdict
+from components.tools.overview.words import describe_indicators, joined, listed
+from schemas.codec import Cleared, Decoded
+from schemas.enums import (
+    ActionOutcome,
+    CauseType,
+    DesiredOperation,
+    EventOutcome,
+    OnShortage,
+    Phase,
+    UpdateResult,
+    Verdict,
+)
 from schemas.limits import Limits
 from schemas.message import Message
 from schemas.node import UpdateReply, UpdateRequest
 from schemas.operations import ComponentStatus, DeadLetter
-from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered
+from schemas.performance import USE_METRICS, PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered
 from schemas.resources import (
     ActualReply,
     ActualReport,
@@ -22,7 +40,7 @@ from schemas.resources import (
     ValidateReply,
     ValidateRequest,
 )
-from schemas.scaling import ScalingAction, ScalingControl, ScalingStatus
+from schemas.scaling import ScalingAction, ScalingControl, ScalingStatus, VehicleMode
 from schemas.topics import Role, topic_of
 from schemas.wording import describe, describe_actual, describe_amount, for_people
 
@@ -52,7 +70,7 @@ TEXT_MAX: Final = 400
 LEVEL_OF_VERDICT: Final = {Verdict.SYNCHRONIZED: Level.GOOD, Verdict.RETRY: Level.WARN, Verdict.FAILED: Level.BAD}
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, slots=True)
 class Step:
     """One message of a scaling, in words."""
 
@@ -78,8 +96,38 @@ def event_of(message: Decoded, now_ms: int) -> Event | None:
     match message:
         case ScalingStatus(outcome=None) | PerfOutcome(outcome=EventOutcome.NOT_REQUIRED, reason=None):
             return None
-        case PerfOutcome() if message.action_id:
-            return None  # the action's own status tells how it ended
+        case PerfOutcome() if message.action_id or proposal_of(message):
+            return None  # the action itself tells
+        case ScalingAction() | ScalingStatus() if is_observed(message) and (text := _proposed(message)):
+            return Event(now_ms, Level.BUSY, "action", text[:TEXT_MAX], message.node, message.workload_id)
+        case PerfEffect():
+            text = result_of(message)[:TEXT_MAX]
+            return Event(now_ms, level_of_effect(message), "perf", text, message.node, message.workload_id)
+        case PerfDegraded() | PerfRecovered() | PerfOutcome():
+            kind = "perf"
+        case ScalingAction() | ScalingStatus():
+            kind = "action"
+        case ResourceState():
+            kind = "state"
+        case _:
+            return _event_of_system(message, now_ms)
+    title, text, level = _words(message)
+    line = for_people(f"{title}: {text}" if text else title)[:TEXT_MAX]
+    return Event(now_ms, level, kind, line, message.node, message.workload_id)
+
+
+def _proposed(one: ScalingAction | ScalingStatus) -> str:
+    """What an observed action would do; empty: it would be refused, or its target is not known."""
+    if isinstance(one, ScalingAction):
+        return would(one.current, one.target, one.cause)
+    return (
+        would(one.actual, one.target, one.cause) if one.target and one.outcome is ActionOutcome.COMPLETED else ""
+    )
+
+
+def _event_of_system(message: Decoded, now_ms: int) -> Event | None:
+    """The events that belong to no scaling."""
+    match message:
         case ComponentStatus():
             text = listed(f"{message.component} {message.instance} is {message.state}", message.problem)
             level = Level.BAD if message.problem else LEVEL_OF_PRESENCE[message.state]
@@ -88,20 +136,15 @@ def event_of(message: Decoded, now_ms: int) -> Event | None:
             level = Level.WARN if message.paused else Level.GOOD
             text = f"automatic scaling {'paused' if message.paused else 'resumed'}"
             return Event(now_ms, level, "control", text, message.node, message.workload)
+        case VehicleMode():
+            return Event(now_ms, Level.BUSY, "control", f"the mode is {message.mode}")
+        case Cleared(message=kind) if kind in (ScalingControl, VehicleMode):
+            ends = "the mode" if kind is VehicleMode else "every pause"
+            return Event(now_ms, Level.WARN, "control", f"{message.address} was deleted, which ends {ends}")
         case DeadLetter():
             text = f"{message.component} could not use {message.topic}: {joined(message.reason, message.message)}"
             return Event(now_ms, Level.WARN, "deadletter", text[:TEXT_MAX])
-        case PerfDegraded() | PerfRecovered() | PerfOutcome() | PerfEffect():
-            kind = "perf"
-        case ScalingAction() | ScalingStatus():
-            kind = "action"
-        case ResourceState():
-            kind = "state"
-        case _:
-            return None
-    title, text, level = _words(message)
-    line = for_people(f"{title}: {text}" if text else title)[:TEXT_MAX]
-    return Event(now_ms, level, kind, line, message.node, message.workload_id)
+    return None
 
 
 def ids_of(message: ChainMessage) -> list[tuple[str, str]]:
@@ -115,8 +158,8 @@ def ids_of(message: ChainMessage) -> list[tuple[str, str]]:
         case PerfEffect():
             found = [("action", message.action_id), ("event", message.event_id)]
         case ScalingAction() | ScalingStatus():
-            restores = message.cause.type is CauseType.RESTORE  # long after its event, and a scaling of its own
-            found = [("action", message.action_id), ("event", None if restores else message.cause.event_id)]
+            answers = message.cause.type is CauseType.PERF  # other causes may name an event of long ago
+            found = [("action", message.action_id), ("event", message.cause.event_id if answers else None)]
         case ValidateReply() | DesiredReply() | ActualReply():
             found = [("request", message.in_reply_to)]
         case UpdateReply():
@@ -159,6 +202,7 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
             before = f"{describe(one.current.only(set(one.target.by_name)))} →" if one.current else ""
             waits = f", waits up to {one.wait_s:g} s for room" if one.on_shortage is OnShortage.WAIT else ""
             text = joined(before, describe(one.target), f"({one.cause.type}{waits})")
+            text = listed(for_whom(text, one.cause), why_of(one.cause))
             return "dry run requested" if one.dry_run else "action requested", text, Level.BUSY
         case Reconcile():
             text = f"{describe(one.desired)} again, generation {one.generation} ({one.cause})"
@@ -205,7 +249,12 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
             text = joined(one.reason or one.outcome, one.message)
             return "outcome reported" if one.action_id else "no scaling", text, LEVEL_OF_OUTCOME[one.outcome]
         case PerfEffect():
-            return describe_effect(one), why, Level.GOOD if one.helped else Level.WARN
+            return verdict_of(one), one.message or result_of(one), level_of_effect(one)
+
+
+def level_of_effect(effect: PerfEffect) -> Level:
+    """Use alone is neither good nor bad news."""
+    return Level.QUIET if effect.metric in USE_METRICS else Level.GOOD if effect.helped else Level.WARN
 
 
 def _in_force(actual: Limits | None) -> str:

@@ -9,14 +9,15 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from components.tools.overview.decisions import BY_PEOPLE, proposal_of
 from components.tools.overview.events import LEVEL_OF_OUTCOME, Level
-from components.tools.overview.steps import ChainMessage, Step, ids_of, step_of
+from components.tools.overview.steps import ChainMessage, Step, ids_of, level_of_effect, step_of
 from schemas.codec import Decoded
 from schemas.enums import ActionOutcome, EventOutcome, Phase, Reason
 from schemas.limits import Limits
-from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered
+from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered
 from schemas.resources import Reconcile, ResourceState
-from schemas.scaling import ScalingAction, ScalingStatus
+from schemas.scaling import Cause, ScalingAction, ScalingStatus
 
 TIMELINES_MAX: Final = 200
 STEPS_MAX: Final = 100
@@ -28,7 +29,7 @@ IDS_MAX: Final = 300
 """The most ids that lead to one time line."""
 
 
-@dataclass
+@dataclass(slots=True)
 class Timeline:
     """The messages of one scaling, or of one performance event that led to none."""
 
@@ -38,7 +39,9 @@ class Timeline:
     workload: str
     began_ms: float
     cause: str
-    """PERF, CLI, EXTERNAL, RECONCILE, RESTORE, or RECOVERED for the end of a degradation."""
+    """The type of its cause, or RECOVERED for the end of a degradation."""
+    asked_for: Cause | None = None
+    """Why and for whom its action was asked for."""
     event_id: str | None = None
     action_id: str | None = None
     target: Limits | None = None
@@ -46,9 +49,13 @@ class Timeline:
     """Limits in force when it began, as its first message says."""
     actual: Limits | None = None
     """Limits in force at its end."""
+    indicators: tuple[Indicator, ...] = ()
+    """The application's own metrics that were beyond their thresholds."""
     effect: PerfEffect | None = None
     """Whether it helped."""
     dry_run: bool = False
+    proposal: str = ""
+    """What would be done, as the outcome of an observed event tells it."""
     outcome: str | None = None
     """COMPLETED, REJECTED, FAILED, INCONSISTENT or NOT_REQUIRED; None: not ended."""
     reason: Reason | None = None
@@ -59,13 +66,22 @@ class Timeline:
     steps: list[Step] = field(default_factory=list)
     left_out: int = 0
     """Steps that there was no room for."""
+    repeats: int = 0
+    """Messages that came again. They are no steps."""
     ids: list[tuple[str, str]] = field(default_factory=list)
     """The ids that lead to it."""
 
     @property
+    def observed(self) -> bool:
+        """Whether it is an automatic decision that was only shown."""
+        return bool(self.proposal) or (self.dry_run and self.cause not in BY_PEOPLE)
+
+    @property
     def level(self) -> Level:
         """What its end means."""
-        if self.effect is not None and not self.effect.helped:
+        if self.observed:
+            return Level.QUIET
+        if self.effect is not None and level_of_effect(self.effect) is Level.WARN:
             return Level.WARN
         return Level.BUSY if self.outcome is None else LEVEL_OF_OUTCOME[EventOutcome(self.outcome)]
 
@@ -124,7 +140,9 @@ class Timelines:
             if one not in self._by_id and len(line.ids) < IDS_MAX:
                 self._by_id[one] = line
                 line.ids.append(one)
-        if not _is_repeat(line, step := step_of(message), message):
+        if _is_repeat(line, step := step_of(message), message):
+            line.repeats += 1
+        else:
             self._apply(line, message, now_ms)
             line.add(step, now_ms)
         return line
@@ -167,29 +185,34 @@ class Timelines:
         match message:
             case PerfDegraded() | PerfRecovered():
                 line.event_id = message.event_id
+                line.indicators = tuple(one for one in message.indicators if one.own and one.over)
             case ScalingAction():
-                if line.outcome is None:  # after a refusal it asks for a part of the same target
+                if line.outcome is None or line.action_id is None:  # later ones ask for a part, or for the rest
                     line.action_id, line.target, line.dry_run = message.action_id, message.target, message.dry_run
                 line.event_id = message.cause.event_id or line.event_id
-                line.before = line.before or message.current
+                line.before, line.asked_for = line.before or message.current, line.asked_for or message.cause
             case Reconcile():
                 line.action_id, line.target = message.action_id, message.desired
+                line.before = line.before or message.actual
             case ScalingStatus():
                 self._apply_status(line, message, now_ms)
             case PerfEffect():
                 line.effect = message
             case PerfOutcome() if line.outcome is None:
+                line.proposal = proposal_of(message)
                 self._end(line, str(message.outcome), message, now_ms)
 
     def _apply_status(self, line: Timeline, status: ScalingStatus, now_ms: float) -> None:
         line.action_id, line.dry_run = status.action_id, status.dry_run
-        line.cause = status.cause.type
+        line.cause, line.asked_for = status.cause.type, line.asked_for or status.cause
         line.timings_ms = dict(status.timings_ms) or line.timings_ms
-        line.target = line.target or status.desired
+        line.target = line.target or status.target or status.desired
+        if status.dry_run:
+            line.before = line.before or status.actual
         if status.phase not in (Phase.ACCEPTED, Phase.WAITING, Phase.DONE):
             self._running[line.node, line.workload] = line
         got_more = status.outcome is ActionOutcome.COMPLETED and status.actual != line.actual
-        if status.outcome is not None and (line.outcome is None or got_more):
+        if status.outcome is not None and (line.outcome is None or got_more or status.dry_run):
             line.actual = status.actual
             self._end(line, str(status.outcome), status, now_ms)
 

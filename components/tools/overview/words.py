@@ -7,7 +7,7 @@ from typing import Final
 
 from schemas.limits import ROOMS
 from schemas.metrics import Strain
-from schemas.performance import Indicator, PerfEffect
+from schemas.performance import Indicator, Watched
 from schemas.scaling import NodeLoans
 
 _DIGITS: Final = re.compile(r"([0-9]{1,18})")
@@ -15,6 +15,7 @@ _DIGITS: Final = re.compile(r"([0-9]{1,18})")
 _MEASURE: Final = {
     "latency_ms": ("", " ms"),
     "throughput": ("", "/s"),
+    "fps": ("", " fps"),
     "cpu_percent": ("CPU ", " %"),
     "memory_percent": ("memory ", " %"),
     "throttled_percent": ("throttled ", " %"),
@@ -34,11 +35,6 @@ def describe_loans(loans: NodeLoans | None, workload: str) -> str | None:
     return listed(*parts) or None
 
 
-def describe_effect(effect: PerfEffect) -> str:
-    """Whether a scaling helped, in words."""
-    return "helped" if effect.helped else "did not help"
-
-
 def describe_strain(strain: Strain) -> str | None:
     """How its limits slow a container: "throttled 34 %, CPU pressure 12 %"; None: hardly at all."""
     shares = (
@@ -56,6 +52,26 @@ def compared(metric: str, value: float, sign: str, other: float) -> str:
     """Two values of a metric with its unit: "451 > 100 ms", "CPU 98 > 80 %"."""
     before, after = _MEASURE.get(metric, (f"{metric} ", ""))
     return f"{before}{number(value)} {sign} {number(other)}{after}"
+
+
+def measure(metric: str, value: float) -> str:
+    """A value of a metric with its unit: "451 ms", "queue 12"."""
+    before, after = _MEASURE.get(metric, (f"{metric} ", ""))
+    return f"{before}{number(value)}{after}"
+
+
+def describe_threshold(watched: Watched) -> str:
+    """When a workload is degraded: "latency_ms above 300"."""
+    return f"{watched.metric} {'below' if watched.below else 'above'} {number(watched.threshold)}"
+
+
+def describe_pace(watched: Watched) -> str:
+    """How often samples come, and so how soon a degradation is answered."""
+    if not watched.fresh:
+        return "no samples"
+    every = watched.interval_s is not None and f"a sample every {lasting(1000 * watched.interval_s)}"
+    reacts = watched.reaction_s is not None and f"reacts in about {lasting(1000 * watched.reaction_s)}"
+    return ", ".join(part for part in (every, reacts) if part) or "samples arrive"
 
 
 def describe_indicators(indicators: Iterable[Indicator]) -> str:

@@ -1,4 +1,9 @@
-"""`watch`: the whole system live in a terminal. Without a terminal it prints one line for each change."""
+"""`watch`: the whole system live in a terminal. Without a terminal it prints one line for each change.
+
+`live` keeps the picture up to date through lost connections, `app` has the screens and keys, `texts` their texts.
+It draws twice a second and after each key, a large fleet less often. It gives the terminal back after `q`, Ctrl-C,
+Ctrl-Z, an error and SIGTERM.
+"""
 
 import contextlib
 import json

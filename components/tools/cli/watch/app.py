@@ -22,13 +22,22 @@ from components.tools.cli.connection import now_ms
 from components.tools.cli.errors import CliError
 from components.tools.cli.screen import STYLE_OF_LEVEL, ago, printable
 from components.tools.cli.watch.live import LiveOverview
-from components.tools.cli.watch.texts import SIGN_OF_LEVEL, cells, clock, columns, event_line, node_list, problems
+from components.tools.cli.watch.texts import (
+    SIGN_OF_LEVEL,
+    cells,
+    clock,
+    columns,
+    event_line,
+    facts,
+    node_list,
+    problems,
+)
 from components.tools.overview.attention import attention
 from components.tools.overview.newest import Key
 from components.tools.overview.rows import node_rows, workload_row
-from components.tools.overview.words import dotted, lasting, natural, number
+from components.tools.overview.words import compared, dotted, joined, lasting, measure, natural
 from schemas.enums import CauseType
-from schemas.limits import KINDS, ROOMS
+from schemas.limits import KINDS
 from schemas.scaling import ScalingControl
 
 TAKE_S: Final = 0.1
@@ -154,7 +163,7 @@ class Fleet(View):
         shown = "" if len(rows) == len(overview.workloads) else f"{len(rows)} of "
         state = f"{len(needs)} need{'s' * (len(needs) == 1)} attention" if needs else "✓ all is well"
         self.query_one("#head", Static).update(self.head(f"{state} · {shown}{len(overview.workloads)} workloads"))
-        self.query_one("#problems", Static).update(problems(needs))
+        self.query_one("#problems", Static).update(problems(needs, overview.workloads))
         self.query_one("#nodes", Static).update(node_list(node_rows(overview), width))
         del rows[ROWS_MAX:]
         keys, chosen = [(row.node, row.workload) for row in rows], self.chosen if self._table.cursor_row else None
@@ -234,20 +243,21 @@ class Detail(View):
             self.query_one("#facts", Static).update("it is gone")
             return
         row, series = workload_row(overview, self._key, now_ms()), overview.history.follow(*self._key)
-        facts = Text(
+        top = Text(
             f"{SIGN_OF_LEVEL[row.level]} {row.state} for {ago(row.since, now_ms())}\n", STYLE_OF_LEVEL[row.level]
         )
-        facts.append(printable(row.trouble or row.note or "nothing needs attention") + "\n\n", "bold")
-        facts.append("".join(f"{ROOMS[name].noun:<8} {part.text}\n" for name, part in row.rooms.items()))
-        facts.append(f"in force {row.in_force}\ndesired  {row.desired}\n")
-        self.query_one("#facts", Static).update(facts)
-        values = [value for value in series.measured.since()["latency_ms"] if value is not None]
-        threshold = series.thresholds.get("latency_ms")
-        limit = f"threshold {threshold:g} ms" if threshold is not None else ""
-        spread = (
-            f"{number(min(values))} to {number(max(values))} ms" if values else "not measured since this began"
-        )
-        self.query_one("#latency", Static).update(Text(dotted(f"latency {row.latency}".strip(), spread, limit)))
+        top.append(printable(row.trouble or row.note or "nothing needs attention") + "\n\n", "bold")
+        self.query_one("#facts", Static).update(Text.assemble(top, facts(row)))
+        metric, values = series.main_metric()
+        threshold = series.thresholds.get(metric)
+        limit = f"threshold {measure(metric, threshold)}" if threshold is not None else ""
+        title = "latency" if metric == "latency_ms" else ""
+        line = "latency · not measured since this began"
+        if values:
+            line = dotted(
+                joined(title, measure(metric, values[-1])), compared(metric, min(values), "to", max(values))
+            )
+        self.query_one("#latency", Static).update(Text(printable(dotted(line, limit))))
         self._line.data, self._line.display = values, bool(values)
         about = [event for event in reversed(overview.events) if (event.node, event.workload) == self._key]
         lines = [event_line(event) for event in about[:EVENTS_SHOWN]]

@@ -1,6 +1,6 @@
 """What the screen of `watch` says: its head, what needs attention, nodes, and a row for each workload."""
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from datetime import UTC, datetime
 from typing import Final
 
@@ -9,6 +9,7 @@ from rich.text import Text
 from components.tools.cli.screen import ROOM_HEADS, STYLE_OF_LEVEL, printable
 from components.tools.overview.attention import Need, grouped
 from components.tools.overview.events import Event, Level
+from components.tools.overview.newest import Key
 from components.tools.overview.rows import NodeRow, WorkloadRow
 from components.tools.overview.words import dotted
 from schemas.limits import ROOMS
@@ -41,7 +42,10 @@ def cells(row: WorkloadRow, width: int) -> list[Text]:
     name = Text(f"{SIGN_OF_LEVEL[row.level]} ", style).append(middle(row.workload, widths[0] - 3), "bold")
     measures = (*(part.text for part in row.rooms.values()), row.latency) if width >= WIDE else ()
     use = "" if measures else dotted(row.latency, f"{ROOMS[MAIN_ROOM].noun} {row.rooms[MAIN_ROOM].text}")
-    parts = (row.trouble or (row.state if row.in_force == "–" else dotted(use, row.note))).split(" · ")
+    well = (row.note or row.state) if row.in_force == "–" else dotted(use, row.note)
+    parts = (row.trouble or well).split(" · ")
+    if row.trouble and row.share.brief:
+        parts.insert(1, row.share.brief)
     while len(parts) > 2 and len(dotted(*parts)) > widths[-1]:
         del parts[1]  # what is wrong comes first, and why last; Enter shows all
     what = Text(printable(dotted(*parts)), style if row.trouble else "dim")
@@ -57,9 +61,24 @@ def middle(name: str, width: int) -> str:
     return f"{shown[: width - 1 - tail]}…{shown[-tail:]}"
 
 
-def problems(needs: Iterable[Need]) -> Text:
-    """What needs attention, in a few lines. Single workloads are left out: each has its row."""
-    others = grouped(need for need in needs if need.workload is None)
+def facts(row: WorkloadRow) -> Text:
+    """All that is known of one workload's limits, a line each."""
+    share = row.share
+    lines = {ROOMS[name].noun: part.text for name, part in row.rooms.items()} | {
+        "in force": row.in_force,
+        "desired": row.desired,
+        "own": share.own,
+        "extra": share.extra,
+        "demand": dotted(share.demand, share.why),
+        "watched": row.watched,
+        "advice": row.recommended and f"create it with {row.recommended}",
+    }
+    return Text("".join(f"{label:<8} {printable(text)}\n" for label, text in lines.items() if text))
+
+
+def problems(needs: Iterable[Need], listed: Container[Key] = ()) -> Text:
+    """What needs attention, in a few lines. The `listed` workloads are left out: each has its row."""
+    others = grouped(need for need in needs if (need.node, need.workload) not in listed)
     lines = [
         Text(
             f"{SIGN_OF_LEVEL[need.level]} {printable(need.text)}", STYLE_OF_LEVEL[need.level], overflow="ellipsis"

@@ -2,7 +2,7 @@
 
 import { drawAttention, drawComponents, drawEvents } from './attention.js';
 import { follow, startChart } from './chart.js';
-import { byId, h, set, setText, show } from './dom.js';
+import { byId, h, keyed, set, setText, show } from './dom.js';
 import { drawForm, formFor, startForm } from './form.js';
 import { about, connect, liveness, rows, sections } from './live.js';
 import { drawNodes } from './nodes.js';
@@ -15,7 +15,7 @@ const NOTHING_CHOSEN = 'Choose a workload to see its latency and limit over time
 const DRAWN_WITH = [
   [drawAttention, ['attention', 'about']],
   [drawCounts, ['about', 'nodes', 'workloads']],
-  [drawNodes, ['nodes']],
+  [drawNodes, ['nodes', 'stacks']],
   [drawWorkloads, ['workloads', 'about']],
   [drawDetail, ['workloads']],
   [drawForm, ['about', 'requested']],
@@ -54,6 +54,14 @@ function drawDetail() {
     h('span', { class: 'muted' }, `in force ${row.in_force}`),
     h('span', { class: 'muted' }, row.desired === '–' ? '' : `desired ${row.desired}`),
   );
+  const { own, extra, demand, why } = row.share;
+  const lines = [['Own limits', own], ['Extra', extra], ['Demand', [demand, why].filter(Boolean).join(' · ')],
+    ['Watched', row.watched], ['Recommended', row.recommended]].filter(([, text]) => text);
+  const make = ([term]) => {
+    const text = h('dd');
+    return { text, element: h('div', {}, h('dt', {}, term), text) };
+  };
+  keyed(byId('detail-share'), lines, ([term]) => term, make, (made, [, text]) => setText(made.text, text));
   follow(row.node, row.workload);
   formFor(row.node, row.workload);
 }
@@ -61,7 +69,7 @@ function drawDetail() {
 /** Without a choice: one that is degraded, or measures itself, or the first. */
 function firstChoice() {
   const all = rows('workloads');
-  const found = all.find((row) => row.state === 'degraded') ?? all.find((row) => row.latency) ?? all[0];
+  const found = all.find((row) => row.state === 'degraded') ?? all.find((row) => row.measured) ?? all[0];
   return found ? keyOf(found) : null;
 }
 

@@ -1,4 +1,4 @@
-// Latency, and below it the limit and its use, over the last minutes of one workload; uPlot draws them.
+// Its own metric, and below it the limit and its use, over the last minutes of one workload; uPlot draws them.
 
 import { byId, h, set } from './dom.js';
 import { rooms } from './live.js';
@@ -12,7 +12,7 @@ const MEASURES = [['latency_ms', 'latency', ' ms'], ['throughput', 'throughput',
 
 let wanted = null; // {node, workload}
 let data = null;
-let table = null; // times, measure, threshold, use, limit
+let table = null; // times, measure, threshold, use, limit, own limit, recommended limit
 let plots = [];
 let plotted = '';
 let timer = 0;
@@ -64,13 +64,22 @@ function take(news) {
     }
     data.last = Math.max(data.last, ...news[part].at.slice(-1));
   }
-  Object.assign(data, { thresholds: news.thresholds, marks: news.marks });
+  Object.assign(data, { thresholds: news.thresholds, marks: news.marks, named: news.named, own: news.own, recommended: news.recommended });
   draw();
 }
 
 const resource = () => rooms().find((room) => room.name === byId('chart-rooms').querySelector(':checked')?.value);
 const widthOf = () => Math.max(200, byId('chart').clientWidth);
-const measureOf = () => MEASURES.find(([name]) => data?.measured[name]?.some((value) => value !== null)) ?? MEASURES[0];
+const thresholdOf = (name) => {
+  const metric = name === 'value' ? data.named : name;
+  return Object.hasOwn(data.thresholds, metric) ? data.thresholds[metric] : null;
+};
+
+/** Of the metrics that come, one with a threshold; else the first. */
+function measureOf() {
+  const measured = [...MEASURES, ['value', data?.named, '']].filter(([name]) => data?.measured[name]?.some((value) => value !== null));
+  return measured.find(([name]) => thresholdOf(name) !== null) ?? measured[0] ?? MEASURES[0];
+}
 
 function redraw() {
   clear();
@@ -95,7 +104,7 @@ function draw() {
   }
   const silent = !table[1].some(Number.isFinite);
   const wantedPlot = `${silent} ${measure[0]} ${kind.name} ${wanted.node}/${wanted.workload}`;
-  const parts = [[table[0], table[1], table[2]], [table[0], table[3], table[4]]];
+  const parts = [[table[0], table[1], table[2]], [table[0], ...table.slice(3)]];
   if (plotted !== wantedPlot) {
     clear();
     byId('chart').replaceChildren(silent ? h('p', { class: 'waiting' }, 'no latency comes from its application') : '');
@@ -117,8 +126,8 @@ function columns(name, kind) {
     measured.at.length ? [seconds(measured.at), measured[name]] : [[], []],
     [seconds(used.at), scaled(used[kind.use]), scaled(used[kind.name])],
   ]);
-  const threshold = data.thresholds[name] ?? null;
-  return [x, value, x.map(() => threshold), use, limit];
+  const flat = (one) => x.map(() => one ?? null);
+  return [x, value, flat(thresholdOf(name)), use, limit, scaled(flat(data.own[kind.name])), scaled(flat(data.recommended[kind.name]))];
 }
 
 function options(at, [, label, unit], kind) {
@@ -138,7 +147,8 @@ function options(at, [, label, unit], kind) {
       { ...axis, size: 60, values: (_plot, values) => values.map((one) => `${one}${at ? ` ${kind.units[0][0]}` : unit}`) },
     ],
     series: at
-      ? [{}, line('use', 'chart-use'), line('limit', 'chart-limit', { ...stepped, spanGaps: false })]
+      ? [{}, line('use', 'chart-use'), line('limit', 'chart-limit', { ...stepped, spanGaps: false }),
+        line('own limit', 'muted', { width: 1, dash: [2, 3] }), line('recommended', 'chart-advice', { dash: [6, 4] })]
       : [{}, line(label, 'chart-measure'), line('threshold', 'bad', { width: 1, dash: [5, 5] })],
     hooks: { draw: [(plot) => drawMarks(plot, colour, at === 0)], setCursor: [(plot) => at && hover(plot.cursor.idx)] },
   };
@@ -206,6 +216,9 @@ function drawLegend() {
     ['measure', label, measured(value(1))], ['threshold', 'threshold', measured(value(2))],
     ['use-line', 'use', amount(value(3))], ['limit', 'limit', amount(value(4))],
   ];
+  for (const [key, word, column] of [['own', 'own limit', 5], ['advice', 'recommended', 6]]) {
+    if (value(column) !== undefined) items.push([key, word, amount(value(column))]);
+  }
   byId('chart-legend').replaceChildren(...items.map(([key, word, text]) => h('li', { class: key }, `${word} `, h('b', {}, text))));
   const when = at === undefined || !table?.[0][at] ? 'now' : clock(table[0][at] * 1000);
   const summary = `${when}: ${items.map(([, word, text]) => `${word} ${text}`).join(', ')}`;

@@ -7,7 +7,7 @@ const SILENT_BUS_MS = 15_000; // agents publish every second or so
 const AGAIN_MS = 3_000;
 
 export const sections = {
-  about: {}, attention: {}, nodes: {}, workloads: {}, timelines: {}, events: {}, components: {},
+  about: {}, attention: {}, nodes: {}, stacks: {}, workloads: {}, timelines: {}, events: {}, components: {},
   requested: {},
 };
 
@@ -37,7 +37,7 @@ function open() {
   source.addEventListener('change', (event) => {
     const body = JSON.parse(event.data);
     const names = new Set([...Object.keys(body.put), ...Object.keys(body.gone)]);
-    for (const [name, keys] of Object.entries(body.gone)) for (const key of keys) delete sections[name][key];
+    for (const [name, keys] of Object.entries(body.gone)) for (const key of keys) delete sections[name]?.[key];
     for (const [name, put] of Object.entries(body.put)) Object.assign((sections[name] ??= {}), put);
     noteFrame(body);
     listener([...names]);

@@ -1,11 +1,15 @@
-// Nodes as strips: their agents, and how much is allocated, reserved and free.
+// Each node's CPU and memory as a stacked bar: own limits and extra of each workload, then reserved and free.
 
 import { byId, h, keyed, set, setText } from './dom.js';
-import { rooms, rows } from './live.js';
+import { rooms, rows, sections } from './live.js';
 import { middle, natural } from './words.js';
 
+const FEW = 3; // up to so many nodes get a line each, with names in their bars
+
 export function drawNodes() {
-  keyed(byId('node-list'), rows('nodes').sort((a, b) => natural(a.node, b.node)), (row) => row.node, make, update);
+  const nodes = rows('nodes').sort((a, b) => natural(a.node, b.node));
+  set(byId('node-list'), 'data-few', nodes.length <= FEW);
+  keyed(byId('node-list'), nodes, (row) => row.node, make, update);
 }
 
 function make(row) {
@@ -15,20 +19,33 @@ function make(row) {
 }
 
 function bar(room) {
-  const made = { text: h('span'), taken: h('span', { class: 'part allocated' }), kept: h('span', { class: 'part reserved' }) };
-  const track = h('span', { class: 'bar', role: 'img' }, made.taken, made.kept);
-  return { ...made, track, room, element: h('span', { class: 'capacity' }, made.text, track) };
+  const text = h('span');
+  const track = h('span', { class: 'bar', role: 'img' });
+  const label = h('span', { class: 'label' }, h('span', { class: 'noun' }, `${room.title} `), text);
+  return { text, track, room, element: h('span', { class: 'capacity' }, label, track) };
 }
 
 function update(made, row) {
   set(made.element, 'data-level', row.level);
   set(made.element, 'title', [row.node, `agent ${row.agent}`, row.runtime].filter(Boolean).join(', '));
   setText(made.agent, row.agent === 'ready' ? (row.simulated ? 'simulated' : '') : row.agent);
-  for (const { room, text, taken, kept, track } of made.bars) {
-    const part = row.rooms[room.name];
-    setText(text, part?.text ?? '–');
-    taken.style.width = `${100 * Math.min(1, part?.share ?? 0)}%`;
-    kept.style.width = `${100 * (part?.reserved ?? 0)}%`;
-    set(track, 'aria-label', `${room.title} of ${row.node}: ${part?.text ?? 'unknown'} free`);
+  for (const { room, text, track } of made.bars) {
+    const free = row.rooms[room.name]?.text;
+    const slices = sections.stacks[row.node]?.[room.name] ?? [];
+    const whole = slices.reduce((sum, slice) => sum + slice.amount, 0);
+    setText(text, free ?? '–');
+    keyed(track, slices, (slice) => `${slice.kind} ${slice.workload}`, makeSlice, (one, slice) => {
+      one.element.style.width = `${(100 * slice.amount) / whole}%`;
+      set(one.element, 'title', titleOf(slice));
+      setText(one.text, slice.text);
+    });
+    set(track, 'aria-label', [`${room.title} of ${row.node}: ${free ?? 'unknown'} free`, ...slices.map(titleOf)].join('; '));
   }
+}
+
+const titleOf = (slice) => (slice.kind === 'extra' ? `${slice.workload} ${slice.text} extra` : slice.text);
+
+function makeSlice(slice) {
+  const text = h('span');
+  return { text, element: h('span', { class: `part ${slice.kind}` }, text) };
 }

@@ -6,7 +6,7 @@ import { ago, middle } from './words.js';
 
 const LISTED_MAX = 50;
 const CAUSES = { PERF: '', CLI: 'by hand', EXTERNAL: 'by request', RECONCILE: 'to restore what is desired',
-  RESTORE: 'taken back', LEND: 'lends its room', RETURN: 'has its room back', STARTUP_BOOST: 'while it starts',
+  RESTORE: 'taken back', LEND: 'lent', RETURN: 'has its own back', STARTUP_BOOST: 'while it starts',
   MODE: 'by the mode of the vehicle' };
 
 let chosen = null;
@@ -44,7 +44,11 @@ function updatePast(made, row) {
   set(made.button, 'data-level', row.level);
   set(made.button, 'aria-pressed', row.key === chosen);
   const ended = row.outcome === 'COMPLETED' ? '' : (row.outcome ?? 'under way');
-  const parts = [row.node, row.dry_run && 'dry run', row.text, ended, row.why, CAUSES[row.cause] ?? row.cause];
+  const cause = row.for_workload && row.cause === 'RESTORE' ? '' : (CAUSES[row.cause] ?? row.cause);
+  const parts = row.observed
+    ? [row.node, row.text, row.outcome === 'REJECTED' && `but ${row.why}`]
+    : [row.node, row.dry_run && 'dry run', row.text, ended, row.why, cause];
+  set(made.button, 'title', row.because || null);
   setText(made.text, ` · ${parts.filter(Boolean).join(' · ')}`);
   setText(made.since, `${ago(row.began)} ago`);
 }
@@ -53,7 +57,7 @@ function updatePast(made, row) {
 export function drawRefusals() {
   const groups = new Map();
   for (const row of past()) {
-    if (!row.reason || row.outcome === 'COMPLETED') continue;
+    if (!row.reason || row.outcome === 'COMPLETED' || row.observed) continue;
     const group = groups.get(row.reason) ?? { ...row, times: 0, about: new Map() };
     groups.set(row.reason, group);
     group.times += 1;

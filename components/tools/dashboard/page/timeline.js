@@ -54,11 +54,11 @@ function drawFacts(line) {
   byId('timeline-facts').replaceChildren(
     h('strong', {}, line.workload),
     h('span', { class: 'muted' }, `on ${line.node}`),
-    h('span', { class: 'pill', 'data-level': line.level }, `${line.outcome ?? 'under way'}${line.dry_run ? ', dry run' : ''}`),
+    h('span', { class: 'pill', 'data-level': line.level }, line.observed ? 'observed' : `${line.outcome ?? 'under way'}${line.dry_run ? ', dry run' : ''}`),
     h('span', {}, took),
     h('span', { class: 'muted' }, line.text),
   );
-  setText(byId('timeline-said'), [line.reason, line.why, line.message].filter(Boolean).join(' – '));
+  setText(byId('timeline-said'), (line.observed ? ['nothing was changed'] : [line.because, line.reason, line.why, line.message]).filter(Boolean).join(' – '));
 }
 
 function drawPhases(timings) {

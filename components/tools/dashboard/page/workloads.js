@@ -123,8 +123,8 @@ function update(made, row) {
   set(made.element, 'data-chosen', keyOf(row) === chosen ? 'true' : null);
   set(made.button, 'aria-pressed', keyOf(row) === chosen ? 'true' : 'false');
   setText(made.pill, row.state);
-  setText(made.why, row.trouble || [row.latency, row.note].filter(Boolean).join(' · '));
-  set(made.why, 'title', row.trouble || row.note);
+  setText(made.why, (row.trouble ? [row.trouble, row.share.brief] : [row.measured, row.note]).filter(Boolean).join(' · '));
+  set(made.why, 'title', [row.trouble, row.note, row.share.why].filter(Boolean).join(' · '));
   set(made.why, 'data-quiet', !row.trouble);
   for (const { room, text, fill, bar } of made.meters) {
     const part = row.rooms[room.name];

@@ -1,0 +1,80 @@
+"""A decision in words: what was changed, for whom and why, what would be changed, and whether it helped."""
+
+from typing import Final
+
+from components.tools.overview.words import compared, joined, measure, number
+from schemas.enums import CauseType, Reason
+from schemas.limits import KINDS, Limits
+from schemas.performance import USE_METRICS, PerfEffect, PerfOutcome, PerfState
+from schemas.scaling import Cause, ScalingAction, ScalingStatus
+from schemas.wording import describe, for_people
+
+BY_PEOPLE: Final = (CauseType.CLI, CauseType.EXTERNAL)
+_WOULD: Final = "would "
+"""The outcome of an observed event is PAUSED, and its message begins with this."""
+
+
+def changed(before: Limits | None, after: Limits | None, target: Limits | None) -> str:
+    """How the requested limits changed: "CPU 0.5 → 1", "CPU 1 → 1.8 of 2 asked"; empty: nothing was changed."""
+    parts = []
+    for limit, wanted in (target.by_name if target else {}).items():
+        then, now = getattr(before, limit, None), getattr(after, limit, None)
+        if now is None or then == now:
+            continue
+        kind = KINDS[limit]
+        short = f" of {kind.plain(wanted)} asked" if kind.part and now < wanted else ""
+        parts.append(joined(kind.noun, then and kind.plain(then), f"→ {kind.plain(now)}{short}"))
+    return ", ".join(parts)
+
+
+def for_whom(change: str, cause: Cause | None) -> str:
+    """A change with the workload that gets what it frees: "CPU 1.6 → 1, for camera"."""
+    return f"{change}, for {cause.for_workload}" if change and cause and cause.for_workload else change
+
+
+def why_of(cause: Cause | None) -> str:
+    """Why an action was asked for; empty: its sender did not say."""
+    return for_people(cause.message or "") if cause else ""
+
+
+def is_observed(one: ScalingAction | ScalingStatus) -> bool:
+    """Whether it is an automatic decision that is only shown. A person's dry run is a question instead."""
+    return one.dry_run and one.cause.type not in BY_PEOPLE
+
+
+def would(before: Limits | None, target: Limits, cause: Cause) -> str:
+    """An observed decision: "would raise CPU 0.2 → 0.4, because …"."""
+    known = before.numbers if before else {}
+    rises = {value > known[name] for name, value in target.numbers.items() if known.get(name, value) != value}
+    if len(rises) == 1:
+        verb = "raise" if rises.pop() else "lower"
+    else:
+        verb = "raise" if cause.type is CauseType.PERF and not rises else "set"
+    change = for_whom(changed(before, target, target) or describe(target), cause)
+    return f"{_WOULD}{verb} {change}" + (f", because {why_of(cause)}" if cause.message else "")
+
+
+def proposal_of(one: PerfOutcome | PerfState) -> str:
+    """What would be done for a degraded workload that is only observed; empty: it is not, or nothing would."""
+    if isinstance(one, PerfState):
+        reason, text = one.last_reason, one.message.partition(f"; {Reason.PAUSED}: ")[2]
+    else:
+        reason, text = one.reason, one.message
+    return for_people(text) if reason is Reason.PAUSED and text.startswith(_WOULD) else ""
+
+
+def verdict_of(effect: PerfEffect) -> str:
+    """Whether a scaling helped. Only the application's own metric can tell: more use is not yet help."""
+    if effect.metric in USE_METRICS:
+        return "use afterwards"
+    return "helped" if effect.helped else "did not help"
+
+
+def result_of(effect: PerfEffect | None) -> str:
+    """What a scaling did: "helped: 900 → 95 ms (threshold 300)", or what is now used; empty: not known (yet)."""
+    if effect is None:
+        return ""
+    if effect.metric in USE_METRICS:
+        return for_people(effect.message) or f"now {measure(effect.metric, effect.after)}"
+    threshold = None if effect.threshold is None else f"(threshold {number(effect.threshold)})"
+    return joined(f"{verdict_of(effect)}:", compared(effect.metric, effect.before, "→", effect.after), threshold)

@@ -1,0 +1,89 @@
+"""A node that an important camera shares with an indexer, as the messages tell it."""
+
+from schemas.allocation import WorkloadDemand
+from schemas.enums import ActionOutcome, CauseType, EventOutcome, Phase, Reason, SyncState, TaskState
+from schemas.limits import Amount, Limits
+from schemas.performance import Indicator, PerfDegraded, PerfOutcome, PerfState, Watched, WorkloadHealth
+from schemas.resources import ResourceState
+from schemas.scaling import Cause, ScalingAction, ScalingStatus
+from schemas.sizing import Recommendation
+from tests.cli.fleet import NOW_MS, capacity, well
+
+NODE = "hpc-1"
+SLOW = (Indicator(metric="latency_ms", value=450, threshold=300),)
+BECAUSE = "its latency is 450 ms, above 300"
+WOULD = f"would raise CPU 0.2 → 0.4, because {BECAUSE}"
+
+
+def about(name):
+    return {"node": NODE, "workload_id": name}
+
+
+def holds(name, cpu, memory=512):
+    limits = Limits(cpu_limit=cpu, memory_limit=memory)
+    since = NOW_MS - 60_000
+    return ResourceState(
+        desired=limits, actual=limits, sync_state=SyncState.SYNCHRONIZED, generation=1, since=since, **about(name)
+    )
+
+
+def demand(name, own, extra, wanted, **more):
+    return WorkloadDemand(
+        priority=more.pop("priority", 50),
+        baseline=Limits(cpu_limit=own, memory_limit=512),
+        demand=Limits(cpu_limit=wanted, memory_limit=512),
+        extra=Amount(cpu=extra),
+        **about(name),
+        **more,
+    )
+
+
+def health(name, metric="latency_ms", threshold=300, **more):
+    watched = Watched(metric=metric, threshold=threshold, fresh=True, interval_s=10, reaction_s=30)
+    return WorkloadHealth(watched=(watched,), **about(name), **more)
+
+
+def scaling(action_id, name, before, after, cause, *, dry_run=False):
+    """An action and its final status."""
+    current, target = Limits(cpu_limit=before), Limits(cpu_limit=after)
+    same = {"action_id": action_id, "cause": cause, "dry_run": dry_run, **about(name)}
+    end = {"target": target, "actual": current} if dry_run else {"desired": target, "actual": target}
+    done = {"state": TaskState.SUCCEEDED, "phase": Phase.DONE, "outcome": ActionOutcome.COMPLETED}
+    return [ScalingAction(current=current, target=target, **same), ScalingStatus(**done, **end, **same)]
+
+
+def taken_back():
+    cause = Cause(type=CauseType.RESTORE, for_workload="camera", message="camera ranks higher")
+    return scaling("act-7", "indexer", 1600, 1000, cause)
+
+
+def observed(event_id="e1", episode_id="p1"):
+    """One event of a workload that is only observed."""
+    cause = Cause(type=CauseType.PERF, event_id=event_id, message=BECAUSE)
+    end = {"outcome": EventOutcome.NOT_REQUIRED, "reason": Reason.PAUSED, "message": WOULD}
+    outcome = PerfOutcome(event_id=event_id, **end, **about("radar"))
+    message = PerfState.message_of(SLOW, outcome)
+    return [
+        PerfDegraded(event_id=event_id, episode_id=episode_id, indicators=SLOW, **about("radar")),
+        outcome,
+        *scaling(f"act-{event_id}", "radar", 200, 400, cause, dry_run=True),
+        PerfState(episode_id=episode_id, since=NOW_MS, indicators=SLOW, message=message, **about("radar")),
+    ]
+
+
+def shared():
+    """All is well: camera has what it wants, indexer less, and logger has just its own limits."""
+    advice = Limits(cpu_limit=1700, memory_limit=256)
+    return [
+        *well(NODE),
+        capacity(NODE, Amount(cpu=3750, memory=1536)),
+        holds("camera", 2000),
+        holds("indexer", 1000),
+        holds("logger", 500),
+        demand("camera", 500, 1500, 2000, priority=100, message="2000m cured it"),
+        demand("indexer", 400, 600, 3200, priority=0, message="it is throttled; camera ranks higher"),
+        health("camera"),
+        Recommendation(
+            observed_s=600, current=Limits(), recommended=advice, message="seen for 10 min", **about("camera")
+        ),
+    ]

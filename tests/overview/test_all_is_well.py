@@ -1,0 +1,99 @@
+"""Kills, crashes, silent thresholds and broken sources end "all is well", in every view."""
+
+import pytest
+
+from components.tools.cli.watch.texts import cells, problems
+from components.tools.overview.attention import attention
+from components.tools.overview.rows import workload_row
+from schemas.codec import Cleared
+from schemas.enums import Reason, SnapshotTrigger, SyncState
+from schemas.limits import Limits
+from schemas.metrics import AppMetrics
+from schemas.node import ContainerReport, NodeSnapshot
+from schemas.performance import WorkloadHealth
+from schemas.resources import ResourceState
+from schemas.scaling import ScalingControl, VehicleMode
+from schemas.sources import NodeSources, SourceStatus
+from schemas.topics import Role
+from tests.cli.fleet import NOW_MS, component, picture
+from tests.cli.test_status import printed
+from tests.overview.shared_node import NODE, about, demand, health, shared
+
+KILLS = WorkloadHealth(oom_kills=9, **about("logger"))
+MISREAD = "metrics/hpc-1/app/nav: not JSON; send an object"
+
+
+def source(name, error):
+    one = SourceStatus(workload_id=name, kind="probe", address="http://a/", metric="latency_ms", error=error)
+    return NodeSources(node=NODE, sources=(one,))
+
+
+def ended(name, code, message=None):
+    container = ContainerReport(workload_id=name, runtime_id="1", running=False, actual=Limits(), exit_code=code)
+    return [
+        NodeSnapshot(
+            node=NODE, boot_id=1, seq=1, trigger=SnapshotTrigger.CONTAINER, containers=(container, *RUNNING)
+        ),
+        ResourceState(sync_state=SyncState.UNKNOWN, reason=Reason.NOT_RUNNING, message=message, **about(name)),
+    ]
+
+
+RUNNING = tuple(
+    ContainerReport(workload_id=name, runtime_id=name, running=True, actual=Limits())
+    for name in ("camera", "indexer", "logger")
+)
+TROUBLES = {
+    "9 OOM kills": [KILLS],
+    "3 OOM kills": [WorkloadHealth(oom_kills=3, **about("job-that-is-gone"))],
+    "no latency_ms arrives": [health("camera", attention="no latency_ms arrives")],
+    "likely leak, 50 MiB a second": [demand("logger", 500, 0, 500, attention="likely leak, 50Mi a second")],
+    "gives no latency_ms: refused": [source("camera", "refused")],
+    "gives no latency_ms: no such container": [source("typo", "no such container")],
+    "stopped with exit code 134": ended("node", 134),
+    "exit code 134; not the kernel's limit": ended("node", 134, "exit code 134; not the kernel's limit"),
+    "stopped with exit code 1": [*ended("service", 1), health("service")],
+    MISREAD: [component(Role.MONITORING_SERVER).model_copy(update={"misread": MISREAD})],
+}
+
+
+@pytest.mark.parametrize("says", TROUBLES)
+def test_status_and_watch_tell_it(says):
+    seen = picture([*shared(), *TROUBLES[says]])
+
+    verdict, first, *_ = printed(seen)
+    assert verdict == "✗ 1 thing needs attention"
+    assert says in first
+    rows = [cells(workload_row(seen, key, NOW_MS), 200) for key in seen.workloads]
+    warned = [what.plain for name, *_, what in rows if name.plain.startswith("▲")]
+    assert says in " ".join([problems(attention(seen, NOW_MS), seen.workloads).plain, *warned])
+
+
+def test_all_is_well_again_when_the_kills_are_over():
+    assert attention(picture([*shared(), KILLS, Cleared(WorkloadHealth, about("logger"))])) == []
+
+
+@pytest.mark.parametrize("code", [0, 1, 137, 143])
+def test_a_container_that_was_stopped_or_a_failed_command_only_shows_its_exit_code(code):
+    seen = picture([*shared(), *ended("once", code)])
+
+    assert attention(seen, NOW_MS) == []
+    assert workload_row(seen, (NODE, "once"), NOW_MS).note == f"stopped with exit code {code}"
+
+
+def test_metrics_that_come_one_by_one_are_shown_together_with_their_thresholds():
+    samples = (AppMetrics(values={"queue": 12}, **about("camera")), AppMetrics(fps=30, **about("camera")))
+    seen = picture([*shared(), health("camera", "queue", 100), *samples])
+
+    assert workload_row(seen, (NODE, "camera"), NOW_MS).measured == "queue 12 (threshold 100)"
+    series = seen.history.follow(NODE, "camera")
+    assert (series.main_metric(), series.thresholds) == (("queue", [12]), {"queue": 100})
+
+
+def test_a_deleted_topic_that_ends_a_pause_or_a_mode_is_an_event():
+    deleted = [Cleared(ScalingControl, {}), Cleared(VehicleMode, {})]
+    seen = picture([ScalingControl(paused=True), VehicleMode(mode="parked"), *deleted, *deleted])
+
+    assert [event.text for event in seen.events][2:] == [
+        "control/scaling was deleted, which ends every pause",
+        "control/mode was deleted, which ends the mode",
+    ]
