@@ -1,0 +1,1 @@
+"""Where console scripts enter the command line, which is `components.tools.cli`."""

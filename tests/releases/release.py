@@ -1,0 +1,73 @@
+"""A release from git's history, or this tree, as something that can be run."""
+
+import io
+import json
+import os
+import subprocess
+import sys
+import tarfile
+import tomllib
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.requirements import require
+
+ROOT = Path(__file__).parents[2]
+FIRST, SECOND = "5c7cd41", "03a27da"
+
+
+@dataclass
+class Release:
+    """Its packages in `folder` come before the installed ones. It shares only the libraries with this tree."""
+
+    name: str
+    folder: Path
+
+    @property
+    def entry(self):
+        """The module of its command line."""
+        return "components.cli.main" if self.name == FIRST else "components.tools.cli.main"
+
+    @property
+    def environment(self):
+        return {**os.environ, "PYTHONPATH": str(self.folder), "NO_COLOR": "1"}
+
+    def command(self, *words):
+        return [sys.executable, "-P", "-c", f"from {self.entry} import main; main()", *map(str, words)]
+
+    def run(self, *words):
+        return subprocess.run(
+            self.command(*words), env=self.environment, capture_output=True, text=True, timeout=90, check=False
+        )
+
+    def probe(self, question, argument=None):
+        """Ask `probe.py`, which runs with this release's code."""
+        command = [sys.executable, "-P", str(Path(__file__).with_name("probe.py")), question]
+        given = json.dumps([str(self.folder), self.entry, argument])
+        done = subprocess.run(
+            command, env=self.environment, input=given, capture_output=True, text=True, check=False
+        )
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
+
+
+OURS = Release("ours", ROOT)
+
+
+def install(commit, folder):
+    """Unpack what the release's wheel holds, with the metadata by which it tells its version."""
+    archive = ["git", "-C", str(ROOT), "archive", commit, "schemas", "broker", "components", "pyproject.toml"]
+    try:
+        packed = subprocess.run(archive, capture_output=True, check=False).stdout
+    except FileNotFoundError:
+        packed = b""
+    require(bool(packed), f"git, and a history that has the release {commit} (git fetch --unshallow)")
+    with tarfile.open(fileobj=io.BytesIO(packed)) as files:
+        for member in filter(tarfile.TarInfo.isfile, files):
+            (folder / member.name).parent.mkdir(parents=True, exist_ok=True)
+            (folder / member.name).write_bytes(files.extractfile(member).read())
+    version = tomllib.loads((folder / "pyproject.toml").read_text())["project"]["version"]
+    metadata = folder / f"piriscale-{version}.dist-info"
+    metadata.mkdir()
+    (metadata / "METADATA").write_text(f"Metadata-Version: 2.1\nName: piriscale\nVersion: {version}\n")
+    return Release(commit, folder)

@@ -1,0 +1,38 @@
+"""The first release's modules give today's objects, so old and new code can be mixed."""
+
+import importlib
+
+import pytest
+
+from components.common.component import Component
+from components.common.settings import Settings
+from schemas import MOVED
+from schemas.codec import decode, encode
+from schemas.node import StatusReply, StatusRequest
+from schemas.topics import TOPICS
+
+
+@pytest.mark.parametrize("old", MOVED)
+def test_a_name_that_never_existed_is_an_ordinary_error(old):
+    with pytest.raises(AttributeError, match=f"{old}.*nonsense"):
+        _ = importlib.import_module(old).nonsense
+
+
+def test_a_forwarded_name_is_the_same_object_also_with_a_star():
+    names = {}
+    exec("from components.settings import *; from components.component import *", names)  # noqa: S102
+    assert (names["Settings"], names["Component"]) == (Settings, Component)
+    assert isinstance(Component(), names["Observable"])
+
+
+def test_every_message_has_an_example_that_can_be_sent():
+    examples = importlib.import_module("schemas.examples").EXAMPLES
+    assert set(examples) == {topic.message for topic in TOPICS}
+    for kind, example in examples.items():
+        frame = encode(example)
+        assert isinstance(decode(frame.topic, frame.payload), kind)
+
+
+def test_the_five_requests_have_their_replies():
+    replies = importlib.import_module("schemas.asyncapi").REPLIES
+    assert (len(replies), replies[StatusRequest]) == (5, StatusReply)

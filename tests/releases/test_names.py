@@ -1,0 +1,93 @@
+"""A program that imports a release's names, or calls its commands, still runs."""
+
+import re
+
+import pytest
+
+from tests.releases.release import FIRST, OURS, SECOND
+
+pytestmark = pytest.mark.slow
+
+COMPONENTS = ("monitoring_server", "policy_manager", "action_controller", "resource_manager", "node_agent")
+PACKAGES = (*COMPONENTS, "tools.dashboard", "tools.debug_tap")
+INSIDE_THE_CLIENT = ("packets", "connection", "window", "thinning", "takeover")
+PROMISED = {
+    FIRST: (
+        [
+            "schemas.asyncapi",
+            "schemas.examples",
+            "broker.memory_broker",
+            "components.settings",
+            "components.component",
+        ],
+        ["schemas.units:format_cpu", "schemas.units:format_memory", "components.cli.main:main"],
+    ),
+    SECOND: (
+        [
+            *("schemas.*", "components.common.*", "broker.*"),
+            *(f"!broker.{module}" for module in INSIDE_THE_CLIENT),
+            *(f"components.{name}" for name in PACKAGES),
+        ],
+        ["components.tools.cli.main:main"],
+    ),
+}
+"""Of each release: whole modules, and single names."""
+NOT_PROMISED = re.compile(
+    r"broker.memory_broker:MemoryBroker.(attach|detach|acknowledge)"  # documented as being for MemoryBus alone
+    rf"|components.({'|'.join(PACKAGES)}):\w+[.]\w+"  # what a package exports is promised, not its inside
+)
+POSITIONAL = ("POSITIONAL_ONLY", "POSITIONAL_OR_KEYWORD")
+
+
+def broken_calls(before, now):
+    """How calls that fitted the parameters `before` fail with those of `now`."""
+    if before is None or now is None:
+        return
+    places = [name for name, kind, _ in now if kind in POSITIONAL]
+    kinds = {name: kind for name, kind, _ in now}
+    for place, (name, kind, _) in enumerate(before):
+        if kind.startswith("VAR_"):
+            continue
+        if kind in POSITIONAL and places[place : place + 1] != [name] and "VAR_POSITIONAL" not in kinds.values():
+            yield f"argument {place + 1} is no longer {name}"
+        elif name not in kinds and "VAR_KEYWORD" not in kinds.values():
+            yield f"no argument {name}"
+    given = {name for name, _, required in before if required}
+    yield from (
+        f"needs {name}" for name, kind, required in now if required and name not in given and "VAR_" not in kind
+    )
+
+
+@pytest.mark.parametrize(
+    ("now", "broken"),
+    [
+        ([("a", "POSITIONAL_OR_KEYWORD", True), ("b", "KEYWORD_ONLY", False), ("c", "KEYWORD_ONLY", False)], []),
+        ([("a", "KEYWORD_ONLY", True), ("b", "KEYWORD_ONLY", False)], ["argument 1 is no longer a"]),
+        ([("a", "POSITIONAL_OR_KEYWORD", True), ("c", "KEYWORD_ONLY", True)], ["no argument b", "needs c"]),
+    ],
+)
+def test_a_broken_call_is_noticed(now, broken):
+    assert list(broken_calls([("a", "POSITIONAL_OR_KEYWORD", True), ("b", "KEYWORD_ONLY", False)], now)) == broken
+
+
+def test_its_python_names_exist_and_take_its_arguments(release):
+    modules, single = PROMISED[release.name]
+    names = release.probe("defined", modules) + single
+    before, now = release.probe("described", names), OURS.probe("described", names)
+    assert before.keys() >= set(names)
+    before = {name: parameters for name, parameters in before.items() if not NOT_PROMISED.fullmatch(name)}
+    faults = [f"{name} is gone" for name in before if name not in now]
+    faults += [f"{name}: {how}" for name in before if name in now for how in broken_calls(before[name], now[name])]
+    assert not faults, "\n".join(faults)
+
+
+def test_its_commands_exist_and_take_its_flags(release):
+    before, now = release.probe("commands"), OURS.probe("commands")
+    assert "--dry-run" in before["scale"]["flags"]
+    faults = [f"{name} is gone" for name in before if name not in now]
+    for name in before.keys() & now.keys():
+        faults += [f"{name} has no {flag}" for flag in before[name]["flags"] if flag not in now[name]["flags"]]
+        faults += [f"{name} needs {one}" for one in now[name]["required"] if one not in before[name]["required"]]
+        if now[name]["arguments"] < before[name]["arguments"]:
+            faults.append(f"{name} takes fewer arguments")
+    assert not faults, "\n".join(faults)
