@@ -134,7 +134,7 @@ class Task:
             phase=self.phase,
             reason=self.reason,
             message=self.message,
-            target=self.action.target if self.action.dry_run or self.phase is Phase.WAITING else None,
+            target=self.action.target if self.reconcile is None else None,
             desired=self.desired,
             actual=self.actual,
             generation=self.generation,
@@ -152,10 +152,7 @@ class Task:
         state = TaskState.SUCCEEDED if outcome is ActionOutcome.COMPLETED else TaskState.FAILED
         ending = {"state": state, "phase": Phase.DONE, "outcome": outcome, "reason": reason, "message": text}
         timings = self._timings_at(now.monotonic) if now else {}
-        target = self.action.target if self.action.dry_run else None
-        return ScalingStatus.model_validate(
-            vars(self.status()) | ending | {"timings_ms": timings, "target": target}
-        )
+        return ScalingStatus.model_validate(vars(self.status()) | ending | {"timings_ms": timings})
 
     def _timings_at(self, now: float) -> dict[Phase, float]:
         """The milliseconds spent in each phase, the present one included."""

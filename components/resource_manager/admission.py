@@ -20,7 +20,7 @@ from components.resource_manager.records import (
     replace,
     verdict_of,
 )
-from components.resource_manager.room import allocated, overcommit_remedy, share, why_refused
+from components.resource_manager.room import allocated, share, why_refused
 from components.resource_manager.unit_of_work import UnitOfWork
 from schemas.enums import Reason
 from schemas.kinds import Kind
@@ -28,6 +28,7 @@ from schemas.limits import SETTINGS, SHORTAGES, Amount, Limits, amount_of, misma
 from schemas.node import why_unsupported
 from schemas.resources import ValidateReply, ValidateRequest
 from schemas.topics import Role
+from schemas.wording import overcommit_remedy
 
 CAPACITY_KEPT_S: Final = 10.0
 """How long capacity is kept for a waiting action. Others are lowered in a fraction of this time, or never."""
@@ -251,7 +252,9 @@ def _explained(work: UnitOfWork, asking: WorkloadRecord, wanted: Limits, refusal
     if kind is None:
         return refusal
     more = kind.room(amount_of(wanted.numbers).less(work.allocated(asking)))
-    remedy = overcommit_remedy(kind, work.capacity(work.node(asking.node)), more)
+    capacity, remedy = work.capacity(work.node(asking.node)), ""
+    if kind.room(capacity.allocated) > kind.room(capacity.grantable) > 0:
+        remedy = f"{asking.node} is overcommitted: {overcommit_remedy(kind, capacity, more)}"
     return Refusal(
         refusal.reason, ". ".join(filter(None, [refusal.message, _holders(work, asking, kind), remedy]))
     )

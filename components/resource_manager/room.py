@@ -3,7 +3,6 @@
 available = total × overcommit − allocated − reserved, per node, for CPU and for memory. Pure functions of records.
 """
 
-import math
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
@@ -155,16 +154,4 @@ def _short(kind: Kind, room: NodeCapacity, more: int) -> str:
     return (
         f"needs {write(more)} {kind.lack}, node {room.node} has {write(max(0, most - taken))} available: "
         f"total {write(total)}{factor} − allocated {write(taken)} − reserved {write(held)}"
-    )
-
-
-def overcommit_remedy(kind: Kind, room: NodeCapacity, more: int) -> str:
-    """What to do if the limits on a node already exceed what it may grant, and `more` is needed; else empty."""
-    total, taken, held = (kind.room(amount) for amount in (room.total, room.allocated, room.reserved))
-    if not total or taken <= kind.room(room.grantable):
-        return ""
-    enough = math.ceil(10 * (taken + more + held) / total) / 10
-    return (
-        f"{room.node} is overcommitted: lower other limits, or, if they are not all used at once, set "
-        f"[resource_manager] overcommit = {{ {kind.part} = {enough:.1f} }}"
     )

@@ -171,13 +171,13 @@ def test_the_order_of_arrival_is_kept_when_one_waits_for_room(bench: Bench) -> N
     assert bench.phases() == [("a-2", "done"), ("a-3", "validating")]
 
 
-def test_the_status_tells_the_target_only_while_it_waits(bench: Bench) -> None:
-    bench.act(on_shortage=OnShortage.WAIT, wait_s=1)
-    assert {status.target for status in bench.heard(ScalingStatus)} == {None}
-    bench.refused()
-    assert bench.only(ScalingStatus).target == Limits(cpu_limit=4000)
-    bench.after(2)
-    assert bench.finals["a-1"].target is None
+def test_every_status_of_an_action_tells_its_target_and_none_of_a_reconcile(bench):
+    bench.waits(wait_s=1)
+    bench.advance(2)
+    bench.up_to(Phase.DONE, "a-2")
+    bench.reconcile("r-1")
+    told = {(one.action_id, one.target) for one in bench.published if isinstance(one, ScalingStatus)}
+    assert told == {("a-1", Limits(cpu_limit=4000)), ("a-2", Limits(cpu_limit=4000)), ("r-1", None)}
 
 
 def test_every_status_of_a_dry_run_tells_its_target_and_its_whole_cause(bench: Bench) -> None:
