@@ -74,15 +74,18 @@ has_mosquitto_headers() { [ -e /usr/include/mosquitto.h ]; }
 # Prints what some everyday tests need besides. Whoever may not install it can test all the same: those tests skip.
 missing_tools() {
     [ "$(id -u)" -eq 0 ] || sudo -n true 2>/dev/null || return 0
+    has collectd || echo collectd-core libmosquitto1 libcurl3-gnutls
     has crun || echo crun
     has gcc || echo gcc libc6-dev
     has ip || echo iproute2
     has_mosquitto_headers || echo libmosquitto-dev
+    has nginx || echo nginx-light
     has openssl || echo openssl
     has promtool || echo prometheus
     has shellcheck || echo shellcheck
     has systemd-analyze || echo systemd
     has tmux || echo tmux
+    has xz || echo xz-utils
 }
 
 # Runs as root, perhaps through sudo, so it stands on its own.
@@ -100,10 +103,10 @@ install_packages() {
     # Old lists may still do, so a failed update alone is no reason to stop.
     apt-get -q update || true
     apt-get -q -y --no-install-recommends -o DPkg::Lock::Timeout=300 -o Dpkg::Use-Pty=0 install "$@"
-    # Nor at the next boot: a broker that nobody asked for would take the port.
-    for service in mosquitto prometheus; do
+    # Nor at the next boot: a server that nobody asked for would take its port.
+    for service in collectd mosquitto nginx prometheus; do
         case " $* " in
-            *" $service "*) [ ! -d /run/systemd/system ] || systemctl disable "$service.service" ;;
+            *" $service "* | *" $service-core "* | *" $service-light "*) [ ! -d /run/systemd/system ] || systemctl disable "$service.service" ;;
         esac
     done
 }

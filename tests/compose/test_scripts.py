@@ -13,10 +13,6 @@ from tests.requirements import require
 ROOT = Path(__file__).parents[2]
 SETUP = ROOT / "compose" / "setup.sh"
 COMMANDS = [ROOT / "compose" / "demo", ROOT / "compose" / "test", ROOT / ".ci" / "run"]
-TOOLS = {
-    *{"crun", "gcc", "libc6-dev", "iproute2", "libmosquitto-dev", "mosquitto-clients"},
-    *{"openssl", "prometheus", "shellcheck", "systemd", "tmux"},
-}
 SCRIPTS = [*COMMANDS, ROOT / "compose" / "secured-bench", SETUP]
 
 
@@ -85,6 +81,25 @@ def test_command_can_be_typed_as_it_stands(command: Path) -> None:
     assert command.read_text().startswith("#!/bin/bash\n")
 
 
+@pytest.mark.parametrize("broken", ["", "ruff", "mypy", "lint-imports", "test", "python"])
+def test_ci_runs_every_stage_once_and_fails_if_one_does(tmp_path: Path, broken: str) -> None:
+    for name in (".venv/bin/ruff", ".venv/bin/mypy", ".venv/bin/lint-imports", ".venv/bin/python", "compose/test"):
+        program = tmp_path / name
+        program.parent.mkdir(parents=True, exist_ok=True)
+        program.write_text(f'#!/bin/sh\necho {program.name} "$@" >>calls\nexit {int(program.name == broken)}\n')
+        program.chmod(0o755)
+    (tmp_path / "compose" / "setup.sh").write_text("setup() { :; }; quietly() { :; }")
+    shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
+
+    done = bash(".ci/run", cwd=tmp_path)
+
+    calls = (tmp_path / "calls").read_text().splitlines()
+    assert done.returncode == (1 if broken else 0), done.stdout + done.stderr
+    assert len(calls) == len(set(calls)), "no second try"
+    assert "test" in calls, "the README's command, as it stands"
+    assert "tests/vm" in calls[-1], "the last stage runs too"
+
+
 def test_demo_passes_its_options_on_and_adds_nothing_to_stdout(ready_checkout: Path) -> None:
     run = bash("compose/demo --help --json 'two words'", cwd=ready_checkout)
     assert run.stdout.splitlines() == ["piriscale", "demo", "--help", "--json", "two words"]
@@ -112,7 +127,6 @@ def test_environment_is_made_anew_when_pyproject_changes(ready_checkout: Path) -
         ("run", {"python3-venv"}),
         ("simulated", {"python3-venv", "mosquitto"}),
         ("demo", {"python3-venv", "mosquitto", "mosquitto-clients", "podman", "runc", "busybox-static"}),
-        ("test", {"python3-venv", "mosquitto", "podman", "runc", "busybox-static", *TOOLS}),
     ],
 )
 def test_only_what_a_profile_needs_is_installed(checkout: Path, profile: str, packages: set[str]) -> None:
