@@ -52,6 +52,10 @@ class ContainerUse(Strain):
     runtime_id: str = Field("", max_length=256, description="full container id")
     usage: Amount
     limits: RepeatedLimits = Limits()
+    cpu_peak: Count | None = Field(
+        None, description="CPU use in the busiest 0.2 s since the last sample, millicores"
+    )
+    memory_peak: Count | None = Field(None, description="recent peak of usage.memory if it was higher, MiB")
 
 
 class ContainerMetrics(Message):
@@ -87,6 +91,17 @@ class AppMetrics(Message):
         """Whether the message has any measurement."""
         return bool(self.values) or any(getattr(self, name) is not None for name in MEASURES[:-1])
 
+    @property
+    def measures(self) -> dict[str, float]:
+        """All its measurements by name."""
+        named = {"latency_ms": self.latency_ms, "throughput": self.throughput, "fps": self.fps}
+        return self.values | {name: value for name, value in named.items() if value is not None}
+
+    @property
+    def sent_s(self) -> float | None:
+        """Its stamp in seconds of the sender's clock. Compare it only with other stamps of the same sender."""
+        return None if self.ts is None else stamp_ms(self.ts) / 1000
+
     @model_validator(mode="wrap")
     @classmethod
     def _read(cls, body: Any, read: ModelWrapValidatorHandler[Self]) -> Self:
@@ -101,6 +116,13 @@ class AppMetrics(Message):
             strange = [str(name)[:64] for name in body if name not in _COMMON]
             message._unread = tuple(strange[:UNREAD_MAX])  # noqa: SLF001 - same class
         return message
+
+
+def stamp_ms(stamp: float) -> float:
+    """A sender's stamp in ms. Since 2001, epoch times in s, ms, µs and ns differ by their size. Smaller is ms."""
+    if stamp >= 1e14:
+        return stamp / (1e6 if stamp >= 1e17 else 1e3)
+    return stamp * 1e3 if 1e9 <= stamp < 1e11 else stamp
 
 
 def _loads_by_core(data: Any) -> dict[str, Any]:

@@ -114,7 +114,7 @@ _EACH = frozenset({_MS, _PM, _AC, _RM, _NA, _MA, Role.DEBUG_TAP, Role.DASHBOARD}
 
 TOPICS: Final[tuple[Topic, ...]] = (
     Topic("metrics/{node}/node", NodeMetrics, {_NA}, {_MS}, qos=0, deleters={_CLI}),
-    Topic("metrics/{node}/containers", ContainerMetrics, {_NA}, {_MS, _PM}, qos=0, deleters={_CLI}),
+    Topic("metrics/{node}/containers", ContainerMetrics, {_NA}, {_MS, _PM, _MA}, qos=0, deleters={_CLI}),
     Topic("metrics/{node}/app/{workload}", AppMetrics, {Role.APPLICATION, _MA}, {_MS}, qos=0, deleters={_CLI}),
     Topic("perf/degraded", PerfDegraded, {_MS}, {_PM}),
     Topic("perf/recovered", PerfRecovered, {_MS}, {_PM}),

@@ -1,8 +1,11 @@
 """Policies and thresholds: the configuration comes first, and container labels fill its gaps. Pure."""
 
+from fnmatch import fnmatchcase
+
 from components.common.settings import PolicySettings, Settings, StartupSettings, ThresholdSettings
 from schemas.labels import OwnPolicy
 from schemas.limits import SETTINGS, Limits
+from schemas.performance import USE_METRICS
 
 
 def policy_for(settings: Settings, workload: str, own: OwnPolicy | None) -> PolicySettings:
@@ -28,20 +31,31 @@ def _bounds(own: OwnPolicy, end: str) -> Limits:
 def thresholds_for(settings: Settings, workload: str, own: OwnPolicy | None) -> ThresholdSettings | None:
     """The thresholds of a workload with the labels `own`; None: it is not watched.
 
-    A latency in a label works like one in the configuration: the use of CPU and memory is watched, too.
+    A threshold in a label works like one in the configuration: the use of CPU and memory is watched, too.
     """
     found = settings.thresholds_of(workload)
-    if own is None or own.latency_ms is None or (found is not None and found.latency_ms is not None):
+    labels = own.model_dump(include={"latency_ms", "fps_min", "throughput_min"}, exclude_none=True) if own else {}
+    gaps = {name: value for name, value in labels.items() if getattr(found, name, None) is None}
+    if not gaps:
         return found
     policy = settings.policy_of(workload)
     watched = found or ThresholdSettings(
         workload=workload, cpu_percent=policy.cpu_percent, memory_percent=policy.memory_percent
     )
-    return watched.model_copy(update={"latency_ms": own.latency_ms})
+    return watched.model_copy(update=gaps)
+
+
+def named_uses(settings: Settings, workload: str) -> frozenset[str]:
+    """The thresholds on use that the configuration names. A policy can name only `memory_percent` for this."""
+    entries = (
+        one for one in settings.present(settings.monitoring.thresholds) if fnmatchcase(workload, one.workload)
+    )
+    found = next(entries, None)
+    named = {name for name in USE_METRICS if getattr(found, name, None) is not None}
+    return frozenset(named | settings.policy_of(workload).model_fields_set & {"memory_percent"})
 
 
 def thresholds_of_lender(settings: Settings, workload: str, own: OwnPolicy | None) -> ThresholdSettings:
     """The thresholds of a workload that lends room. Its usage is always watched, with its policy's percentages."""
     found = thresholds_for(settings, workload, own) or ThresholdSettings(workload=workload)
-    names = {"cpu_percent", "memory_percent", "throttled_percent"}
-    return found.model_copy(update=settings.policy_of(workload).model_dump(include=names))
+    return found.model_copy(update=settings.policy_of(workload).model_dump(include=set(USE_METRICS)))

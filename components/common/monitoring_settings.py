@@ -1,11 +1,19 @@
 """The section `[monitoring]` of the configuration: when a workload counts as degraded."""
 
-from typing import Annotated, Literal
+from typing import Annotated, Final, Literal
 
 from pydantic import Field, model_validator
 
 from components.common.broker_settings import Section
 from components.common.quantities import Measure, Mode, Pattern, Percent, Seconds, Share
+from schemas.performance import USE_METRICS
+
+NAMES_MAX: Final = 24
+
+Bounds = Annotated[
+    dict[Annotated[str, Field(min_length=1, max_length=128)], Annotated[float, Field(allow_inf_nan=False)]],
+    Field(max_length=NAMES_MAX),
+]
 
 
 class ThresholdSettings(Section):
@@ -20,14 +28,31 @@ class ThresholdSettings(Section):
     latency_ms: Measure | None = None
     throughput_min: Measure | None = None
     fps_min: Measure | None = None
-    above: dict[str, float] = Field(default_factory=dict)
+    above: Bounds = Field(default_factory=dict)
     """The workload is degraded above these values, by their names in `values`."""
-    below: dict[str, float] = Field(default_factory=dict)
+    below: Bounds = Field(default_factory=dict)
     """The workload is degraded below these values."""
     cpu_percent: Percent | Literal["off"] | None = None
     memory_percent: Percent | Literal["off"] | None = None
     throttled_percent: Share | None = None
     mode: Mode | None = None
+
+    @property
+    def own(self) -> list[tuple[str, float, bool]]:
+        """The thresholds on the application's own metrics: name, value, and whether a lower value is worse."""
+        above = {"latency_ms": self.latency_ms, **self.above}
+        below = {"throughput": self.throughput_min, "fps": self.fps_min, **self.below}
+        given = [(name, value, values is below) for values in (above, below) for name, value in values.items()]
+        return [(name, value, lower) for name, value, lower in given if value is not None]
+
+    @model_validator(mode="after")
+    def _names_own_metrics(self) -> "ThresholdSettings":
+        for name in USE_METRICS.intersection((*self.above, *self.below)):
+            raise ValueError(f"{name} is no metric of the application: write it as a key of its own, {name} = …")
+        for name in self.above.keys() & self.below.keys():
+            if self.below[name] >= self.above[name]:
+                raise ValueError(f"{name} would always be degraded: its `below` must be less than its `above`")
+        return self
 
 
 class MonitoringSettings(Section):
@@ -37,6 +62,7 @@ class MonitoringSettings(Section):
     needed: Annotated[int, Field(ge=1, le=1000)] = 3
     repeat_s: Seconds = 30.0
     stale_s: Seconds = 10.0
+    """A sample is stale after this long, or after three intervals of its metric if that is longer."""
     hysteresis_percent: Annotated[float, Field(ge=0, lt=100)] = 10.0
     partition: Annotated[str, Field(pattern=r"^[1-9][0-9]?/[1-9][0-9]?$")] = "1/1"
     """Which part of all nodes this instance watches: "2/3" is the second of three."""

@@ -1,15 +1,15 @@
 """All nodes and workloads that reported recently. Their number is bounded; silent or removed ones are dropped."""
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from components.common.aliases import Aliases
-from components.common.labelled import policy_for, thresholds_for, thresholds_of_lender
 from components.common.metrics import counter
 from components.common.settings import Settings
-from components.monitoring_server.window import NEVER
-from components.monitoring_server.workload import Rules, Workload
+from components.monitoring_server.pace import NEVER
+from components.monitoring_server.rules import Rules, rules_of
+from components.monitoring_server.workload import KILL_PENDING_S, Workload
 from schemas.labels import OwnPolicy
 from schemas.metrics import NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
@@ -25,6 +25,9 @@ _NO_MORE: Final = ", and there is no room for more: others are not watched; chec
 SILENT_S: Final = 300.0
 """Measurements older than this are forgotten."""
 
+Changes = list[tuple[Workload, Rules]]
+"""Workloads whose rules changed, each with its new rules."""
+
 
 class Node:
     """One node and its workloads by name."""
@@ -39,6 +42,8 @@ class Node:
         """Snapshots fill them. Samples add ids, because a snapshot may come later or be truncated."""
         self.policies: dict[str, OwnPolicy] = {}
         """The policies from container labels, by container name."""
+        self.departed: dict[str, float] = {}
+        """When the containers among them went. Their labels are kept, because a kill may be reported later."""
 
     def learn_id(self, workload: Workload) -> bool:
         """Make the id in a workload's samples its alias. False: it has none, or a container has it as its name."""
@@ -79,7 +84,7 @@ class Fleet:
             found = self.nodes[name] = Node(name)
         return found
 
-    def admit(self, node: Node, name: str) -> Workload | None:
+    def admit(self, node: Node, name: str, now: float) -> Workload | None:
         """A new workload; None when there are too many."""
         if self.workloads >= WORKLOADS_MAX or len(node.workloads) >= WORKLOADS_OF_NODE_MAX:
             self.refused.inc()
@@ -89,16 +94,12 @@ class Fleet:
                 _log.warning(text, node.name, len(node.workloads))
             return None
         self.workloads += 1
-        found = node.workloads[name] = Workload(node.name, name, self._rules(node, name))
-        found.startup = found.starts = bool(policy_for(self._settings, name, node.policies.get(name)).startup)
+        found = node.workloads[name] = Workload(node.name, name, self._rules(node, name), now)
         return found
 
     def _rules(self, node: Node, name: str) -> Rules:
-        """The settings and thresholds that apply to a workload. One bad sample degrades a lender."""
-        settings, own = self._settings, node.policies.get(name)
-        if name in self._lenders.get(node.name, ()):
-            return settings.monitoring.model_copy(update={"needed": 1}), thresholds_of_lender(settings, name, own)
-        return settings.monitoring, thresholds_for(settings, name, own)
+        lends = name in self._lenders.get(node.name, ())
+        return rules_of(self._settings, name, node.policies.get(name), lends=lends)
 
     @property
     def problem(self) -> str | None:
@@ -129,7 +130,7 @@ class Fleet:
         found = self.nodes.get(node)
         return found.workloads.get(name) if found else None
 
-    def compare(self, node: Node, snapshot: NodeSnapshot) -> None:
+    def compare(self, node: Node, snapshot: NodeSnapshot, now: float) -> None:
         """Learn the aliases in a snapshot, and forget the workloads whose container is gone.
 
         A stopped container loses only its measurements; if it starts again, its episode continues. A workload that
@@ -138,38 +139,37 @@ class Fleet:
         there = {container.workload_id: container for container in snapshot.containers}
         for workload in list(node.workloads.values()):
             if (found := there.get(workload.name)) is not None:
-                workload.apply_report(running=found.running, started_at=found.started_at)
+                workload.apply_report(found, now)
             elif (workload.use or workload.runtime_id) and not snapshot.truncated:
                 self._remove(node, workload)
         node.aliases.learn(snapshot)
         for workload in node.workloads.values():
             node.learn_id(workload)
 
-    def relabelled(self, node: Node, snapshot: NodeSnapshot) -> list[Workload]:
-        """Apply the current labels. Drops and returns the workloads whose rules changed."""
-        labels = {one.workload_id: one.policy for one in snapshot.containers if one.policy}
-        kept = snapshot.truncated and len(node.policies) <= WORKLOADS_OF_NODE_MAX
-        before, node.policies = node.policies, node.policies | labels if kept else labels
-        return self._drop_changed(node) if before != node.policies else []
+    def relabelled(self, node: Node, snapshot: NodeSnapshot, now: float) -> Changes:
+        """Apply the current labels."""
+        before, there = node.policies, {one.workload_id: one.policy for one in snapshot.containers}
+        absent = [name for name in before if name not in there][:WORKLOADS_OF_NODE_MAX]
+        node.departed = {name: now if snapshot.truncated else node.departed.get(name, now) for name in absent}
+        node.policies = {name: before[name] for name, at in node.departed.items() if now - at <= KILL_PENDING_S}
+        node.policies |= {name: policy for name, policy in there.items() if policy}
+        return self._changes(node, (name for name, policy in there.items() if policy != before.get(name)))
 
-    def lend(self, name: str, lenders: set[str]) -> list[Workload]:
-        """Set the current lenders of a node. Drops and returns the workloads whose rules changed."""
-        self._lenders.pop(name, None)
+    def lend(self, name: str, lenders: set[str]) -> Changes:
+        """Set the current lenders of a node."""
+        before = self._lenders.pop(name, set())
         if lenders and len(self._lenders) < NODES_MAX:
             self._lenders[name] = lenders
-        return self._drop_changed(self.nodes[name]) if name in self.nodes else []
+        return self._changes(self.nodes[name], sorted(before ^ lenders)) if name in self.nodes else []
 
-    def in_mode(self, mode: str | None) -> list[Workload]:
-        """Set the vehicle mode. Drops and returns the workloads whose rules changed."""
+    def in_mode(self, mode: str | None) -> Changes:
+        """Set the vehicle mode."""
         self._settings = self._configured.in_mode(mode)
-        return [workload for node in self.nodes.values() for workload in self._drop_changed(node)]
+        return [change for node in self.nodes.values() for change in self._changes(node, node.workloads)]
 
-    def _drop_changed(self, node: Node) -> list[Workload]:
-        """Drop the workloads whose rules changed. Their next sample creates them again."""
-        changed = [one for name, one in node.workloads.items() if one.rules != self._rules(node, name)]
-        for workload in changed:
-            self._remove(node, workload)
-        return changed
+    def _changes(self, node: Node, names: Iterable[str]) -> Changes:
+        looked_up = [(node.workloads[name], self._rules(node, name)) for name in names if name in node.workloads]
+        return [(workload, rules) for workload, rules in looked_up if rules != workload.rules]
 
     def _remove(self, node: Node, workload: Workload) -> None:
         del node.workloads[workload.name]

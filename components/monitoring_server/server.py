@@ -14,13 +14,13 @@ from components.common.repeater import Repeater
 from components.common.settings import Settings
 from components.monitoring_server.episodes import OpenEpisodes
 from components.monitoring_server.exposition import EventCounters, families
-from components.monitoring_server.fleet import NODES_MAX, Fleet
+from components.monitoring_server.fleet import NODES_MAX, Changes, Fleet, Node
 from components.monitoring_server.partition import Partition
 from components.monitoring_server.unmatched import Unmatched
 from components.monitoring_server.workload import Episode, Workload
 from schemas.codec import Cleared
 from schemas.enums import EventOutcome, PerfStatus, Reason
-from schemas.metrics import AppMetrics, ContainerMetrics, NodeMetrics
+from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus
 from schemas.performance import PerfDegraded, PerfEvent, PerfOutcome, PerfRecovered, PerfState
@@ -72,7 +72,7 @@ class MonitoringServer(Component):
             NodeInfo: self._info,
             NodeSnapshot: self._snapshot,
             NodeLoans: self._loans,
-            VehicleMode: lambda message, now: self._end_all(self.fleet.in_mode(message.mode), now),
+            VehicleMode: lambda message, now: self._apply(self.fleet.in_mode(message.mode), now),
             PerfOutcome: self._outcome,
             PerfState: self._open.on_retained,
             ComponentStatus: self._agent,
@@ -137,15 +137,27 @@ class MonitoringServer(Component):
         workloads = node.workloads
         out: list[Output] = []
         for use in message.containers:
-            workload = workloads.get(use.workload_id) or self.fleet.admit(node, use.workload_id)
+            workload = workloads.get(use.workload_id) or self.fleet.admit(node, use.workload_id, at)
             if workload is None:
                 continue
             if workload.runtime_id != use.runtime_id:
-                stray = self.fleet.identify(node, workload, use.runtime_id)
-                out += self._end(stray, now) if stray else []
-            if workload.add_use(use, at):
+                out += self._other_container(node, workload, use, now)
+            elif workload.add_use(use, at):
                 out += self._judge(workload, now)
         return out
+
+    def _other_container(self, node: Node, workload: Workload, use: ContainerUse, now: Instant) -> list[Output]:
+        """A sample with another id: of a new container, or the late kill of the present one's predecessor."""
+        if use.oom_kills and workload.alive:
+            workload.add_kills(use, now.monotonic)
+            return self._judge(workload, now)
+        out: list[Output] = []
+        if workload.runtime_id:
+            workload.begin_anew(now.monotonic)  # no recovery is told: it would end the new one's boost
+            out += self._open.ended((workload.node, workload.name))
+        if stray := self.fleet.identify(node, workload, use.runtime_id):
+            out += self._end(stray, now)
+        return out + self._judge(workload, now) if workload.add_use(use, now.monotonic) else out
 
     def _app(self, message: AppMetrics, now: Instant) -> list[Output]:
         settled = now.monotonic >= self._settled_at
@@ -154,7 +166,7 @@ class MonitoringServer(Component):
         if node is None:
             return []
         name = node.aliases.name_of(message.workload_id)  # only applications use aliases
-        workload = node.workloads.get(name) or self.fleet.admit(node, name)
+        workload = node.workloads.get(name) or self.fleet.admit(node, name, now.monotonic)
         if workload is None:
             return []
         workload.add_app(message, now.monotonic)
@@ -184,7 +196,7 @@ class MonitoringServer(Component):
     def _begin(self, workload: Workload, now: Instant) -> list[Output]:
         if self._no_room(workload) or not workload.may_begin(now.monotonic):
             return []
-        episode = self._open.inherited(workload, now) or Episode(self._new_id(), workload.sign_at)
+        episode = self._open.inherited(workload, now) or Episode(self._new_id(), workload.sign_at(now.monotonic))
         workload.episode = episode
         workload.new_status(now.monotonic)  # adds the degraded metrics to the episode
         return self._degraded(workload, episode, now)
@@ -192,9 +204,11 @@ class MonitoringServer(Component):
     def _degraded(self, workload: Workload, episode: Episode, now: Instant) -> list[Output]:
         self._schedule(workload, episode, now.monotonic + self._settings.repeat_s)
         event = self._raise(PerfDegraded, workload, episode, now)
-        episode.event_id, episode.raised_at = event.event_id, now.monotonic
+        episode.event_id = event.event_id
+        episode.raised_at = workload.acted_at = now.monotonic
         episode.early = not workload.has_evidence(episode)
-        episode.had_kill, workload.pending_kills = bool(event.strain and event.strain.oom_kills), 0
+        killed = event.strain and event.strain.oom_kills and event.limits and event.limits.memory_limit
+        episode.killed_under, workload.pending_kills = killed or 0, None
         return [event, self._open.update(workload, episode, now)]
 
     def _end(self, workload: Workload, now: Instant) -> list[Output]:
@@ -202,7 +216,7 @@ class MonitoringServer(Component):
         if episode is None:
             return []
         lasted_ms = round((now.monotonic - episode.sign_at) * 1000)
-        relief_ms = round(max(0, min(episode.good_at, now.monotonic) - episode.sign_at) * 1000)
+        relief_ms = round(max(0, workload.good_at(episode, now.monotonic) - episode.sign_at) * 1000)
         event = self._raise(PerfRecovered, workload, episode, now, lasted_ms=lasted_ms, relief_ms=relief_ms)
         workload.episode = None
         return [event, *self._open.ended((workload.node, workload.name))]
@@ -228,7 +242,7 @@ class MonitoringServer(Component):
         """A new event. It is repeated until its outcome comes."""
         at, event_id, stale_s = now.monotonic, self._new_id(), self._settings.stale_s
         use = workload.use if at - workload.used_at <= stale_s else None
-        usage, strain = workload.evidence(at, stale_s) or (use.usage if use else None, None)
+        usage, strain = workload.evidence(at) or (use.usage if use else None, None)
         node = self.fleet.nodes.get(workload.node)
         busy = node.metrics if node is not None and at - node.metrics_at <= stale_s else None
         event = kind(
@@ -278,18 +292,24 @@ class MonitoringServer(Component):
         if (node := self.fleet.node(message.node)) is None:
             return []
         watched = self.fleet.workloads
-        out = self._end_all(self.fleet.relabelled(node, message), now)
-        self.fleet.compare(node, message)
+        out = self._apply(self.fleet.relabelled(node, message, now.monotonic), now)
+        self.fleet.compare(node, message, now.monotonic)
         self._unmatched.compare(message, node.workloads)
         if self.fleet.workloads < watched:  # a sweep looks at the episodes of all nodes
             out += self._open.sweep(self.fleet, now.monotonic)
         return out
 
     def _loans(self, message: NodeLoans, now: Instant) -> list[Output]:
-        return self._end_all(self.fleet.lend(message.node, {one.lender for one in message.loans}), now)
+        return self._apply(self.fleet.lend(message.node, {one.lender for one in message.loans}), now)
 
-    def _end_all(self, workloads: Iterable[Workload], now: Instant) -> list[Output]:
-        return [event for workload in workloads for event in self._end(workload, now)]
+    def _apply(self, changes: Changes, now: Instant) -> list[Output]:
+        """Other rules end an episode. A kill that was waiting for its threshold is judged by them."""
+        out: list[Output] = []
+        for workload, rules in changes:
+            out += self._end(workload, now)
+            workload.judge_by(rules)
+            out += self._judge(workload, now)
+        return out
 
     def _agent(self, message: ComponentStatus, now: Instant) -> list[Output]:
         known = self._agents.get(message.instance)
@@ -307,11 +327,11 @@ class MonitoringServer(Component):
 
     def _cleared(self, item: Cleared, now: Instant) -> list[Output]:
         if item.message is VehicleMode:
-            return self._end_all(self.fleet.in_mode(None), now)
+            return self._apply(self.fleet.in_mode(None), now)
         if item.message is PerfState:
             self._open.forget((item.values["node"], item.values["workload_id"]))
         elif item.message is NodeLoans:
-            return self._end_all(self.fleet.lend(item.values["node"], set()), now)
+            return self._apply(self.fleet.lend(item.values["node"], set()), now)
         elif item.message is NodeInfo:
             return self._forget_node(item.values["node"], now)
         elif item.message is ComponentStatus and item.values["component"] == Role.NODE_AGENT:

@@ -4,48 +4,23 @@ This code runs for every sample of the fleet. So it judges by bit masks, not by 
 """
 
 from collections import deque
-from dataclasses import dataclass
 from statistics import median_high, median_low
-from typing import Final
 
-from components.common.settings import MonitoringSettings, ThresholdSettings
+from components.common.monitoring_settings import MonitoringSettings
+from components.monitoring_server.pace import NEVER, Pace
+from components.monitoring_server.rules import Threshold
 from schemas.performance import LOWER_IS_WORSE, Indicator
-
-LATENCY: Final = "latency_ms"
-THROUGHPUT: Final = "throughput"
-CPU: Final = "cpu_percent"
-THROTTLED: Final = "throttled_percent"
-MEMORY: Final = "memory_percent"
-
-NEVER: Final = float("-inf")
-
-
-@dataclass(frozen=True)
-class Threshold:
-    """The value beyond which a metric counts as degraded."""
-
-    metric: str
-    value: float
-    lower_is_worse: bool = False
-
-
-def thresholds_of(found: ThresholdSettings) -> list[Threshold]:
-    """The configured thresholds of a workload: symptoms that users feel first, then their causes."""
-    given = (
-        (LATENCY, found.latency_ms),
-        (THROUGHPUT, found.throughput_min),
-        (CPU, found.cpu_percent),
-        (THROTTLED, found.throttled_percent),
-        (MEMORY, found.memory_percent),
-    )
-    return [Threshold(name, value, name in LOWER_IS_WORSE) for name, value in given if isinstance(value, float)]
 
 
 class Window:
-    """The last `window` samples. A gap of more than `stale_s` empties the window."""
+    """The last `window` samples. A gap that makes them stale empties the window.
 
-    def __init__(self, threshold: Threshold, settings: MonitoringSettings) -> None:
+    The metric of an application has a `pace`, by which its samples grow stale. Others do after `stale_s`.
+    """
+
+    def __init__(self, threshold: Threshold, settings: MonitoringSettings, pace: Pace | None = None) -> None:
         self.threshold = threshold
+        self.pace = pace
         self.at = NEVER
         """When the newest sample came, monotonic seconds."""
         self.over = False
@@ -57,9 +32,9 @@ class Window:
         margin = settings.hysteresis_percent / 100
         self._sign = -1.0 if threshold.lower_is_worse else 1.0
         self._bad = threshold.value * self._sign
-        self._good = self._bad - threshold.value * margin
+        self._good = self._bad - abs(threshold.value) * margin
         self._needed = settings.needed
-        self._stale_s = settings.stale_s
+        self._stale_s = self._least_s = settings.stale_s
         self._full = (1 << settings.window) - 1
         self._samples: deque[tuple[float, float]] = deque(maxlen=settings.window)
         self.reset()
@@ -71,12 +46,18 @@ class Window:
         self.over = False
         self.at = NEVER
 
-    def add(self, value: float, now: float) -> None:
-        """Add a sample."""
+    def add(self, value: float, now: float, *, excused: bool = False, spent: bool = False) -> None:
+        """Add a sample. An `excused` one is good whatever its value.
+
+        A `spent` one is the rest of a burst that has had its event. It can show recovery, but not degradation.
+        """
+        if self.pace is not None:
+            self._stale_s = self.pace.stale_s(self._least_s)
         if now - self.at > self._stale_s:
             self.reset()
         signed = value * self._sign
-        bad, unclear = signed > self._bad, signed > self._good
+        unclear = signed > self._good and not excused
+        bad = unclear and signed > self._bad and not spent
         if bad and not self._over_bits:
             self.sign_at = now
         if not unclear and (self._unclear_bits & 1 or not self._taken):
@@ -96,6 +77,15 @@ class Window:
     def fresh(self, now: float) -> bool:
         """Whether there are samples and the newest is not stale."""
         return now - self.at <= self._stale_s
+
+    @property
+    def stale_at(self) -> float:
+        """When the metric goes stale if no sample comes. Unlike `fresh`, it is not changed by a reset."""
+        return self.pace.at + self.pace.stale_s(self._least_s) if self.pace else self.at + self._stale_s
+
+    def arrives(self, now: float) -> bool:
+        """Whether the metric's sender is not silent."""
+        return now <= self.stale_at
 
     @property
     def since(self) -> float:
@@ -130,6 +120,7 @@ class Window:
     @property
     def indicator(self) -> Indicator:
         """The median of the last samples, with the threshold. If two samples are in the middle, the worse one."""
-        worse = median_low if self.threshold.lower_is_worse else median_high
-        value = worse(value for _, value in self._samples)
-        return Indicator(metric=self.threshold.metric, value=value, threshold=self.threshold.value)
+        metric, below = self.threshold.metric, self.threshold.lower_is_worse
+        value = (median_low if below else median_high)(value for _, value in self._samples)
+        unusual = below if below != (metric in LOWER_IS_WORSE) else None
+        return Indicator(metric=metric, value=value, threshold=self.threshold.value, below=unusual)

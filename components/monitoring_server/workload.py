@@ -2,27 +2,26 @@
 
 from dataclasses import dataclass, field
 from operator import attrgetter
-from typing import Final
+from typing import Final, NamedTuple
 
-from components.common.settings import MonitoringSettings, ThresholdSettings
-from components.monitoring_server.evidence import SHORTEST_SPAN_S, Recent
-from components.monitoring_server.window import (
-    CPU,
-    LATENCY,
-    MEMORY,
-    NEVER,
-    THROTTLED,
-    THROUGHPUT,
-    Window,
-    thresholds_of,
-)
+from components.monitoring_server.evidence import Recent
+from components.monitoring_server.memory import Growth, fills, under_pressure
+from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER, Pace
+from components.monitoring_server.rules import CPU, MEMORY, THROTTLED, Rules
+from components.monitoring_server.window import Window
 from schemas.enums import PerfStatus
 from schemas.limits import SCALED, Amount
 from schemas.metrics import AppMetrics, ContainerUse, Strain
-from schemas.performance import Indicator, PerfOutcome
+from schemas.node import ContainerReport
+from schemas.performance import USE_METRICS, Indicator, PerfOutcome
 
 EPISODES_SOON: Final = 10
 """This many episodes may begin in a burst; after that, one per second."""
+KILL_PENDING_S: Final = 30.0
+"""How long a kill waits for its event. The labels that give the threshold may come after it."""
+NAMES_KEPT: Final = 8
+"""Of the values without a threshold, this many are remembered, to tell what an application does publish."""
+_is_over: Final = attrgetter("over")
 _scaled: Final = attrgetter(*SCALED)
 """The values of the limits that a policy scales."""
 
@@ -48,137 +47,188 @@ class Episode:
     """When the next event is due, if nothing changes."""
     early: bool = False
     """Whether the newest event was raised before there were enough container samples to find a cause."""
-    had_kill: bool = False
-    """Whether the newest event reported an OOM kill. Further kills then wait for the next regular event."""
-
-    @property
-    def good_at(self) -> float:
-        """When the last of its metrics became good again."""
-        return max((window.good_at for window in self.windows), default=NEVER)
+    killed_under: int = 0
+    """The memory limit of a kill that the newest event reported. More kills under it wait for a regular event."""
 
 
-Rules = tuple[MonitoringSettings, ThresholdSettings | None]
-"""How a workload is judged."""
+class Kills(NamedTuple):
+    """OOM kills that no event has reported yet, with the memory limit that they happened under."""
+
+    number: int
+    limit: int
+    at: float
 
 
 class Workload:
-    """One workload. Without thresholds it is shown, but raises no events."""
+    """One workload. Without thresholds it is shown, but raises no events.
 
-    def __init__(self, node: str, name: str, rules: Rules) -> None:
+    The application's own metrics decide while they are fresh. The container's CPU use decides otherwise.
+    """
+
+    def __init__(self, node: str, name: str, rules: Rules, now: float) -> None:
         self.node = node
         self.name = name
-        self.rules = settings, thresholds = rules
         self.runtime_id = ""
-        self.runs = True
-        """Whether its container runs, as far as is known."""
-        self.startup = self.starts = False
-        """Whether the workload has a start-up boost, and whether its first good sample is still awaited."""
-        self.started_at = 0
         self.use: ContainerUse | None = None
         self.used_at = NEVER
         self.throttled_ms = 0.0
         self.limit_hits = self.oom_kills = 0
         """Totals of all reports so far, like `throttled_ms`."""
-        self.pending_kills = 0
-        """OOM kills under the present memory limit. They stay proof until an event reports them."""
+        self.pending_kills: Kills | None = None
         self.app: dict[str, tuple[float, float]] = {}
         """The application's newest measures by name, each with its arrival time in monotonic seconds."""
         self.app_at = NEVER
-        self.episode: Episode | None = None
-        self.changed_at = NEVER
-        """When its limits last changed, monotonic seconds."""
         self.outstanding = 0
         """The number of its events that have no outcome yet."""
         self._begun_until = NEVER
-        found = thresholds_of(thresholds) if thresholds else []
-        self._by_metric = {threshold.metric: Window(threshold, settings) for threshold in found}
-        self.windows = tuple(self._by_metric.values())
-        self._recent = Recent() if found else None
-        self._needed = settings.needed
+        self.rules = rules
+        self.begin_anew(now)
+
+    def begin_anew(self, now: float) -> None:
+        """The workload is another container now. Of its predecessor only the pending kills are kept."""
+        self.runs = True
+        """Whether its container runs, as far as is known."""
+        self.started_at = 0
+        self.began_at = now
+        """When its run began, or when it was first seen, monotonic seconds."""
+        self.starts = self.rules.startup
+        """Whether the first good sample is still awaited, which ends a start-up boost."""
+        self.use, self.app = None, {}
+        self._memory_limit: int | None = None
+        """The limit in force, by the newest sample or snapshot. A kill can be reported with an older one."""
+        self._paces: dict[str, Pace] = {}
+        self.judge_by(self.rules)
+
+    def judge_by(self, rules: Rules) -> None:
+        """Apply other rules. The samples so far and the episode are dropped."""
+        self.starts = rules.startup and (self.starts or not self.rules.startup)
+        self.rules = rules
+        self.episode: Episode | None = None
+        self.changed_at = self.acted_at = NEVER
+        """When its limits last changed; when they did, or an event was raised. Monotonic seconds."""
+        own = [one for one in rules.thresholds if one.metric not in USE_METRICS]
+        self._paces = {one.metric: self._paces.get(one.metric) or Pace() for one in own}
+        self.own = tuple(Window(one, rules.settings, self._paces[one.metric]) for one in own)
+        uses = {one.metric: Window(one, rules.settings) for one in rules.thresholds if one not in own}
+        self._cpu, self._throttled, self._memory = uses.get(CPU), uses.get(THROTTLED), uses.get(MEMORY)
+        self._uses = tuple(uses.values())
+        self.windows = (*self.own, *self._uses)
+        self._without_cpu = tuple(one for one in self.windows if one is not self._cpu or CPU in rules.named)
+        self._recent = Recent() if self.windows else None
+        self._growth: Growth | None = None
 
     @property
     def seen_at(self) -> float:
-        """When the workload's last sample arrived, monotonic seconds."""
-        return max(self.used_at, self.app_at)
+        """When the workload's last sample arrived; later, while a slow sender's sample is still fresh."""
+        return max(self.used_at, self.app_at, *(one.stale_at for one in self.own))
+
+    @property
+    def alive(self) -> bool:
+        """Whether its container was running at the last sample."""
+        return self.runs and self.use is not None and not self.use.oom_kills
+
+    # Samples
 
     def add_use(self, use: ContainerUse, now: float) -> bool:
         """Add a container sample. Returns whether to call `new_status`. Without a limit there is no percentage."""
-        before, self.use = self.use, use
+        before, limits = self.use, use.limits
+        if use.oom_kills and (limits.memory_limit or 0) < (self._memory_limit or 0):
+            self.oom_kills += use.oom_kills
+            return False
+        self.use, self._memory_limit = use, limits.memory_limit
         span, self.used_at = now - self.used_at, now
         if use.cpu_throttled_ms:
             self.throttled_ms += use.cpu_throttled_ms
-        self.limit_hits += use.memory_limit_hits or 0
-        self.oom_kills += use.oom_kills or 0
+        if use.memory_limit_hits:
+            self.limit_hits += use.memory_limit_hits
+        changed = before is not None and before.limits is not limits and _scaled(before.limits) != _scaled(limits)
+        if use.oom_kills:
+            # Older agents add kills to an ordinary sample. If that spans a change, either limit may have killed.
+            spans = before is not None and before.limits.memory_limit != limits.memory_limit
+            self.add_kills(use, now, proof=not spans or use.memory_limit_hits is None)
         if self._recent is None:
             return False
-        memory = self._by_metric.get(MEMORY)
-        if before is not None and before.limits.memory_limit != use.limits.memory_limit:
-            self.pending_kills = 0
-        elif use.oom_kills and memory and use.limits.memory_limit and self.episode and not self.episode.had_kill:
-            self.pending_kills += use.oom_kills
-        if (
-            before is not None
-            and before.limits is not use.limits
-            and _scaled(before.limits) != _scaled(use.limits)
-        ):
+        if changed:
             self.reset(now)  # this sample spans the change, so it is skipped too
-            return False
+            return self.pending_kills is not None
         self._recent.add(use, now)
-        cpu, throttled = self._by_metric.get(CPU), self._by_metric.get(THROTTLED)
-        if cpu is not None and (limit := use.limits.cpu_limit):
-            cpu.add(100 * use.usage.cpu / limit, now)
-        if throttled is not None and use.cpu_throttled_percent is not None:
-            throttled.add(use.cpu_throttled_percent, now)
-        if memory is not None and (limit := use.limits.memory_limit):
-            killed = use.oom_kills or self.pending_kills
-            share = max(100 * use.usage.memory / limit, 100.0 if killed else 0.0)
-            if killed or (share > memory.threshold.value and _fills(before, use, span, limit)):
-                memory.prove(share, now)
-            else:
-                memory.add(share, now)
-        return self.episode is not None or any(window.over for window in self.windows)
+        if self._cpu is not None and limits.cpu_limit:
+            self._cpu.add(100 * use.usage.cpu / limits.cpu_limit, now)
+        if self._throttled is not None and use.cpu_throttled_percent is not None:
+            self._throttled.add(use.cpu_throttled_percent, now)
+        if self._memory is not None and limits.memory_limit:
+            self._add_memory(self._memory, before, use, span, now)
+        return self.episode is not None or self.pending_kills is not None or any(map(_is_over, self.windows))
+
+    def _add_memory(
+        self, window: Window, before: ContainerUse | None, use: ContainerUse, span_s: float, now: float
+    ) -> None:
+        limit = use.limits.memory_limit or 1
+        share, named = 100 * use.usage.memory / limit, MEMORY in self.rules.named
+        if share <= window.threshold.value:
+            window.add(share, now, excused=not named)
+            return
+        short = fills(before, use, span_s, limit)
+        if not named:
+            self._growth = self._growth or Growth()
+            short = self._growth.grows(use.usage.memory, limit, now, fast=short)
+        if short:
+            window.prove(share, now)
+        else:
+            window.add(share, now, excused=not named and not under_pressure(use, self.rules.pressure_percent))
+
+    def add_kills(self, use: ContainerUse, now: float, *, proof: bool = True) -> None:
+        """Count the OOM kills of a sample, which may be of the container's predecessor."""
+        self.oom_kills += use.oom_kills or 0
+        self._growth = None
+        limit = use.limits.memory_limit or 0
+        if proof and limit > (self.episode.killed_under if self.episode else 0):
+            earlier = self.pending_kills.number if self.pending_kills else 0
+            self.pending_kills = Kills(earlier + (use.oom_kills or 0), limit, now)
+        elif proof and limit and self._memory is not None:
+            self._memory.prove(100.0, now)
+
+    def _weigh_kills(self, now: float) -> None:
+        """Pending kills prove that memory is short, unless the limit has risen since."""
+        kills, limit = self.pending_kills, self._memory_limit
+        if kills is None or limit is None or limit > kills.limit or now - kills.at > KILL_PENDING_S:
+            self.pending_kills = None
+        elif self._memory is not None:
+            self._memory.prove(100.0, now)
+
+    def add_app(self, sample: AppMetrics, now: float) -> None:
+        """Add one sample of the application's own measurements."""
+        self.app_at, measures = now, sample.measures
+        for name, value in measures.items():
+            if name in self._paces:
+                self._paces[name].arrive(now, sample.sent_s)
+            if name in self._paces or name in self.app or name not in sample.values or len(self.app) < NAMES_KEPT:
+                self.app[name] = (value, now)
+        for window in self.own:
+            if (name := window.threshold.metric) in measures:
+                burst_at = self._paces[name].burst_at
+                window.add(measures[name], now, spent=burst_at is not None and burst_at <= self.acted_at)
 
     def reset(self, now: float) -> None:
         """Drop the samples, because they were measured under other limits."""
-        self.changed_at = now
+        self.changed_at = self.acted_at = now
+        self._growth = None
         for window in self.windows:
             window.reset()
         if self._recent is not None:
             self._recent.reset()
 
-    def evidence(self, now: float, stale_s: float) -> tuple[Amount, Strain] | None:
-        """The workload's usage and strain during the judged period; None: not known."""
-        if self._recent is None or now - self.used_at > stale_s:
-            return None
-        found = self._recent.since(min((window.since for window in self._indicating(now)), default=now))
-        if found and self.pending_kills:
-            return found[0], found[1].model_copy(update={"oom_kills": self.pending_kills})
-        return found
-
-    def add_app(self, measured: AppMetrics, now: float) -> None:
-        """Add the application's own measurements."""
-        self.app_at = now
-        for name in (LATENCY, THROUGHPUT, "fps"):
-            value = getattr(measured, name)
-            if value is not None:
-                self.app[name] = (value, now)
-                if name in self._by_metric:
-                    self._by_metric[name].add(value, now)
-
-    def just_became_ready(self, now: float) -> bool:
-        """Whether the application does well for the first time since its start. Then its boost can end."""
-        if not self.starts:
-            return False
-        own = [one for one in self.windows if one.threshold.metric in (LATENCY, THROUGHPUT) and one.fresh(now)]
-        self.starts = not own or not all(window.good for window in own)
-        return not self.starts
-
-    def may_begin(self, now: float) -> bool:
-        """Whether an episode may begin now. Episodes are logged and stored, so a flapping workload must wait."""
-        if self._begun_until - now > EPISODES_SOON - 1:
-            return False
-        self._begun_until = max(self._begun_until, now) + 1
-        return True
+    def apply_report(self, report: ContainerReport, now: float) -> None:
+        """Apply a snapshot's report of the container. A stopped container loses its measurements."""
+        self.runs = report.running
+        if report.actual is not None and report.runtime_id == self.runtime_id:
+            self._memory_limit = report.actual.memory_limit
+        if report.started_at != self.started_at:
+            if self.started_at:
+                self.began_at, self._growth = now, None
+            self.starts, self.started_at = self.rules.startup, report.started_at
+        if not report.running:
+            self.app = {}
 
     def forget_before(self, since: float) -> None:
         """Forget measurements older than `since`, so that they are not shown as current."""
@@ -186,14 +236,6 @@ class Workload:
             self.app = {name: (value, at) for name, (value, at) in self.app.items() if at >= since}
         if self.used_at < since:
             self.use = None
-
-    def apply_report(self, *, running: bool, started_at: int) -> None:
-        """Apply a snapshot's report of the container. A stopped container loses its measurements."""
-        self.runs = running
-        if started_at != self.started_at:
-            self.starts, self.started_at = self.startup, started_at
-        if not running:
-            self.use, self.app = None, {}
 
     @property
     def measured(self) -> bool:
@@ -205,9 +247,24 @@ class Workload:
         """The container's usage; None if it is stopped. After an OOM kill it is still reported once more."""
         return self.use if self.runs else None
 
+    # Judgement
+
+    def _deciding(self, now: float) -> tuple[Window, ...]:
+        """The metrics that count now. CPU use does not while an own metric arrives, or is still awaited."""
+        awaited = bool(self.own) and now - self.began_at < FIRST_SAMPLE_S
+        awaited = awaited and all(pace.at < self.began_at for pace in self._paces.values())
+        if awaited or any(window.arrives(now) for window in self.own):
+            return self._without_cpu
+        return self._uses if any(window.fresh(now) for window in self._uses) else self.windows
+
+    def _over(self, now: float) -> list[Window]:
+        return [window for window in self._deciding(now) if window.over and window.fresh(now)]
+
     def new_status(self, now: float) -> PerfStatus | None:
         """DEGRADED when an episode must begin, RECOVERED when the present one is over, else None."""
-        over = [window for window in self.windows if window.over and window.fresh(now)]
+        if self.pending_kills is not None:
+            self._weigh_kills(now)
+        over = self._over(now)
         if self.episode is None:
             return PerfStatus.DEGRADED if over else None
         if over:
@@ -215,15 +272,52 @@ class Workload:
             return None
         return PerfStatus.RECOVERED if self._recovered(self.episode, now) else None
 
-    def can_judge(self, episode: Episode, now: float) -> bool:
-        """Whether any metric of the episode has enough fresh samples. A change of limits needs a full window."""
-        changed = self.changed_at > episode.raised_at
-        return any(window.fresh(now) and (window.full if changed else window.enough) for window in episode.windows)
+    def _recovered(self, episode: Episode, now: float) -> bool:
+        """Whether fresh samples show the episode's metrics well under threshold, and no other one over.
 
-    @property
-    def sign_at(self) -> float:
-        """The earliest first sign among the metrics now over their threshold, monotonic seconds."""
-        return min((window.sign_at for window in self.windows if window.over), default=NEVER)
+        If the metrics of the episode no longer decide, those that do must show it.
+        """
+        deciding = [one for one in self._deciding(now) if one not in self.own or one.arrives(now)]
+        proofs = [window for window in deciding if window in episode.windows]
+        others = [window for window in deciding if window not in proofs and window.fresh(now)]
+        if proofs:
+            well = all(window.fresh(now) and window.clear for window in proofs)
+        else:
+            well = any(window.enough or window in self.own for window in others)
+        return well and all(window.calm for window in others) and not self._awaits_own(now)
+
+    def _awaits_own(self, now: float) -> bool:
+        """Whether an own metric arrives, but has no sample since the limits changed."""
+        return any(window.arrives(now) and not window.fresh(now) for window in self.own)
+
+    def just_became_ready(self, now: float) -> bool:
+        """Whether the application does well for the first time since its start. Then its boost can end."""
+        if not self.starts:
+            return False
+        own = [window for window in self.own if window.fresh(now)]
+        self.starts = not own or not all(window.good for window in own)
+        return not self.starts
+
+    def may_begin(self, now: float) -> bool:
+        """Whether an episode may begin now. Episodes are logged and stored, so a flapping workload must wait."""
+        if self._begun_until - now > EPISODES_SOON - 1:
+            return False
+        self._begun_until = max(self._begun_until, now) + 1
+        return True
+
+    def can_judge(self, episode: Episode, now: float) -> bool:
+        """Whether a metric of the episode has enough fresh samples for another event.
+
+        A change of limits needs a full window, and a new sample of each own metric. Memory cannot wait for that.
+        """
+        changed = self.changed_at > episode.raised_at
+        judged = [
+            window
+            for window in self._deciding(now)
+            if window in episode.windows and window.fresh(now) and (window.full if changed else window.enough)
+        ]
+        killed = self.pending_kills is not None and self._memory is not None
+        return killed or any(window is self._memory or not self._awaits_own(now) for window in judged)
 
     def persists(self, episode: Episode, now: float) -> bool:
         """Whether the degradation continues after a change of limits, or after an event that came too early.
@@ -231,36 +325,46 @@ class Workload:
         The first case needs a full window after the change. The second needs enough container samples.
         An OOM kill that was not reported yet is a reason, too.
         """
+        if self.pending_kills is not None and self._memory is not None:
+            return True
         changed = self.changed_at > episode.raised_at
-        if not changed and not self.pending_kills and not (episode.early and self.has_evidence(episode)):
+        if not changed and not (episode.early and self.has_evidence(episode)):
             return False
-        return any(window.over and (window.full or not changed) and window.fresh(now) for window in self.windows)
+        return any(window.full or not changed for window in self._over(now)) and self.can_judge(episode, now)
 
     def has_evidence(self, episode: Episode) -> bool:
         """Whether enough container samples have arrived since the first sign to judge."""
-        return self._recent is not None and self._recent.count_since(episode.sign_at) >= self._needed
+        return self._recent is not None and self._recent.count_since(episode.sign_at) >= self.rules.settings.needed
+
+    # What an event tells
+
+    def sign_at(self, now: float) -> float:
+        """The earliest first sign among the metrics now over their threshold, monotonic seconds."""
+        return min((window.sign_at for window in self._over(now)), default=now)
+
+    def good_at(self, episode: Episode, now: float) -> float:
+        """When the last of the episode's metrics became good again; the own ones, if it has any."""
+        good = [window for window in episode.windows if window.good]
+        return max((one.good_at for one in [one for one in good if one in self.own] or good), default=now)
 
     def indicators(self, now: float) -> tuple[Indicator, ...]:
-        """The metrics now over their threshold; if there are none, the fresh metrics of the episode."""
-        return tuple(window.indicator for window in self._indicating(now))
+        """The metrics that the episode is about, own ones first. Then the other fresh own metrics."""
+        about = self._indicating(now)
+        rest = [window for window in self.own if window.fresh(now) and window not in about]
+        return tuple(window.indicator for window in (*about, *rest))
 
     def _indicating(self, now: float) -> list[Window]:
-        fresh = [window for window in self.windows if window.fresh(now)]
-        over = [window for window in fresh if window.over]
-        of_episode = self.episode.windows if self.episode else set()
-        return over or [window for window in fresh if window in of_episode]
+        """The metrics over their threshold. Else those of the episode that are not well yet, else all of them."""
+        windows = self.episode.windows if self.episode else set()
+        of_episode = [window for window in self._deciding(now) if window in windows and window.fresh(now)]
+        return self._over(now) or [window for window in of_episode if not window.clear] or of_episode
 
-    def _recovered(self, episode: Episode, now: float) -> bool:
-        """Whether fresh samples show all the episode's metrics well under threshold, and no other one over."""
-        return all(
-            window.fresh(now) and window.clear
-            if window in episode.windows
-            else window.calm or not window.fresh(now)
-            for window in self.windows
-        )
-
-
-def _fills(before: ContainerUse | None, after: ContainerUse, span_s: float, limit: int) -> bool:
-    """Whether the container's memory will reach the limit within a second at its current growth rate."""
-    grown = after.usage.memory - before.usage.memory if before is not None else 0
-    return grown > 0 and after.usage.memory + grown / max(span_s, SHORTEST_SPAN_S) >= limit
+    def evidence(self, now: float) -> tuple[Amount, Strain] | None:
+        """The workload's usage and signs of shortage during the judged period; None: not known."""
+        if self._recent is None or self.use is None or now - self.used_at > self.rules.settings.stale_s:
+            return None
+        found = self._recent.since(min((window.since for window in self._indicating(now)), default=now))
+        if self.pending_kills is None:
+            return found
+        usage, strain = found or (self.use.usage, Strain())
+        return usage, strain.model_copy(update={"oom_kills": self.pending_kills.number})

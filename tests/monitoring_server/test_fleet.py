@@ -9,7 +9,7 @@ from components.common.settings import Settings
 from components.monitoring_server.fleet import WORKLOADS_OF_NODE_MAX
 from components.monitoring_server.server import MonitoringServer
 from schemas.metrics import AppMetrics
-from tests.monitoring_server.car import refused
+from tests.monitoring_server.driver import refused
 
 
 def test_names_that_one_node_invents_are_bounded_and_told_and_the_others_are_watched_all_the_same(

@@ -13,7 +13,7 @@ from schemas.limits import Amount, Limits
 from schemas.message import LARGEST_INTEGER
 from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.performance import PerfEvent, PerfState
-from tests.monitoring_server.car import EPOCH_MS, Car
+from tests.monitoring_server.driver import EPOCH_MS, MonitorDriver
 
 STATES = st.builds(
     PerfState,
@@ -24,11 +24,11 @@ STATES = st.builds(
 )
 
 
-def told(car: Car, *latencies: float) -> list[tuple[type[PerfEvent], str]]:
+def told(monitor: MonitorDriver, *latencies: float) -> list[tuple[type[PerfEvent], str]]:
     """The events of these samples, each answered."""
-    events = car.latency(*latencies)
+    events = monitor.latency(*latencies)
     for event in {one.event_id: one for one in events}.values():
-        car.answer(event)
+        monitor.answer(event)
     return [(type(event), event.workload_id) for event in events]
 
 
@@ -37,15 +37,14 @@ def told(car: Car, *latencies: float) -> list[tuple[type[PerfEvent], str]]:
 def test_random_forged_episodes_change_no_event_and_are_gone_in_the_end(
     forgeries: list[tuple[PerfState, float]],
 ) -> None:
-    car, untouched = Car(), Car()
+    monitor, untouched = MonitorDriver(), MonitorDriver()
     for forged, latency in forgeries:
-        car.states[forged.node, forged.workload_id] = forged
-        car.hear(forged)
-        assert told(car, latency) == told(untouched, latency)
+        monitor.retain(forged)
+        assert told(monitor, latency) == told(untouched, latency)
     after = [450.0] * 8 + [100.0] * 8
-    assert [told(car, one) for one in after] == [told(untouched, one) for one in after]
-    car.wait(90)
-    assert car.states == {}
+    assert [told(monitor, one) for one in after] == [told(untouched, one) for one in after]
+    monitor.wait(90)
+    assert monitor.states == {}
 
 
 @pytest.mark.parametrize(
@@ -53,17 +52,16 @@ def test_random_forged_episodes_change_no_event_and_are_gone_in_the_end(
 )
 def test_huge_samples_become_an_event_like_any_other(huge: dict[str, Any]) -> None:
     """Their sum overflowed and the handler raised. The shell then handed the whole batch over again."""
-    car = Car(ThresholdSettings(workload="*", latency_ms=300))
+    monitor = MonitorDriver(ThresholdSettings(workload="*"))
     use = ContainerUse(workload_id="ghost", usage=Amount(cpu=LARGEST_INTEGER), limits=Limits(cpu_limit=1), **huge)
-    events = [event for _ in range(3) for event in car.hear(ContainerMetrics(node="hpc-1", containers=(use,)))]
+    events = [event for _ in range(3) for event in monitor.hear(ContainerMetrics(node="hpc-1", containers=(use,)))]
     assert [event.workload_id for event in events] == ["ghost"]
 
 
 def test_forged_episodes_are_remembered_in_bounds(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(episodes, "WORKLOADS_MAX", 2)
-    car = Car()
+    monitor = MonitorDriver()
     for name in "abc":
-        car.states["hpc-1", name] = PerfState(node="hpc-1", workload_id=name, episode_id="forged", since=0)
-        car.hear(car.states["hpc-1", name])
-    car.wait(90)
-    assert list(car.states) == [("hpc-1", "c")], "the others were remembered, and are emptied"
+        monitor.retain(PerfState(node="hpc-1", workload_id=name, episode_id="forged", since=0))
+    monitor.wait(90)
+    assert list(monitor.states) == [("hpc-1", "c")], "the others were remembered, and are emptied"

@@ -4,21 +4,21 @@ from components.common.settings import ThresholdSettings
 from schemas.codec import Cleared
 from schemas.performance import PerfDegraded, PerfRecovered
 from schemas.scaling import VehicleMode
-from tests.monitoring_server.car import Car
+from tests.monitoring_server.driver import MonitorDriver
 
 ALWAYS = ThresholdSettings(workload="nav", latency_ms=300, cpu_percent="off", memory_percent="off")
 PARKING = ALWAYS.model_copy(update={"mode": "parking", "latency_ms": 1000})
 
 
 def test_a_mode_ends_what_is_no_degradation_in_it_and_begins_anew_after_it() -> None:
-    car = Car(ALWAYS, PARKING)
-    (slow,) = car.latency(450, 450, 450)
+    monitor = MonitorDriver(ALWAYS, PARKING)
+    (slow,) = monitor.latency(450, 450, 450)
     assert isinstance(slow, PerfDegraded)
-    car.answer(slow)
-    (over,) = car.hear(VehicleMode(mode="parking"))
+    monitor.answer(slow)
+    (over,) = monitor.hear(VehicleMode(mode="parking"))
     assert isinstance(over, PerfRecovered)
-    car.answer(over)
-    assert car.latency(*[450] * 5) == []
-    assert car.hear(Cleared(VehicleMode, {})) == []
-    (again,) = car.latency(450, 450, 450)
+    monitor.answer(over)
+    assert monitor.latency(*[450] * 5) == []
+    assert monitor.hear(Cleared(VehicleMode, {})) == []
+    (again,) = monitor.latency(450, 450, 450)
     assert isinstance(again, PerfDegraded)

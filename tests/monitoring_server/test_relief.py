@@ -10,7 +10,7 @@ from schemas.enums import ConnectionState, EventOutcome, Reason
 from schemas.limits import Amount, Limits
 from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse, Strain
 from schemas.performance import PerfDegraded, PerfEvent, PerfRecovered, PerfState
-from tests.monitoring_server.car import Car
+from tests.monitoring_server.driver import MonitorDriver
 
 ONE = Limits(cpu_limit=1000, memory_limit=1000)
 TWO = Limits(cpu_limit=2000, memory_limit=1000)
@@ -18,74 +18,76 @@ SLOW = ThresholdSettings(workload="nav", latency_ms=300, cpu_percent="off", memo
 KEY = ("hpc-1", "nav")
 
 
-def look(car: Car, cpu: int, limits: Limits = ONE, *, after_s: float = 0.1, **signs: Any) -> list[PerfEvent]:
+def look(
+    monitor: MonitorDriver, cpu: int, limits: Limits = ONE, *, after_s: float = 0.1, **signs: Any
+) -> list[PerfEvent]:
     """One container looked at, a tenth of a second after the last look."""
-    car.now += after_s
+    monitor.clock.sleep(after_s)
     memory = signs.pop("memory", 100)
     use = ContainerUse(workload_id="nav", usage=Amount(cpu=cpu, memory=memory), limits=limits, **signs)
-    return car.hear(ContainerMetrics(node="hpc-1", containers=(use,)))
+    return monitor.hear(ContainerMetrics(node="hpc-1", containers=(use,)))
 
 
-def looks(car: Car, number: int, cpu: int, limits: Limits = ONE, **signs: Any) -> list[PerfEvent]:
-    return [event for _ in range(number) for event in look(car, cpu, limits, **signs)]
+def looks(monitor: MonitorDriver, number: int, cpu: int, limits: Limits = ONE, **signs: Any) -> list[PerfEvent]:
+    return [event for _ in range(number) for event in look(monitor, cpu, limits, **signs)]
 
 
 def test_after_a_change_the_next_event_needs_a_full_window_of_its_own_and_no_more() -> None:
-    car = Car()
-    (first,) = looks(car, 3, 1000)
-    car.answer(first, EventOutcome.COMPLETED)
-    assert look(car, 1500, TWO) == [], "this sample tells of both, before and after"
-    assert looks(car, 4, 2000, TWO) == []
-    (second,) = look(car, 2000, TWO)
+    monitor = MonitorDriver()
+    (first,) = looks(monitor, 3, 1000)
+    monitor.answer(first, EventOutcome.COMPLETED)
+    assert look(monitor, 1500, TWO) == [], "this sample tells of both, before and after"
+    assert looks(monitor, 4, 2000, TWO) == []
+    (second,) = look(monitor, 2000, TWO)
     assert isinstance(second, PerfDegraded)
     assert (second.episode_id, second.limits) == (first.episode_id, TWO)
     assert second.event_id != first.event_id
-    car.answer(second)
-    assert looks(car, 20, 2000, TWO) == [], "nothing changed since: the next one is due after repeat_s"
+    monitor.answer(second)
+    assert looks(monitor, 20, 2000, TWO) == [], "nothing changed since: the next one is due after repeat_s"
 
 
 def test_also_an_event_that_is_due_waits_for_a_full_window_after_a_change() -> None:
-    car = Car(SLOW)
-    (first,) = car.latency(450, 450, 450)
-    car.answer(first)
-    look(car, 100, ONE)
-    assert car.latency(*[450] * 26) == []
-    look(car, 100, TWO)
-    assert car.latency(*[450] * 4) == [], "30 s after the first"
-    (second,) = car.latency(450)
+    monitor = MonitorDriver(SLOW)
+    (first,) = monitor.latency(450, 450, 450)
+    monitor.answer(first)
+    look(monitor, 100, ONE)
+    assert monitor.latency(*[450] * 26) == []
+    look(monitor, 100, TWO)
+    assert monitor.latency(*[450] * 4) == [], "30 s after the first"
+    (second,) = monitor.latency(450)
     assert isinstance(second, PerfDegraded)
 
 
 def test_samples_from_before_a_change_prove_nothing_even_if_no_sample_showed_the_change_yet() -> None:
-    car = Car()
-    (first,) = looks(car, 3, 1000)
-    assert looks(car, 5, 1000) == []
-    car.answer(first, EventOutcome.COMPLETED)
-    assert looks(car, 4, 1000) == []
+    monitor = MonitorDriver()
+    (first,) = looks(monitor, 3, 1000)
+    assert looks(monitor, 5, 1000) == []
+    monitor.answer(first, EventOutcome.COMPLETED)
+    assert looks(monitor, 4, 1000) == []
 
 
 def test_no_event_follows_before_the_outcome_of_the_last() -> None:
-    car = Car()
-    (first,) = looks(car, 3, 1000)
-    assert looks(car, 10, 2000, TWO) == []
-    car.answer(first, EventOutcome.COMPLETED)
-    assert len(looks(car, 1, 2000, TWO)) == 1
+    monitor = MonitorDriver()
+    (first,) = looks(monitor, 3, 1000)
+    assert looks(monitor, 10, 2000, TWO) == []
+    monitor.answer(first, EventOutcome.COMPLETED)
+    assert len(looks(monitor, 1, 2000, TWO)) == 1
 
 
 def test_a_refused_scaling_is_not_followed_at_once() -> None:
-    car = Car()
-    (first,) = looks(car, 3, 1000)
-    car.answer(first, EventOutcome.REJECTED)
-    assert looks(car, 30, 1000) == []
+    monitor = MonitorDriver()
+    (first,) = looks(monitor, 3, 1000)
+    monitor.answer(first, EventOutcome.REJECTED)
+    assert looks(monitor, 30, 1000) == []
 
 
 def test_an_event_says_what_was_suffered_while_it_was_judged() -> None:
-    car = Car(SLOW)
-    looks(car, 10, 50, cpu_throttled_percent=0, memory_limit_hits=0)
+    monitor = MonitorDriver(SLOW)
+    looks(monitor, 10, 50, cpu_throttled_percent=0, memory_limit_hits=0)
     told: list[PerfEvent] = []
     for _ in range(3):
-        told += car.latency(450)
-        look(car, 300, cpu_throttled_percent=40, cpu_throttled_ms=30, memory_limit_hits=2, memory=300)
+        told += monitor.latency(450)
+        look(monitor, 300, cpu_throttled_percent=40, cpu_throttled_ms=30, memory_limit_hits=2, memory=300)
     (event,) = told
     assert event.strain is not None
     assert event.strain.cpu_throttled_percent == 40, "the calm before is not counted"
@@ -95,157 +97,156 @@ def test_an_event_says_what_was_suffered_while_it_was_judged() -> None:
 
 
 def test_use_is_the_median_so_that_a_gap_between_two_bursts_does_not_decide() -> None:
-    car = Car()
-    (event,) = [event for cpu in (1000, 0, 1000, 0, 1000) for event in look(car, cpu)]
+    monitor = MonitorDriver()
+    (event,) = [event for cpu in (1000, 0, 1000, 0, 1000) for event in look(monitor, cpu)]
     assert event.usage is not None and event.usage.cpu == 1000
     assert event.indicators[0].value == 100
 
 
 def test_what_works_in_bursts_uses_their_mean_though_most_looks_see_nothing() -> None:
-    car = Car(SLOW)
-    told = looks(car, 3, 0)
+    monitor = MonitorDriver(SLOW)
+    told = looks(monitor, 3, 0)
     for cpu in (300, 0, 0):
-        look(car, cpu)
-        told += car.hear(AppMetrics(node="hpc-1", workload_id="nav", latency_ms=450))
+        look(monitor, cpu)
+        told += monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", latency_ms=450))
     assert [event.usage for event in told] == [Amount(cpu=100, memory=100)]
 
 
 def test_an_event_from_before_its_container_was_looked_at_is_asked_again_as_soon_as_it_was() -> None:
-    car = Car(SLOW)
-    look(car, 50)
-    (first,) = car.latency(450, 450, 450)
-    car.answer(first, reason=Reason.NO_BOTTLENECK)
-    assert looks(car, 2, 50, cpu_throttled_percent=40) == []
-    (second,) = look(car, 50, cpu_throttled_percent=40)
+    monitor = MonitorDriver(SLOW)
+    look(monitor, 50)
+    (first,) = monitor.latency(450, 450, 450)
+    monitor.answer(first, reason=Reason.NO_BOTTLENECK)
+    assert looks(monitor, 2, 50, cpu_throttled_percent=40) == []
+    (second,) = look(monitor, 50, cpu_throttled_percent=40)
     assert (second.episode_id, second.strain) == (first.episode_id, Strain(cpu_throttled_percent=40))
-    car.answer(second, reason=Reason.NO_BOTTLENECK)
-    assert looks(car, 20, 50) == [], "nothing was missing any more"
+    monitor.answer(second, reason=Reason.NO_BOTTLENECK)
+    assert looks(monitor, 20, 50) == [], "nothing was missing any more"
 
 
 def test_it_is_asked_again_however_often_the_application_tells_that_it_is_slow() -> None:
-    car = Car(SLOW)
+    monitor = MonitorDriver(SLOW)
     told = []
     for tenth in range(40):
-        told += look(car, 50, cpu_throttled_percent=40) if tenth % 10 == 9 else []
-        car.now += 0.1
-        told += car.hear(AppMetrics(node="hpc-1", workload_id="nav", latency_ms=450))
+        told += look(monitor, 50, cpu_throttled_percent=40) if tenth % 10 == 9 else []
+        monitor.clock.sleep(0.1)
+        told += monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", latency_ms=450))
         if len(told) == 1 and tenth == 3:
-            car.answer(told[0], reason=Reason.NO_BOTTLENECK)
+            monitor.answer(told[0], reason=Reason.NO_BOTTLENECK)
     assert len(told) == 2
 
 
 def test_memory_that_fills_within_a_second_is_proof_as_soon_as_it_is_over() -> None:
     limit = Limits(memory_limit=32)
-    assert [look(Car(), 0, limit, memory=27)] == [[]]
-    car = Car()
-    told = [look(car, 0, limit, memory=memory) for memory in (23, 24, 25, 26)]
+    assert [look(MonitorDriver(), 0, limit, memory=27)] == [[]]
+    monitor = MonitorDriver()
+    told = [look(monitor, 0, limit, memory=memory) for memory in (23, 24, 25, 26)]
     assert [len(events) for events in told] == [0, 0, 0, 1]
 
 
 def test_throttling_alone_is_no_degradation_unless_a_threshold_asks_for_it() -> None:
-    assert looks(Car(), 20, 300, cpu_throttled_percent=50) == []
-    car = Car(ThresholdSettings(workload="nav", throttled_percent=10))
-    (event,) = looks(car, 20, 300, cpu_throttled_percent=50)
+    assert looks(MonitorDriver(), 20, 300, cpu_throttled_percent=50) == []
+    monitor = MonitorDriver(ThresholdSettings(workload="nav", throttled_percent=10))
+    (event,) = looks(monitor, 20, 300, cpu_throttled_percent=50)
     assert [(one.metric, one.value, one.threshold) for one in event.indicators] == [("throttled_percent", 50, 10)]
 
 
 def test_what_is_off_is_not_watched() -> None:
-    assert looks(Car(SLOW), 20, 1000, memory=1000) == []
+    assert looks(MonitorDriver(SLOW), 20, 1000, memory=1000) == []
 
 
 def test_an_oom_kill_is_proof_where_memory_is_watched() -> None:
-    car = Car()
-    assert looks(car, 5, 100, memory=300, oom_kills=0) == []
-    (event,) = look(car, 100, memory=300, oom_kills=1)
+    monitor = MonitorDriver()
+    assert looks(monitor, 5, 100, memory=300, oom_kills=0) == []
+    (event,) = look(monitor, 100, memory=300, oom_kills=1)
     assert event.indicators[0].metric == "memory_percent"
     assert event.strain is not None and event.strain.oom_kills == 1
-    assert look(Car(SLOW), 100, memory=300, oom_kills=1) == []
+    assert look(MonitorDriver(SLOW), 100, memory=300, oom_kills=1) == []
 
 
 def test_an_oom_kill_during_an_episode_is_told_at_once_and_further_ones_do_not_flood() -> None:
-    car = Car()
-    (busy,) = looks(car, 3, 1000, memory=300)
-    car.answer(busy)
-    (killed,) = look(car, 0, memory=10, oom_kills=1)
+    monitor = MonitorDriver()
+    (busy,) = looks(monitor, 3, 1000, memory=300)
+    monitor.answer(busy)
+    (killed,) = look(monitor, 0, memory=10, oom_kills=1)
     assert killed.strain is not None and killed.strain.oom_kills == 1
-    car.answer(killed)
-    assert looks(car, 10, 0, memory=10, oom_kills=1) == []
-    assert [type(event) for event in looks(car, 10, 0, memory=10)] == [PerfRecovered]
+    monitor.answer(killed)
+    assert looks(monitor, 10, 0, memory=10, oom_kills=1) == []
+    assert [type(event) for event in looks(monitor, 10, 0, memory=10)] == [PerfRecovered]
 
 
 @pytest.mark.parametrize(("given", "kills"), [({"cpu_limit": 2000}, [1]), ({"memory_limit": 2000}, [])])
 def test_an_oom_kill_during_a_scaling_is_told_unless_that_gave_memory(
     given: dict[str, int], kills: list[int]
 ) -> None:
-    car = Car()
-    (busy,) = looks(car, 3, 1000, memory=300)
-    assert look(car, 0, memory=10, oom_kills=1) == []
-    car.answer(busy)
+    monitor = MonitorDriver()
+    (busy,) = looks(monitor, 3, 1000, memory=300)
+    assert look(monitor, 0, memory=10, oom_kills=1) == []
+    monitor.answer(busy)
     assert busy.limits is not None
-    told = looks(car, 4, 0, memory=10, limits=busy.limits.model_copy(update=given))
+    told = looks(monitor, 4, 0, memory=10, limits=busy.limits.model_copy(update=given))
     assert [event.strain.oom_kills for event in told if event.strain and event.strain.oom_kills] == kills
 
 
 def test_recovery_says_how_long_it_took_from_the_first_sign_to_relief_and_to_the_end() -> None:
-    car = Car(SLOW)
-    (first,) = car.latency(450, 450, 450)
-    car.answer(first)
-    recovered = car.latency(450, 450, 100, 100, 100, 100, 100)[-1]
+    monitor = MonitorDriver(SLOW)
+    (first,) = monitor.latency(450, 450, 450)
+    monitor.answer(first)
+    recovered = monitor.latency(450, 450, 100, 100, 100, 100, 100)[-1]
     assert isinstance(recovered, PerfRecovered)
     assert (recovered.relief_ms, recovered.lasted_ms) == (5000, 9000)
 
 
 def test_an_open_episode_is_retained_from_its_begin_to_its_end() -> None:
-    car = Car(SLOW)
-    car.latency(100)
-    assert car.states == {}
-    (event,) = car.latency(450, 450, 450)
-    state = car.states[KEY]
+    monitor = MonitorDriver(SLOW)
+    monitor.latency(100)
+    assert monitor.states == {}
+    (event,) = monitor.latency(450, 450, 450)
+    state = monitor.states[KEY]
     assert (state.episode_id, state.indicators) == (event.episode_id, event.indicators)
-    assert state.since == car.instant.epoch_ms - 2000
+    assert state.since == monitor.now.epoch_ms - 2000
     assert state.message == "latency_ms 450, threshold 300"
-    car.answer(event)
-    assert car.states[KEY].message == "latency_ms 450, threshold 300; NOT_REQUIRED"
-    car.latency(*[100] * 5)
-    assert car.states == {}
+    monitor.answer(event)
+    assert monitor.states[KEY].message == "latency_ms 450, threshold 300; NOT_REQUIRED"
+    monitor.latency(*[100] * 5)
+    assert monitor.states == {}
 
 
 def test_an_episode_without_a_sample_since_its_last_scaling_says_so() -> None:
-    car = Car(SLOW)
-    look(car, 100, ONE)
-    (event,) = car.latency(450, 450, 450)
-    look(car, 100, TWO)
-    car.answer(event, EventOutcome.COMPLETED)
-    assert car.states[KEY].message == "no new samples; COMPLETED"
+    monitor = MonitorDriver(SLOW)
+    look(monitor, 100, ONE)
+    (event,) = monitor.latency(450, 450, 450)
+    look(monitor, 100, TWO)
+    monitor.answer(event, EventOutcome.COMPLETED)
+    assert monitor.states[KEY].message == "no new samples; COMPLETED"
 
 
 @pytest.mark.parametrize("went", ["node", "workload"])
 def test_an_open_episode_is_emptied_when_its_workload_goes(went: str) -> None:
-    car = Car(SLOW)
-    car.latency(450, 450, 450)
+    monitor = MonitorDriver(SLOW)
+    monitor.latency(450, 450, 450)
     if went == "node":
-        car.agent(ConnectionState.LOST)
+        monitor.agent(ConnectionState.LOST)
     else:
-        car.wait(400)
-    assert car.states == {}
+        monitor.wait(400)
+    assert monitor.states == {}
 
 
 def test_an_episode_that_an_earlier_life_began_goes_on_or_is_emptied() -> None:
-    car = Car(SLOW)
-    left = PerfState(node="hpc-1", workload_id="nav", episode_id="old", since=car.instant.epoch_ms - 60_000)
+    monitor = MonitorDriver(SLOW)
+    left = PerfState(node="hpc-1", workload_id="nav", episode_id="old", since=monitor.now.epoch_ms - 60_000)
     for workload in ("nav", "map"):
         state = left.model_copy(update={"workload_id": workload})
-        car.states["hpc-1", workload] = state
-        car.hear(state)
-    (event,) = car.latency(450, 450, 450)
+        monitor.retain(state)
+    (event,) = monitor.latency(450, 450, 450)
     assert event.episode_id == "old"
-    assert car.states[KEY].since == left.since
-    car.latency(*[450] * 80)
-    assert set(car.states) == {KEY}, "nobody goes on with the other"
+    assert monitor.states[KEY].since == left.since
+    monitor.latency(*[450] * 80)
+    assert set(monitor.states) == {KEY}, "nobody goes on with the other"
 
 
 def test_a_topic_that_somebody_emptied_is_not_emptied_again() -> None:
-    car = Car(SLOW)
-    car.hear(PerfState(node="hpc-1", workload_id="nav", episode_id="old", since=1))
-    car.hear(Cleared(PerfState, {"node": "hpc-1", "workload_id": "nav"}))
-    car.wait(100)
+    monitor = MonitorDriver(SLOW)
+    monitor.hear(PerfState(node="hpc-1", workload_id="nav", episode_id="old", since=1))
+    monitor.hear(Cleared(PerfState, {"node": "hpc-1", "workload_id": "nav"}))
+    assert monitor.advance(100) == []

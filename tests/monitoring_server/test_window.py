@@ -7,7 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from components.common.settings import MonitoringSettings, ThresholdSettings
-from components.monitoring_server.window import Threshold, Window, thresholds_of
+from components.monitoring_server.rules import Threshold, thresholds_of
+from components.monitoring_server.window import Window
 
 LATENCY = Threshold("latency_ms", 300)
 THROUGHPUT = Threshold("throughput", 20, lower_is_worse=True)

@@ -1,0 +1,163 @@
+"""The application's own metric decides. Use decides only without it, and steady memory is not short."""
+
+import pytest
+
+from components.common.settings import PolicySettings, ThresholdSettings
+from schemas.enums import EventOutcome
+from schemas.limits import Limits
+from schemas.metrics import AppMetrics
+from schemas.node import ContainerReport
+from schemas.performance import PerfDegraded, PerfRecovered
+from tests.monitoring_server.driver import ONE, MonitorDriver
+
+TWO = Limits(cpu_limit=2000, memory_limit=1000)
+
+
+def watching(**thresholds):
+    return MonitorDriver(ThresholdSettings(workload="nav", **thresholds))
+
+
+def run(monitor, seconds, cpu, latency_ms=None, limits=ONE, memory=100, **signs):
+    """A container sample and, if given, a latency each second. Every event is answered."""
+    events = []
+    for _ in range(seconds):
+        new = monitor.use(cpu, memory, limits, **signs)
+        if latency_ms is not None:
+            new += monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", latency_ms=latency_ms))
+        for event in new:
+            monitor.answer(event)
+        events += new
+    return events
+
+
+def told(events):
+    return [(type(event), [one.metric for one in event.indicators]) for event in events]
+
+
+def test_a_busy_application_that_answers_in_time_is_left_alone():
+    assert run(watching(latency_ms=300), 120, 1000, 20, cpu_throttled_percent=90) == []
+
+
+@pytest.mark.parametrize("named", ["cpu_percent", "throttled_percent"])
+def test_a_threshold_that_names_a_use_keeps_its_meaning(named):
+    events = run(watching(latency_ms=300, **{named: 50}), 5, 1000, 20, cpu_throttled_percent=90)
+    assert told(events) == [(PerfDegraded, [named, "latency_ms"])]
+
+
+def test_without_a_threshold_on_an_own_metric_use_decides_at_once():
+    assert told(run(watching(), 3, 1000, 20)) == [(PerfDegraded, ["cpu_percent"])]
+
+
+def test_use_decides_when_the_metric_has_not_come_within_30_s_of_the_start():
+    monitor = watching(latency_ms=300)
+    assert run(monitor, 30, 1000) == []
+    assert told(run(monitor, 1, 1000)) == [(PerfDegraded, ["cpu_percent"])]
+
+
+def test_a_restart_is_given_its_30_s_again():
+    monitor = watching(latency_ms=300)
+    run(monitor, 1, 0)
+    monitor.report(ContainerReport(workload_id="nav", started_at=1))
+    run(monitor, 60, 0)
+    monitor.report(ContainerReport(workload_id="nav", started_at=2))
+    assert run(monitor, 29, 1000) == []
+    assert len(run(monitor, 1, 1000)) == 1
+
+
+def test_use_decides_while_the_metric_is_stale_and_a_good_sample_ends_that():
+    monitor = watching(latency_ms=300)
+    run(monitor, 5, 1000, 20)
+    assert run(monitor, 10, 1000) == []
+    assert told(run(monitor, 1, 1000)) == [(PerfDegraded, ["cpu_percent"])]
+    assert told(run(monitor, 1, 1000, 20)) == [(PerfRecovered, ["latency_ms"])]
+
+
+def test_an_episode_ends_when_the_latency_is_good_although_use_stays_high():
+    monitor = watching(latency_ms=300)
+    assert told(run(monitor, 5, 1000, 900)) == [(PerfDegraded, ["latency_ms"])]
+    (ended,) = run(monitor, 20, 2000, 20, TWO)
+    assert isinstance(ended, PerfRecovered)
+    assert [(one.metric, one.value) for one in ended.indicators] == [("latency_ms", 20)]
+
+
+def test_an_episode_ends_when_the_requests_and_their_samples_have_stopped():
+    monitor = watching(latency_ms=300)
+    run(monitor, 5, 1000, 900)
+    assert run(monitor, 10, 0) == []
+    assert [type(event) for event in run(monitor, 1, 0)] == [PerfRecovered]
+
+
+def test_an_event_after_a_change_waits_for_the_own_metric():
+    monitor = watching(latency_ms=300, cpu_percent=80)
+    run(monitor, 3, 1000, 900)
+    assert run(monitor, 8, 2000, None, TWO) == []
+    (event,) = run(monitor, 1, 2000, 700, TWO)
+    assert {one.metric: one.value for one in event.indicators} == {"cpu_percent": 100, "latency_ms": 700}
+
+
+def grow(monitor, course, limit=100, after_s=1.0):
+    """The use at each event, while memory takes this course."""
+    used = []
+    for memory in course:
+        for event in monitor.use(10, memory, Limits(memory_limit=limit), after_s=after_s):
+            monitor.answer(event)
+            used += [memory] if isinstance(event, PerfDegraded) else []
+    return used
+
+
+@pytest.mark.parametrize(
+    "course",
+    [[85] * 100, [85, 86, 85, 84] * 30, [*range(60, 86), *[85] * 60], [88, *[50, 70, 88] * 40]],
+    ids=["steady", "wobbling", "filled slowly", "collected"],
+)
+def test_memory_that_is_high_but_steady_is_not_short(course):
+    assert grow(watching(latency_ms=300), course) == []
+
+
+@pytest.mark.parametrize("where", ["threshold", "policy"])
+def test_steady_memory_is_short_where_memory_percent_is_set(where):
+    policy = (PolicySettings(memory_percent=80),)
+    monitor = MonitorDriver(ThresholdSettings(workload="nav"), policy=policy)
+    assert grow(monitor if where == "policy" else watching(memory_percent=80), [85] * 5) == [85]
+
+
+@pytest.mark.parametrize("samples_per_mib", [1, 10, 600])
+def test_a_leak_of_any_speed_is_found_before_the_limit(samples_per_mib):
+    course = [memory for memory in range(75, 92) for _ in range(samples_per_mib)]
+    assert grow(watching(latency_ms=300), course)[0] == 88
+
+
+def test_a_fast_leak_is_found_as_soon_as_it_is_over():
+    assert grow(watching(latency_ms=300), range(60, 100, 5), after_s=0.1) == [85]
+
+
+@pytest.mark.parametrize("sign", [{"memory_limit_hits": 4}, {"memory_pressure_percent": 30}])
+def test_steady_memory_under_pressure_is_short_and_names_no_cpu(sign):
+    events = run(watching(latency_ms=300), 5, 1000, 20, memory=950, **sign)
+    assert told(events) == [(PerfDegraded, ["memory_percent", "latency_ms"])]
+
+
+def test_a_new_container_begins_without_the_episode_and_samples_of_its_predecessor():
+    monitor = watching()
+    (old,) = run(monitor, 3, 1000, runtime_id="a")
+    assert run(monitor, 2, 1000, runtime_id="b") == []
+    assert monitor.states == {}
+    (new,) = run(monitor, 1, 1000, runtime_id="b")
+    assert new.episode_id != old.episode_id
+
+
+def test_a_sample_of_the_predecessor_does_not_speak_for_a_new_container():
+    monitor = watching(latency_ms=300)
+    run(monitor, 2, 10, 900, runtime_id="a")
+    assert run(monitor, 2, 10, 900, runtime_id="b") == []
+    (event,) = run(monitor, 1, 10, 900, runtime_id="b")
+    monitor.answer(event, EventOutcome.COMPLETED)
+    assert monitor.states["hpc-1", "nav"].since == monitor.now.epoch_ms - 2000
+
+
+def test_the_first_good_sample_after_a_start_ends_the_boost():
+    policy = PolicySettings.model_validate({"startup": {"cpu": "2"}})
+    monitor = MonitorDriver(ThresholdSettings(workload="nav", latency_ms=300), policy=(policy,))
+    for runtime_id in "ab":
+        assert run(monitor, 2, 1000, 900, runtime_id=runtime_id) == []
+        assert told(run(monitor, 9, 1000, 20, runtime_id=runtime_id)) == [(PerfRecovered, ["latency_ms"])]
