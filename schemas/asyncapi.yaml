@@ -1537,6 +1537,19 @@ operations:
         qos: 0
         retain: false
         bindingVersion: 0.2.0
+  metrics_adapter.receive.ContainerMetrics:
+    action: receive
+    channel:
+      $ref: '#/channels/containerMetrics'
+    messages:
+    - $ref: '#/channels/containerMetrics/messages/ContainerMetrics'
+    tags:
+    - name: metrics_adapter
+    bindings:
+      mqtt:
+        qos: 0
+        retain: false
+        bindingVersion: 0.2.0
   metrics_adapter.receive.NodeSnapshot:
     action: receive
     channel:
@@ -2658,7 +2671,7 @@ components:
       x-messagepack-hex: 8aa17601a26964a66d73672d3334a27473cf0000019e70448822a6736f75726365b3706f6c6963795f6d616e616765722f6d61696ea46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6eaa6f627365727665645f73cd0e10a763757272656e7481a96370755f6c696d6974cd03e8ab7265636f6d6d656e64656481a96370755f6c696d6974cd05dca76d657373616765a0
     ValidateRequest:
       name: ValidateRequest
-      summary: Ask whether a node has room for these limits (ValidateResourceUpdate). `reserve` also reserves it.
+      summary: Ask whether a node has capacity for these limits (ValidateResourceUpdate). `reserve` also reserves it.
       payload:
         $ref: '#/components/schemas/ValidateRequest'
       examples:
@@ -2854,10 +2867,10 @@ components:
           revision: 9
       x-messagepack-hex: 8ca17601a26964a66d73672d3232a27473cf0000019e70448816a6736f75726365b57265736f757263655f6d616e616765722f6d61696ea46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6ea76465736972656482a96370755f6c696d6974cd07d0ac6d656d6f72795f6c696d6974cd0400a661637475616c82a96370755f6c696d6974cd07d0ac6d656d6f72795f6c696d6974cd0400aa73796e635f7374617465ac53594e4348524f4e495a4544aa67656e65726174696f6ece6a0962c2a573696e6365cf0000019e70448839a87265766973696f6e09
       description: A container that is stopped (NOT_RUNNING) or gone (UNKNOWN_WORKLOAD) is UNKNOWN, and has no `actual`.
-        It keeps its `desired` limits and its room. `message` says for how long.
+        It keeps its `desired` limits and its capacity. `message` says for how long.
     NodeCapacity:
       name: NodeCapacity
-      summary: 'Capacity of one node: available = total - allocated - reserved, never below 0.'
+      summary: 'Capacity of one node: available = total × overcommit − allocated − reserved, never below 0.'
       payload:
         $ref: '#/components/schemas/NodeCapacity'
       examples:
@@ -3609,7 +3622,7 @@ components:
         address:
           maxLength: 64
           type: string
-          description: 'the IP address at which its node reaches it; absent: it has none, or no label needs it'
+          description: 'the IP address at which its node reaches it; absent: it has none'
         labels:
           additionalProperties:
             type: string
@@ -3680,6 +3693,16 @@ components:
           description: limits in force
           allOf:
           - $ref: '#/components/schemas/Limits'
+        cpu_peak:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: CPU use in the busiest 0.2 s since the last sample, millicores
+        memory_peak:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: recent peak of usage.memory if it was higher, MiB
       required:
       - workload_id
       - usage
@@ -4008,7 +4031,7 @@ components:
       - since
       type: object
     NodeCapacity:
-      description: 'Capacity of one node: available = total - allocated - reserved, never below 0.'
+      description: 'Capacity of one node: available = total × overcommit − allocated − reserved, never below 0.'
       properties:
         v:
           const: 1
@@ -4061,7 +4084,7 @@ components:
           type: array
         reservations:
           default: []
-          description: workload and action_id of each action that holds room, at most 32
+          description: workload and action_id of each action that holds capacity, at most 32
           items:
             type: string
           type: array
@@ -4434,7 +4457,13 @@ components:
             maxLength: 4096
             type: string
           type: object
-          description: labels that are ignored, and why
+          description: labels that cannot be read, and why
+        warnings:
+          additionalProperties:
+            maxLength: 4096
+            type: string
+          type: object
+          description: labels that are read, but probably mean something else than their writer meant
       type: object
     Parent:
       description: A cgroup with limits above containers, such as their pod. Its members share these limits.
@@ -4960,6 +4989,10 @@ components:
           description: why it is needed
           allOf:
           - $ref: '#/components/schemas/ReconcileCause'
+        actual:
+          description: 'the limits that were found in force; absent: not known'
+          allOf:
+          - $ref: '#/components/schemas/Limits'
         unlimited:
           items:
             type: string
@@ -4999,7 +5032,7 @@ components:
     ResourceState:
       description: The desired and actual state of one container. An unmanaged container is UNKNOWN with generation 0.
         A container that is stopped (NOT_RUNNING) or gone (UNKNOWN_WORKLOAD) is UNKNOWN, and has no `actual`. It keeps
-        its `desired` limits and its room. `message` says for how long.
+        its `desired` limits and its capacity. `message` says for how long.
       properties:
         v:
           const: 1
@@ -5074,6 +5107,12 @@ components:
           description: 'the scaling settings in its labels; absent: none'
           allOf:
           - $ref: '#/components/schemas/OwnPolicy'
+        exit_code:
+          type: integer
+          description: 'how it ended; absent: it runs, or that is not known'
+        oom_killed:
+          type: boolean
+          description: whether it ended for lack of memory; if so, it can be scaled for its next start
       type: object
       required:
       - sync_state
@@ -5927,7 +5966,8 @@ components:
       - node
       - workload_id
     ValidateRequest:
-      description: Ask whether a node has room for these limits (ValidateResourceUpdate). `reserve` also reserves it.
+      description: Ask whether a node has capacity for these limits (ValidateResourceUpdate). `reserve` also reserves
+        it.
       properties:
         v:
           const: 1
@@ -5988,7 +6028,7 @@ components:
           description: reserve the room if the limits are allowed
         keeps_room:
           default: false
-          description: if room is short, keep freed room for it for 10 s
+          description: in a shortage, keep freed capacity for it for 10 s
           type: boolean
       type: object
       required:
