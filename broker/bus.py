@@ -9,10 +9,13 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final, Protocol
 
+from broker.frames import TopicPrefix, matches
 from broker.thinning import Thinned
 from schemas.codec import Decoded, Frame, decode
 
 INBOX_MAX: Final = 10_000
+REFUSED_MAX: Final = 100
+"""The maximum number of refused topics that are remembered. Each is logged once."""
 
 
 @dataclass(frozen=True)
@@ -29,6 +32,8 @@ class Delivery:
     qos: int = 1
     connection: int = 0
     packet_id: int = 0
+    foreign: bool = False
+    """Whether a foreign subscription brought it. Then `topic` is whole, and the payload may be anything."""
 
     @cached_property
     def decoded(self) -> Decoded:
@@ -80,6 +85,15 @@ class BusCounts:
     """QoS 0 messages that were dropped unread, because more arrived than the client can handle."""
     refused: dict[str, str] = field(default_factory=dict)
     """Topics (at most 100) on which the broker refused our last message, each with the broker's reason."""
+    withheld: dict[str, str] = field(default_factory=dict)
+    """Foreign subscriptions that the broker refused, each with its reason."""
+
+    def note_refusal(self, topic: str, why: str) -> bool:
+        """Remember a refused topic. Returns whether it is a new one."""
+        new = topic not in self.refused and len(self.refused) < REFUSED_MAX
+        if new:
+            self.refused[topic] = why
+        return new
 
     @property
     def reconnects(self) -> int:
@@ -93,6 +107,12 @@ class Subscription:
 
     filter: str
     qos: int = 1
+    foreign: bool = False
+    """An application's own topic. It gets no prefix, and the client works on if the broker refuses it."""
+
+    def below(self, prefix: TopicPrefix) -> str:
+        """The filter as the broker knows it."""
+        return self.filter if self.foreign else prefix.add(self.filter)
 
 
 @dataclass(frozen=True)
@@ -109,6 +129,18 @@ class Identity:
     """Whether to subscribe before the birth is published, to receive the retained message that it replaces."""
     principal: str = ""
     """The client's name in the broker's access rules (`broker.access`). If empty, the options decide."""
+
+    def received_as(self, whole_topic: str, prefix: TopicPrefix) -> tuple[str | None, bool]:
+        """`topic` and `foreign` of a delivery. The topic is None if it is neither foreign nor below the prefix."""
+        topic = prefix.strip(whole_topic)
+        if not any(matches(each, whole_topic) for each in self._foreign_filters):
+            return topic, False
+        ours = topic and any(matches(each.filter, topic) for each in self.subscriptions if not each.foreign)
+        return (topic, False) if ours else (whole_topic, True)
+
+    @cached_property
+    def _foreign_filters(self) -> tuple[str, ...]:
+        return tuple(each.filter for each in self.subscriptions if each.foreign)
 
 
 class Bus(Protocol):

@@ -3,11 +3,10 @@
 import asyncio
 import contextlib
 import logging
-import socket
 import time
 import uuid
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from broker.backoff import Backoff
 from broker.bus import BusCounts, BusEvent, Deliver, Delivery, Disconnected, Identity
@@ -26,6 +25,14 @@ WATCH_S: Final = 0.5
 """How long to watch for a second instance, which may be slow to publish."""
 DRAINED_S: Final = 0.005
 """How often a stopping client checks whether all frames are acknowledged."""
+BARRED_S: Final = 300.0
+"""For this long a state is not sent again if one of about its size made the broker disconnect."""
+_DISCONNECTS: Final = "the broker disconnects each time it gets it; see its log, its limits and its access rules"
+
+
+class _Bar(NamedTuple):
+    from_bytes: int
+    until: float
 
 
 class MqttBus:
@@ -47,6 +54,7 @@ class MqttBus:
         self._connection: Connection | None = None
         self._announced: str | None = None
         self._connections = 0
+        self._barred: dict[str, _Bar] = {}
         self._ended = False
         self._task: asyncio.Task[None] | None = None
 
@@ -88,7 +96,9 @@ class MqttBus:
         self._takeover.published(frame)
         frame = self._prefix.add_to(frame)
         check_frame(frame, self._sending.packet_max)
-        dropped = 1 if self._ended else self._sending.put(frame)
+        if barred := self._is_barred(frame):
+            self.counts.note_refusal(frame.topic, _DISCONNECTS)
+        dropped = 1 if self._ended or barred else self._sending.put(frame)
         self.counts.dropped_out += dropped
         if self._connection is not None:
             self._connection.write()
@@ -143,13 +153,17 @@ class MqttBus:
         return end, granted_at
 
     async def _serve(self, options: BrokerOptions) -> tuple[End, float | None]:
+        """Rereads the TLS files each time, so a renewed certificate needs no restart."""
+        with contextlib.suppress(ValueError):  # the files may be half copied: keep the previous context
+            self._tls = options.tls.context() if options.tls else None
         self._connections += 1
         self._connection = connection = Connection(
-            self._connections, options, self._identity, self._sending, self.counts, self._deliver
+            self._connections, options, self._identity, self._sending, self.counts, self._deliver, tls=self._tls
         )
         try:
-            await self._open(options, connection)
-            end = await connection.ended
+            end = await connection.run()
+            if end.provoked and (culprit := self._sending.blame()):
+                self._give_up(culprit, end)
         except Exception as error:  # noqa: BLE001 - after any error, the next attempt may succeed
             _log.debug("no connection to %s", options, exc_info=True)
             end = refused(options, error) or End(
@@ -157,32 +171,25 @@ class MqttBus:
             )
         finally:
             self._connection = None
-            connection.finish(End("stopped"))
             self.counts.dropped_out += self._sending.connection_lost()
         if self._tls is not None and end.unanswered:  # perhaps the broker refused our certificate
             why = await apart(partial(read_alert, options.host, options.port, self._tls, WATCH_S))
             end = refused(options, why) or end
         return end, connection.granted_at
 
-    async def _open(self, options: BrokerOptions, connection: Connection) -> None:
-        """Raises OSError. Rereads the TLS files each time, so a renewed certificate needs no restart."""
-        with contextlib.suppress(ValueError):  # the files may be half copied: keep the previous context
-            self._tls = options.tls.context() if options.tls else None
-        dialled = asyncio.ensure_future(
-            apart(partial(socket.create_connection, (options.host, options.port), options.connect_timeout_s))
-        )
-        try:
-            opened = await asyncio.shield(dialled)
-        except asyncio.CancelledError:  # the socket may still open, but nobody will use it
-            dialled.add_done_callback(_close)
-            raise
-        await loop().create_connection(
-            lambda: connection,
-            sock=opened,
-            ssl=self._tls,
-            server_hostname=options.host if self._tls else None,
-            ssl_handshake_timeout=options.connect_timeout_s if self._tls else None,
-        )
+    def _give_up(self, culprit: Frame, end: End) -> None:
+        """Drop a frame that makes the broker disconnect."""
+        size = len(culprit.payload)
+        _log.error("dropped a message of %d bytes on %s: %s (%s)", size, culprit.topic, _DISCONNECTS, end.reason)
+        if culprit.retain:  # a component publishes its state again on every connection
+            now = time.monotonic()
+            self._barred = {topic: bar for topic, bar in self._barred.items() if bar.until > now}
+            self._barred[culprit.topic] = _Bar(size // 2, now + BARRED_S)
+        self.counts.dropped_out += 1 + len(self._sending.drop(self._is_barred))
+
+    def _is_barred(self, frame: Frame) -> bool:
+        bar = self._barred.get(frame.topic)
+        return bar is not None and len(frame.payload) >= bar.from_bytes and time.monotonic() < bar.until
 
     async def _second_instance_publishes(self) -> bool:
         """Check under another client id whether a second instance publishes as us; see `broker.takeover`."""
@@ -194,8 +201,3 @@ class MqttBus:
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(MqttBus(self._options, watcher, received.append).connect_once(), WATCH_S)
         return any(isinstance(event, Delivery) and self._takeover.is_foreign(event) for event in received)
-
-
-def _close(dialled: asyncio.Future[socket.socket]) -> None:
-    if dialled.exception() is None:
-        dialled.result().close()

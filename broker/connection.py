@@ -2,44 +2,44 @@
 
 import asyncio
 import logging
+import ssl
 import time
 from dataclasses import dataclass
-from typing import Final, cast
+from functools import partial
+from typing import Final
 
-from broker import packets
+from paho.mqtt.client import MQTTMessage
+from paho.mqtt.packettypes import PacketTypes
+from paho.mqtt.reasoncodes import ReasonCode
+from paho.mqtt.subscribeoptions import SubscribeOptions
+
 from broker.bus import BusCounts, Connected, Deliver, Delivery, Identity
 from broker.frames import TopicPrefix
+from broker.limits import BrokerLimits
+from broker.link import Broken, Connack, Disconnect, Link, Packet, Puback, Suback
+from broker.loop import apart
 from broker.options import BrokerOptions
-from broker.packets import REFUSED_FROM, BrokerLimits, reason_text
+from broker.paho_client import PahoClient, explained
 from broker.takeover import taken_over
 from broker.thinning import OverloadFilter
 from broker.tls import tls_trouble
-from broker.window import SUBSCRIPTION_ID, SendQueue
+from broker.window import SendQueue
 
 _log = logging.getLogger(__name__)
 
-READ_BYTES: Final = 64 * 1024
-"""The size of one read. A full read means that more data is probably waiting, and that we cannot handle it all."""
-GATHER_S: Final = 0.005
-GATHER_AFTER: Final = 100
-"""After this many QoS 0 messages in a row, each within `GATHER_S` of the last, reading pauses for `GATHER_S`.
+RETRY_FIRST_S: Final = 0.1
+RETRY_SLOWEST_S: Final = 5.0
+"""The pause before a frame that was over the broker's quota is sent again doubles between these two."""
 
-The next messages are then read together. Waking up for each one would be a fifth of all the work.
-"""
-REFUSED_MAX: Final = 100
-"""The maximum number of refused topics that are remembered. Each is logged once."""
-LEAVE_S: Final = 1.0
-"""How long writing the last packets may take."""
-
+_WITH_WILL: Final = 0x04
+_NOT_AUTHORIZED: Final = 0x87
 _SESSION_TAKEN_OVER: Final = 0x8E
-_UNSUPPORTED_PROTOCOL: Final = 0x84
-_WITH_WILL: Final = b"\x04"
+_QUOTA_EXCEEDED: Final = 0x97
 # A retry cannot help when a CONNACK refuses the protocol, client id, password, permission or will.
-_FATAL_CONNACKS: Final = frozenset({_UNSUPPORTED_PROTOCOL, 0x85, 0x86, 0x87, 0x8A, 0x8C, 0x90, 0x99, 0x9A, 0x9B})
-_FATAL_DISCONNECTS: Final = frozenset({0x87, _SESSION_TAKEN_OVER})
-
-_buffer: Final = memoryview(bytearray(READ_BYTES))
-"""All connections share one buffer, because the data is copied out right after each read."""
+_FATAL_CONNACKS: Final = frozenset({0x84, 0x85, 0x86, _NOT_AUTHORIZED, 0x8A, 0x8C, 0x90, 0x99, 0x9A, 0x9B})
+_FATAL_DISCONNECTS: Final = frozenset({_NOT_AUTHORIZED, _SESSION_TAKEN_OVER})
+# No frame is the cause: the broker is busy, shuts down, missed a ping, has a limit of rate or time, or has moved.
+_BLAMELESS_DISCONNECTS: Final = frozenset({0x89, 0x8B, 0x8D, 0x96, _QUOTA_EXCEEDED, 0x98, 0x9C, 0x9D, 0x9F, 0xA0})
 
 
 @dataclass(frozen=True)
@@ -51,6 +51,8 @@ class End:
     silent: bool = False
     unanswered: bool = False
     taken_over: bool = False
+    provoked: bool = False
+    """Whether a frame of ours may be the cause."""
 
 
 def refused(options: BrokerOptions, error: BaseException | None) -> End | None:
@@ -59,7 +61,12 @@ def refused(options: BrokerOptions, error: BaseException | None) -> End | None:
     return End(f"the broker {options} refuses us: {why}") if why else None
 
 
-class Connection(asyncio.BufferedProtocol):
+def _sheddable(item: object) -> str | None:
+    """The topic of a QoS 0 message that is not retained. Nothing else may be dropped."""
+    return item.topic if isinstance(item, Delivery) and not item.qos and not item.retained else None
+
+
+class Connection:
     """Does the MQTT handshake, delivers received messages, and sends queued frames. Runs on the event loop."""
 
     def __init__(
@@ -70,6 +77,8 @@ class Connection(asyncio.BufferedProtocol):
         sending: SendQueue,
         counts: BusCounts,
         deliver: Deliver,
+        *,
+        tls: ssl.SSLContext | None,
     ) -> None:
         self._loop = asyncio.get_running_loop()
         self.number = number
@@ -83,171 +92,134 @@ class Connection(asyncio.BufferedProtocol):
         self._counts = counts
         self._deliver = deliver
         self._prefix = TopicPrefix(options.topic_prefix)
-        self._splitter = packets.Splitter()
         self._filter = OverloadFilter(counts.thinned)
         self._limits = BrokerLimits()
-        self._answered = False
-        self._session_present = False
+        self._answered = self._session_present = self._paused = False
+        self._birth_id: int | None = None
         self._unacknowledged: set[int] = set()
-        self._unwritten: list[bytes] = []
-        self._in_a_row = 0
-        self._read_at = 0.0
-        self._congested = False
-        self._received = True
-        self._transport: asyncio.Transport | None = None
+        self._client = PahoClient(options, identity.client_id, tls)
+        self._link: Link | None = None
 
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Send CONNECT."""
-        self._transport = cast("asyncio.Transport", transport)
+    async def run(self) -> End:
+        """Connect, and work until the connection ends. Raises OSError if it cannot be opened."""
         options, identity = self._options, self._identity
-        self._send(
-            packets.connect(
-                identity.client_id,
-                options,
-                session_expiry_s=options.session_expiry_s if identity.persistent else 0,
-                clean=not identity.persistent,
-                will=self._prefix.add_to(identity.will) if identity.will else None,
-            )
+        dial = partial(
+            self._client.dial,
+            session_expiry_s=options.session_expiry_s if identity.persistent else 0,
+            clean=not identity.persistent,
+            will=self._prefix.add_to(identity.will) if identity.will else None,
         )
-        self._timer = self._loop.call_later(options.connect_timeout_s, self._keep_alive)
-
-    def get_buffer(self, sizehint: int) -> memoryview:
-        """The buffer to read into."""
-        return _buffer
-
-    def buffer_updated(self, nbytes: int) -> None:
-        """Handle the bytes that were read. Invalid data ends this connection and has no other effect."""
-        self._received = True
+        dialled = asyncio.ensure_future(apart(dial))
         try:
-            read = self._splitter.split(bytes(_buffer[:nbytes]))
-            for head, body in self._filter.keep(read) if nbytes == READ_BYTES else read:
-                self._on_packet(head, body)
-        except (ValueError, LookupError) as error:
-            self.finish(End(f"the broker {self._options} sent invalid MQTT 5: {error!r}"))
-        self.write()
-        self._gather(full=nbytes > READ_BYTES // 2)
+            await asyncio.shield(dialled)
+        except asyncio.CancelledError:  # the socket may still open, but nobody will use it
+            dialled.add_done_callback(self._abandon)
+            raise
+        self._link = Link(self._client, self._on_packets)
+        handshake = self._loop.call_later(options.connect_timeout_s, self._check_handshake)
+        try:
+            return await asyncio.shield(self.ended)
+        finally:
+            handshake.cancel()
+            self._link.close()
 
-    def _gather(self, *, full: bool) -> None:
-        """Pause reading for a moment while metrics come in a steady stream."""
-        now = time.monotonic()
-        if full or now > self._read_at + GATHER_S:
-            self._in_a_row = 0
-        self._read_at = now
-        if self._in_a_row >= GATHER_AFTER and self._transport is not None and not self.ended.done():
-            self._read_at += GATHER_S
-            self._transport.pause_reading()
-            self._loop.call_at(self._read_at, self._resume_reading)
-
-    def _resume_reading(self) -> None:
-        if self._transport is not None and not self.ended.done():
-            self._transport.resume_reading()
-
-    def pause_writing(self) -> None:
-        """The broker reads too slowly."""
-        self._congested = True
-
-    def resume_writing(self) -> None:
-        """The broker has caught up."""
-        self._congested = False
-        self.write()
-
-    def connection_lost(self, exc: Exception | None) -> None:
-        """The connection broke, or was closed without a DISCONNECT."""
-        text = f"the connection to the broker {self._options} broke: {exc or 'closed'}"
-        self.finish(refused(self._options, exc) or End(text, silent=self._answered, unanswered=not self._answered))
+    def _abandon(self, dialled: asyncio.Future[None]) -> None:
+        if dialled.exception() is None:
+            self._client.disconnect()  # nobody has seen us, so nobody needs our will
+        self._client.close()
 
     def write(self) -> None:
         """Send queued frames while the window and the socket have room."""
-        while (
-            self.granted_at and not self._congested and not self.ended.done() and (taken := self._sending.take())
-        ):
+        link, sending = self._link, self._sending
+        if link is None or self.granted_at is None or link.congested or self._paused or self.ended.done():
+            return
+        while taken := sending.take():
             frame, packet_id = taken
-            self._send(packets.publish(frame, packet_id))
+            self._client.send(frame, packet_id, duplicate=sending.is_duplicate(packet_id))
             self._counts.published += not frame.qos
 
     def ack(self, packet_id: int) -> None:
         """Acknowledge a delivery of this connection, once."""
-        if packet_id in self._unacknowledged:
+        if packet_id in self._unacknowledged and not self.ended.done():
             self._unacknowledged.remove(packet_id)
-            self._send(packets.packet(packets.PUBACK, packets.short(packet_id)))
+            self._client.ack(packet_id, 1)
+
+    def flush(self) -> None:
+        """Write all waiting packets now."""
+        if self._link is not None:
+            self._link.flush()
 
     def leave(self, *, with_will: bool) -> None:
         """Send DISCONNECT. The broker then discards the will, or publishes it at once if `with_will`."""
-        self._send(packets.packet(packets.DISCONNECT, _WITH_WILL if with_will else b""))
-        self.flush()
-        self.finish(End("left"), LEAVE_S)
+        if self._link is not None:
+            reason = ReasonCode(PacketTypes.DISCONNECT, identifier=_WITH_WILL) if with_will else None
+            self._client.disconnect(reason)
+            self._link.flush()
+        self.finish(End("left"))
 
-    def finish(self, end: End, within_s: float = 0.0) -> None:
-        """Close if open, with `within_s` to finish writing. Without DISCONNECT the broker publishes the will."""
-        if self.ended.done():
-            return
-        self.ended.set_result(end)
-        if self._transport is not None:
-            self._timer.cancel()
-            self._transport.close()
-            self._loop.call_later(within_s, self._transport.abort)
+    def finish(self, end: End) -> None:
+        """Close if open. Without DISCONNECT the broker publishes the will."""
+        if not self.ended.done():
+            self.ended.set_result(end)
+        if self._link is not None:
+            self._link.close()
 
-    def _send(self, packet: bytes) -> None:
-        """Buffer a packet. All packets of one loop iteration are written together."""
-        if not self._unwritten:
-            self._loop.call_soon(self.flush)
-        self._unwritten.append(packet)
+    def _check_handshake(self) -> None:
+        if self.granted_at is None:
+            self._on_broken(Broken(timed_out=True))
 
-    def flush(self) -> None:
-        """Write all buffered packets together."""
-        unwritten, self._unwritten = self._unwritten, []
-        if unwritten and self._transport is not None and not self.ended.done():
-            self._transport.write(b"".join(unwritten))
+    def _on_packets(self, packets: list[Packet], behind: bool) -> None:
+        """Handle what was read. Invalid data ends this connection and has no other effect."""
+        try:
+            items = [self._delivery(each) if isinstance(each, MQTTMessage) else each for each in packets]
+            for item in self._filter.keep(items, _sheddable) if behind else items:
+                if not self.ended.done():
+                    self._on_item(item)
+        except ValueError as error:
+            self._on_broken(Broken(invalid=str(error)))
+        self.write()
 
-    def _keep_alive(self) -> None:
-        """Disconnect if the handshake is unfinished or nothing arrived since the last check. Otherwise ping."""
-        if self.granted_at is None or not self._received:
-            self.finish(End(f"no answer from the broker {self._options}"))
-            return
-        self._received = False
-        self._send(packets.packet(packets.PINGREQ))
-        self._timer = self._loop.call_later(self._options.keepalive_s, self._keep_alive)
+    def _on_item(self, item: object) -> None:
+        match item:
+            case Delivery():
+                self._deliver(item)
+            case Puback():
+                self._on_puback(item)
+            case Connack():
+                self._on_connack(item)
+            case Suback():
+                self._on_suback(item)
+            case Disconnect():
+                self._on_disconnect(item)
+            case Broken():
+                self._on_broken(item)
 
-    def _on_packet(self, head: int, body: bytes) -> None:
-        """Handle a packet. Raises ValueError or LookupError for an invalid one."""
-        match head & 0xF0:
-            case packets.PUBLISH:
-                self._on_publish(*packets.read_publish(head, body), retained=bool(head & 1))
-            case packets.CONNACK:
-                self._on_connack(body)
-            case packets.SUBACK:
-                self._on_suback(packets.granted(body))
-            case packets.PUBACK:
-                self._on_puback(body[0] << 8 | body[1], body[2] if len(body) > 2 else 0)
-            case packets.DISCONNECT:
-                self._on_disconnect(body[0] if body else 0)
-            case packets.PINGRESP:
-                pass
-            case _:
-                raise ValueError(f"packet {head:#x}")
-
-    def _on_publish(self, whole_topic: str, packet_id: int, payload: bytes, *, retained: bool) -> None:
-        self._in_a_row = 0 if packet_id else self._in_a_row + 1
+    def _delivery(self, message: MQTTMessage) -> Delivery | None:
+        """Raises ValueError for a topic that is not UTF-8."""
+        packet_id = message.mid if message.qos else 0
         if packet_id:
             self._unacknowledged.add(packet_id)
-        topic = self._prefix.strip(whole_topic)
+        topic, foreign = self._identity.received_as(message.topic, self._prefix)
         if topic is None:  # the session still has subscriptions with an older prefix
             self.ack(packet_id)
-        else:
-            self._deliver(Delivery(topic, payload, retained, int(packet_id > 0), self.number, packet_id))
+            return None
+        payload = bytes(message.payload)
+        return Delivery(topic, payload, bool(message.retain), message.qos, self.number, packet_id, foreign)
 
-    def _on_connack(self, body: bytes) -> None:
-        code = body[1] if len(body) > 2 else _UNSUPPORTED_PROTOCOL  # older brokers send a shorter CONNACK
-        if code >= REFUSED_FROM:
-            why = reason_text(packets.CONNACK, code)
+    def _on_connack(self, connack: Connack) -> None:
+        if connack.reason.is_failure:
+            why = explained(connack.reason, connack.properties)
             text = f"the broker {self._options} refuses client {self._identity.client_id}: {why}"
-            self.finish(End(text, fatal=code in _FATAL_CONNACKS))
+            self.finish(End(text, fatal=connack.reason.value in _FATAL_CONNACKS))
             return
-        self._answered, self._session_present = True, bool(body[0] & 1)
-        self._limits = BrokerLimits.read(body[2:])
+        if self._answered:
+            raise ValueError("a second CONNACK")
+        self._answered, self._session_present = True, connack.session_present
+        self._limits = BrokerLimits.of(connack.properties)
+        self._client.keep_alive_every(self._limits.keepalive_s or self._options.keepalive_s)  # 0: we ping anyway
         if not self._limits.qos_max:
             self.finish(End(f"the broker {self._options} has no QoS 1", fatal=True))
-        elif self._identity.subscribes_first:
+        elif self._identity.subscribes_first and self._identity.subscriptions:
             self._subscribe()
             self._send_birth()
         else:
@@ -257,23 +229,31 @@ class Connection(asyncio.BufferedProtocol):
     def _send_birth(self) -> None:
         if self._identity.birth is not None:
             birth = self._prefix.add_to(self._identity.birth)
-            self._send(packets.publish(birth, self._sending.sent_besides() if birth.qos else 0))
+            self._birth_id = self._sending.sent_besides() if birth.qos else None
+            self._client.send(birth, self._birth_id or 0)
 
     def _subscribe(self) -> None:
-        wanted = [(self._prefix.add(each.filter), each.qos) for each in self._identity.subscriptions]
+        wanted = [(each.below(self._prefix), SubscribeOptions(each.qos)) for each in self._identity.subscriptions]
         if wanted:
-            self._send(packets.subscribe(SUBSCRIPTION_ID, wanted))
+            self._client.subscribe(wanted)
         else:
             self._begin()
 
-    def _on_suback(self, codes: bytes) -> None:
-        for wanted, code in zip(self._identity.subscriptions, codes, strict=True):
-            if not wanted.qos <= code < REFUSED_FROM:
-                which = f"{wanted.filter} (QoS {wanted.qos}) of {self._identity.client_id}"
-                why = reason_text(packets.SUBACK, code)
-                text = f"the broker {self._options} refuses the subscription {which}: {why}"
-                self.finish(End(text, fatal=True))
-                return
+    def _on_suback(self, suback: Suback) -> None:
+        if self.granted_at is not None or len(suback.reasons) != len(self._identity.subscriptions):
+            raise ValueError("a SUBACK that answers no SUBSCRIBE")
+        self._counts.withheld.clear()
+        for wanted, reason in zip(self._identity.subscriptions, suback.reasons, strict=True):
+            if reason.value >= wanted.qos and not reason.is_failure:
+                continue
+            why = explained(reason, suback.properties)
+            if wanted.foreign:
+                self._counts.withheld[wanted.filter] = why
+                continue
+            which = f"{wanted.filter} (QoS {wanted.qos}) of {self._identity.client_id}"
+            text = f"the broker {self._options} refuses the subscription {which}: {why}"
+            self.finish(End(text, fatal=reason.value != _QUOTA_EXCEEDED))
+            return
         self._begin()
 
     def _begin(self) -> None:
@@ -282,42 +262,69 @@ class Connection(asyncio.BufferedProtocol):
         self.granted_at = time.monotonic()
         counts.connections += 1
         counts.refused.clear()
-        if dropped := self._sending.connected(limits.receive_maximum, limits.packet_max):
-            counts.dropped_out += dropped
-            _log.error("dropped %d messages above the broker's limit of %s bytes", dropped, limits.packet_max)
+        if self._link is not None:
+            self._link.keep_alive()
+        too_large = self._sending.connected(
+            limits.receive_maximum, limits.packet_max, session_present=self._session_present
+        )
+        counts.dropped_out += len(too_large)
+        for topic in dict.fromkeys(frame.topic for frame in too_large):
+            _log.error(
+                "dropped a message on %s: it is above the broker's limit of %s bytes", topic, limits.packet_max
+            )
         self._deliver(Connected(self.number, self._session_present))
 
-    def _on_puback(self, packet_id: int, code: int) -> None:
-        topic = self._sending.acknowledged(packet_id)
-        if topic is None:
-            return
-        counts = self._counts
-        if code < REFUSED_FROM:
-            counts.published += 1
-            counts.refused.pop(topic, None)
-            return
-        counts.negative_acks += 1
-        why = reason_text(packets.PUBACK, code)
-        if not topic:
-            self._refuse_birth(why)
-        elif topic not in counts.refused and len(counts.refused) < REFUSED_MAX:
-            counts.refused[topic] = why
+    def _on_puback(self, puback: Puback) -> None:
+        counts, reason = self._counts, puback.reason
+        if not reason.is_failure:
+            topic = self._sending.acknowledged(puback.packet_id)
+            counts.published += bool(topic) or puback.packet_id == self._birth_id
+            counts.refused.pop(topic or "", None)
+        else:
+            counts.negative_acks += 1
+            self._on_refusal(puback.packet_id, reason.value, explained(reason, puback.properties))
+        if puback.packet_id == self._birth_id:
+            self._birth_id = None
+
+    def _on_refusal(self, packet_id: int, code: int, why: str) -> None:
+        if packet_id == self._birth_id:
+            self._refuse_birth(code, why)
+        elif code == _QUOTA_EXCEEDED and (tries := self._sending.try_later(packet_id)):
+            if tries == 1:
+                _log.warning("the broker %s refuses a message for now: %s; it is sent again", self._options, why)
+            self._paused = True
+            self._loop.call_later(min(RETRY_FIRST_S * 2 ** (tries - 1), RETRY_SLOWEST_S), self._resume)
+        elif (topic := self._sending.acknowledged(packet_id)) and self._counts.note_refusal(topic, why):
             _log.error("the broker does not let %s publish on %s: %s", self._identity.client_id, topic, why)
 
-    def _refuse_birth(self, why: str) -> None:
-        """The broker refused our birth message. End for good: its access rules do not match our identity."""
+    def _resume(self) -> None:
+        self._paused = False
+        self.write()
+
+    def _refuse_birth(self, code: int, why: str) -> None:
+        """Nobody would know that we are here. Only wrong access rules are final."""
         who = self._identity.principal or self._identity.client_id
         topic = self._identity.birth.topic if self._identity.birth else ""
-        text = (
-            f"the broker {self._options} does not let {who} publish on {topic}: {why}; its access rules "
-            "lack this identity, or the certificate or user belongs to another one"
-        )
-        self.finish(End(text, fatal=True))
+        text = f"the broker {self._options} does not let {who} publish on {topic}: {why}"
+        if code == _NOT_AUTHORIZED:
+            text += "; its access rules lack this identity, or the certificate or user belongs to another one"
+        self.finish(End(text, fatal=code == _NOT_AUTHORIZED))
 
-    def _on_disconnect(self, code: int) -> None:
+    def _on_disconnect(self, disconnect: Disconnect) -> None:
+        code = disconnect.reason.value
         if code == _SESSION_TAKEN_OVER:
             self.finish(End(taken_over(self._identity.client_id), fatal=True, taken_over=True))
             return
-        why = reason_text(packets.DISCONNECT, code)
+        why = explained(disconnect.reason, disconnect.properties)
         text = f"the broker {self._options} ends the connection: {why}"
-        self.finish(End(text, fatal=code in _FATAL_DISCONNECTS, silent=not code))
+        provoked = code not in _BLAMELESS_DISCONNECTS
+        self.finish(End(text, fatal=code in _FATAL_DISCONNECTS, silent=not code, provoked=provoked))
+
+    def _on_broken(self, broken: Broken) -> None:
+        if broken.timed_out:
+            self.finish(End(f"no answer from the broker {self._options}"))
+        elif broken.invalid is not None:
+            self.finish(End(f"the broker {self._options} sent invalid MQTT 5: {broken.invalid}", provoked=True))
+        else:
+            text = f"the connection to the broker {self._options} broke: closed"
+            self.finish(End(text, silent=self._answered, unanswered=not self._answered, provoked=True))

@@ -1,12 +1,18 @@
 """Frame validation, topic filter matching, and topic prefixes."""
 
+import math
 from dataclasses import dataclass
 from typing import Final
 
-from broker.packets import publish_size
 from schemas.codec import Frame
 
 TOPIC_BYTES_MAX: Final = 65_535
+
+
+def publish_size(frame: Frame) -> int:
+    """The size of the frame's packet in bytes. The broker's Maximum Packet Size limits it; paho does not check."""
+    body = 2 + len(frame.topic.encode()) + (2 if frame.qos else 0) + 1 + len(frame.payload)
+    return 1 + math.ceil(body.bit_length() / 7) + body
 
 
 def check_frame(frame: Frame, packet_max: int | None) -> None:

@@ -244,10 +244,13 @@ class MemoryBus:
 
     def receive(self, frame: Frame, packet_id: int) -> None:
         """Receive a message. The packet id of a QoS 0 message is 0."""
-        if (topic := self._prefix.strip(frame.topic)) is None:
+        topic, foreign = self.identity.received_as(frame.topic, self._prefix)
+        if topic is None:
             self._ack(packet_id)
         else:
-            self._deliver(Delivery(topic, frame.payload, frame.retain, frame.qos, self._connection, packet_id))
+            self._deliver(
+                Delivery(topic, frame.payload, frame.retain, frame.qos, self._connection, packet_id, foreign)
+            )
 
     def release_acks(self) -> None:
         """Receive the acknowledgements that the broker held back."""
@@ -268,7 +271,7 @@ class MemoryBus:
     def _subscribe(self, connection: int) -> None:
         if (session := self._session) is None or connection != self._connection:
             return
-        wanted = [Subscription(self._prefix.add(one.filter), one.qos) for one in self.identity.subscriptions]
+        wanted = [Subscription(one.below(self._prefix), one.qos) for one in self.identity.subscriptions]
         session.subscriptions = (*(old for old in session.subscriptions if old not in wanted), *wanted)
         for subscription in wanted:
             for frame in self._broker.retained.values():
@@ -278,7 +281,7 @@ class MemoryBus:
         if self._session is None or connection != self._connection:
             return
         self._granted, self._announced = True, None
-        self.counts.dropped_out += self._sending.connected(WINDOW, self._broker.packet_max)
+        self.counts.dropped_out += len(self._sending.connected(WINDOW, self._broker.packet_max))
         self.counts.connections += 1
         self._deliver(Connected(connection, session_present))
         self._write()

@@ -22,6 +22,8 @@ import psutil
 from broker import leash
 from broker.backoff import Backoff
 from broker.configuration import MosquittoConfiguration
+from broker.options import BrokerOptions
+from broker.probe import Probe
 
 _log = logging.getLogger(__name__)
 
@@ -35,8 +37,6 @@ LOG_BYTES_MAX: Final = 5 * 1024 * 1024
 LOG_CHECK_S: Final = 60.0
 LOG_TAIL_LINES: Final = 5
 
-# CONNECT of MQTT 3.1.1 with a clean session and no client id, and DISCONNECT.
-_HELLO: Final = bytes.fromhex("10 0c 00 04 4d 51 54 54 04 02 00 3c 00 00 e0 00")
 _UNREAD: Final = "Error: Couldn't open database."
 """Mosquitto's last log line when it cannot read its database."""
 _USERS: Final = ("mosquitto", "nobody")
@@ -234,14 +234,10 @@ def _may_enter(account: pwd.struct_passwd, directory: Path) -> bool:
 def _answers(host: str, port: int) -> bool:
     """Whether Mosquitto responds on this port. An open port is not enough: it listens long before it reads."""
     try:
-        with socket.create_connection((host, port), timeout=1.0) as probe:
-            probe.sendall(_HELLO)
-            probe.recv(1)  # an answer or, if it wants TLS, the end of the connection
-    except ConnectionResetError:
-        return True
-    except OSError:
-        return False
-    return True
+        with Probe(BrokerOptions(host, port), f"piriscale-start-{os.getpid()}", 1.0):
+            return True
+    except OSError as error:  # a refusal is an answer, and so is the end of the connection if it wants TLS
+        return isinstance(error, ConnectionError) and not isinstance(error, ConnectionRefusedError)
 
 
 def _end(process: subprocess.Popen[bytes]) -> None:

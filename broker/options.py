@@ -3,15 +3,21 @@
 import ssl
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Literal
+
+Transport = Literal["tcp", "websockets", "unix"]
 
 
 @dataclass(frozen=True)
 class TlsFiles:
     """TLS files: the trusted authority, and our own certificate and key for mutual TLS."""
 
-    ca_file: Path
+    ca_file: Path | None = None
+    """None: the authorities that the system trusts."""
     cert_file: Path | None = None
     key_file: Path | None = None
+    alpn: str | None = None
+    """The protocol to ask for, where MQTT shares port 443 with others."""
 
     def context(self) -> ssl.SSLContext:
         """The context for a connection. Raises ValueError naming the file that cannot be used."""
@@ -22,6 +28,10 @@ class TlsFiles:
             context = ssl.create_default_context(cafile=self.ca_file)
         except ssl.SSLError as error:
             raise ValueError(f"{self.ca_file} holds no certificate of an authority: {error}") from error
+        # Python 3.13 would refuse an authority without key usage, which is what Mosquitto's manual makes.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        if self.alpn is not None:
+            context.set_alpn_protocols([self.alpn])
         if self.cert_file is not None:
             try:
                 context.load_cert_chain(self.cert_file, self.key_file, _no_password)
@@ -48,6 +58,7 @@ class BrokerOptions:
     """A client's settings for one broker. Times are in seconds."""
 
     host: str = "127.0.0.1"
+    """For a Unix socket: its path."""
     port: int = 1883
     tls: TlsFiles | None = None
     username: str | None = None
@@ -55,7 +66,7 @@ class BrokerOptions:
     topic_prefix: str = ""
     """The prefix of every topic, without a trailing slash. It may be empty."""
     keepalive_s: int = 15
-    """A dead peer is noticed after at most twice as long."""
+    """A dead peer is noticed after about twice as long. The broker may set another time."""
     connect_timeout_s: float = 5.0
     """Applies to TCP and TLS, and again to the MQTT handshake up to the last granted subscription."""
     session_expiry_s: int = 86_400
@@ -67,6 +78,11 @@ class BrokerOptions:
     """The limits of the send queue, in frames and in payload bytes."""
     others: tuple[tuple[str, int], ...] = ()
     """Host and port of further members of the same cluster."""
+    transport: Transport = "tcp"
+    path: str = "/mqtt"
+    """The path of a WebSocket."""
+    packet_max: int = 2 * 1024 * 1024
+    """The broker sends us no larger packet, in bytes. Garbage below this size is shown in the dead letters."""
 
     @property
     def members(self) -> list["BrokerOptions"]:
@@ -75,4 +91,5 @@ class BrokerOptions:
         return [replace(self, host=host, port=port, others=()) for host, port in addresses]
 
     def __str__(self) -> str:
-        return " or ".join(f"{member.host}:{member.port}" for member in self.members)
+        unix = self.transport == "unix"
+        return " or ".join(member.host if unix else f"{member.host}:{member.port}" for member in self.members)

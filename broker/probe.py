@@ -5,22 +5,28 @@ disconnect. So no subscriber receives it. (The standard lets a broker forward it
 """
 
 import contextlib
-import socket
+import math
+import select
 import time
 from collections import deque
 from collections.abc import Sequence
-from typing import Final
+from dataclasses import replace
+from typing import Final, TypeVar
 
-from broker import packets
+from paho.mqtt.packettypes import PacketTypes
+from paho.mqtt.subscribeoptions import SubscribeOptions
+
 from broker.frames import TopicPrefix
+from broker.limits import BrokerLimits
+from broker.link import READ_MAX, Broken, Connack, Disconnect, Packet, Puback, Received, Suback
 from broker.options import BrokerOptions
-from broker.packets import REFUSED_FROM, BrokerLimits, reason_text
+from broker.paho_client import PahoClient, explained, properties
 from broker.window import WINDOW
 from schemas.codec import Frame
 
-_LEAVE: Final = b"\0\5\x11" + bytes(4)
-"""The body of DISCONNECT: a normal disconnect that ends the session now."""
-_READ_BYTES: Final = 64 * 1024
+P = TypeVar("P", Connack, Suback, Puback)
+
+_UNSUPPORTED_PROTOCOL: Final = 0x84
 
 
 class Probe(contextlib.AbstractContextManager["Probe"]):
@@ -36,22 +42,22 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
         self._options = options
         self._until = time.monotonic() + within_s
         self._prefix = TopicPrefix(options.topic_prefix)
-        self._splitter = packets.Splitter()
-        self._read: deque[packets.Packet] = deque()
-        self._socket = socket.create_connection((options.host, options.port), timeout=self._left_s())
+        # paho 2.1 waits for the handshake of a WebSocket as long as the keep-alive is.
+        brief = replace(options, connect_timeout_s=self._left_s(), keepalive_s=math.ceil(within_s))
+        self._client = PahoClient(brief, client_id, options.tls.context() if options.tls else None)
+        self._received = Received(self._client)
+        self._read: deque[Packet] = deque()
         try:
-            if options.tls is not None:
-                self._socket = options.tls.context().wrap_socket(self._socket, server_hostname=options.host)
-            self._send(packets.connect(client_id, options, session_expiry_s=session_expiry_s))
+            self._client.dial(session_expiry_s=session_expiry_s)
             self.limits = self._await_connack()
         except BaseException:
-            self._socket.close()
+            self._client.close()
             raise
 
     def __exit__(self, *_: object) -> None:
         """Disconnect. The session ends, and the broker discards all unreleased messages."""
-        with self._socket, contextlib.suppress(OSError):  # gone already
-            self._send(packets.packet(packets.DISCONNECT, _LEAVE))
+        self._client.disconnect(properties=properties(PacketTypes.DISCONNECT, SessionExpiryInterval=0))
+        self._client.close()
 
     def may_publish(self, topics: Sequence[str], payload: bytes) -> dict[str, int]:
         """The reason code for an unreleased QoS 2 message on each topic. 0 means that the broker accepts it.
@@ -59,9 +65,8 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
         One connection can test at most `capacity` topics.
         """
         for number, topic in enumerate(topics, start=1):
-            self._send(packets.publish(Frame(self._prefix.add(topic), payload, qos=2), number))
-        bodies = (self._await(packets.PUBREC) for _ in topics)
-        answers = {int.from_bytes(body[:2]): int.from_bytes(body[2:3]) for body in bodies}
+            self._client.send(Frame(self._prefix.add(topic), payload, qos=2), number)
+        answers = {answer.packet_id: answer.reason.value for answer in (self._await(Puback) for _ in topics)}
         return {topic: answers[number] for number, topic in enumerate(topics, start=1)}
 
     @property
@@ -73,48 +78,47 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
         """The reason code for a subscription to each filter. A code below 3 is the granted QoS."""
         if not filters:
             return {}
-        self._send(packets.subscribe(1, [(self._prefix.add(each), 1) for each in filters]))
-        return dict(zip(filters, packets.granted(self._await(packets.SUBACK)), strict=True))
+        self._client.subscribe([(self._prefix.add(each), SubscribeOptions(qos=1)) for each in filters])
+        return {each: reason.value for each, reason in zip(filters, self._await(Suback).reasons, strict=True)}
 
     def _await_connack(self) -> BrokerLimits:
-        body = self._await(packets.CONNACK)
-        if len(body) < 3:
+        connack = self._await(Connack)
+        if connack.reason.value == _UNSUPPORTED_PROTOCOL:
             raise self._error("does not speak MQTT 5")
-        if body[1] >= REFUSED_FROM:
-            raise self._error(f"refuses: {reason_text(packets.CONNACK, body[1])}")
-        try:
-            return BrokerLimits.read(body[2:])
-        except ValueError as error:
-            raise self._error(f"sent {error}") from error
+        if connack.reason.is_failure:
+            raise self._error(f"refuses: {explained(connack.reason, connack.properties)}")
+        return BrokerLimits.of(connack.properties)
 
-    def _await(self, kind: int) -> bytes:
-        """The body of the next packet of a kind; other packets are skipped."""
+    def _await(self, kind: type[P]) -> P:
+        """The next packet of a kind; other packets are skipped."""
         while True:
             while not self._read:
                 self._receive()
-            head, body = self._read.popleft()
-            if head & 0xF0 == kind:
-                return body
-            if head == packets.DISCONNECT:
-                raise self._error(f"ends the connection: {reason_text(head, body[0] if body else 0)}")
+            packet = self._read.popleft()
+            if isinstance(packet, kind):
+                return packet
+            if isinstance(packet, Disconnect):
+                raise self._error(f"ends the connection: {explained(packet.reason, packet.properties)}")
+            if isinstance(packet, Broken):
+                raise self._error(
+                    "sent a packet that cannot be read" if packet.invalid else "closed the connection"
+                )
 
     def _receive(self) -> None:
-        self._socket.settimeout(self._left_s())
-        if not (data := self._socket.recv(_READ_BYTES)):
+        if (opened := self._client.socket()) is None:
             raise self._error("closed the connection")
-        try:
-            self._read += self._splitter.split(data)
-        except ValueError as error:
-            raise self._error("does not speak MQTT 5") from error
-
-    def _send(self, packet: bytes) -> None:
-        self._socket.settimeout(self._left_s())
-        self._socket.sendall(packet)
+        if not self._client.has_unread():
+            ready = select.poll()
+            ready.register(opened.fileno(), select.POLLIN | (select.POLLOUT if self._client.want_write() else 0))
+            ready.poll(self._left_s() * 1000)
+        self._client.loop_write()
+        self._received.read(READ_MAX)
+        self._read += self._received.take()
 
     def _left_s(self) -> float:
         left_s = self._until - time.monotonic()
         if left_s <= 0:
-            raise self._error("does not answer in time")
+            raise TimeoutError(f"the broker {self._options} does not answer in time")
         return left_s
 
     def _error(self, what: str) -> ConnectionError:

@@ -6,9 +6,10 @@ identify the sender: `metrics/hpc-1` is one node, with everything that runs on i
 
 import time
 from collections import Counter
-from typing import Final
+from collections.abc import Callable
+from typing import Final, TypeVar
 
-from broker.packets import PUBLISH, Packet, topic_in
+T = TypeVar("T")
 
 PER_TOPIC: Final = 8
 """How many messages of one topic are kept per `SHARE_S` under overload. Each read keeps its newest ones."""
@@ -36,7 +37,7 @@ class Thinned:
 
 
 class OverloadFilter:
-    """Chooses which packets are kept while more data arrives than we can handle."""
+    """Chooses which messages are kept while more data arrives than we can handle."""
 
     def __init__(self, thinned: Thinned) -> None:
         self._thinned = thinned
@@ -44,23 +45,22 @@ class OverloadFilter:
         self._per_topic = Counter[str]()
         self._per_sender = Counter[str]()
 
-    def keep(self, packets: list[Packet]) -> list[Packet]:
-        """The packets to keep. Only QoS 0 messages that are not retained may be dropped."""
+    def keep(self, items: list[T], sheddable: Callable[[T], str | None]) -> list[T]:
+        """The items to keep. `sheddable` gives the topic of an item that may be dropped, else None."""
         per_topic, per_sender, now = self._per_topic, self._per_sender, time.monotonic()
         if now - self._began >= SHARE_S:
             self._began = now
             per_topic.clear()
             per_sender.clear()
         kept = []
-        for head, body in reversed(packets):
-            if head == PUBLISH:
-                topic = topic_in(body).decode(errors="replace")
+        for item in reversed(items):
+            if (topic := sheddable(item)) is not None:
                 if per_topic[topic] >= PER_TOPIC or per_sender[sender := sender_of(topic)] >= PER_SENDER:
                     self._thinned.note(topic)
                     continue
                 per_topic[topic] += 1
                 per_sender[sender] += 1
-            kept.append((head, body))
+            kept.append(item)
         return kept[::-1]
 
 

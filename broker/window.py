@@ -4,16 +4,37 @@ Pure: no clock, no thread, no I/O.
 """
 
 from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Final
 
+from broker.frames import publish_size
 from broker.options import BrokerOptions
-from broker.packets import publish_size
 from schemas.codec import Frame
 
 WINDOW: Final = 10
 """QoS 1 frames in flight; small, so that every broker keeps up with it."""
 SUBSCRIPTION_ID: Final = 65_535
 """A packet id that no frame gets."""
+ALONE_AFTER: Final = 2
+"""A frame that was in flight at this many disconnects is sent alone. That shows whether it is their cause."""
+DISCONNECTS_MAX: Final = 5
+"""A frame that was in flight at this many disconnects is given up."""
+REFUSALS_MAX: Final = 10
+"""A frame that the broker refuses for now is sent again this many times."""
+
+
+@dataclass(slots=True)
+class _Entry:
+    frame: Frame
+    earlier_id: int = 0
+    """Its packet id on an earlier connection of this session; 0: it has none."""
+    disconnects: int = 0
+    refusals: int = 0
+
+    @property
+    def goes_alone(self) -> bool:
+        return self.disconnects >= ALONE_AFTER or self.refusals > 0
 
 
 class SendQueue:
@@ -26,12 +47,14 @@ class SendQueue:
         """The maximum packet size in bytes that the broker announced last, or None if it announced none."""
         self._frames_max = frames_max
         self._bytes_max = bytes_max
-        self._queue: deque[Frame] = deque()
+        self._queue: deque[_Entry] = deque()
         self._queued_bytes = 0
         self._queued_qos0 = 0
-        self._in_flight: dict[int, Frame | None] = {}
+        self._in_flight: dict[int, _Entry | None] = {}
+        """None takes a place in the window, and is not sent again."""
         self._last_id = 0
         self._window = WINDOW
+        self._alone = False
         self._connected = False
 
     def __len__(self) -> int:
@@ -55,20 +78,32 @@ class SendQueue:
         """
         if frame.qos == 0 and not self._connected:
             return 1
-        self._append(frame)
+        self._queue.append(_Entry(frame))
+        self._count(frame, 1)
         dropped = 0
         while len(self._queue) > self._frames_max or self._queued_bytes > self._bytes_max:
-            of_qos0 = (position for position, each in enumerate(self._queue) if not each.qos)
+            of_qos0 = (position for position, each in enumerate(self._queue) if not each.frame.qos)
             self._remove(next(of_qos0) if self._queued_qos0 else 0)
             dropped += 1
         return dropped
 
     def take(self) -> tuple[Frame, int] | None:
         """The next frame and its packet id (0 for QoS 0). None if the queue is empty or the window is full."""
-        if not self._queue or (self._queue[0].qos and len(self._in_flight) >= self._window):
+        if not self._queue:
             return None
-        frame = self._remove()
-        return frame, self._sent(frame) if frame.qos else 0
+        first = self._queue[0]
+        if self._in_flight and (self._alone or first.goes_alone):
+            return None
+        if first.frame.qos and len(self._in_flight) >= self._window:
+            return None
+        self._remove()
+        self._alone = first.goes_alone
+        return first.frame, self._sent(first) if first.frame.qos else 0
+
+    def is_duplicate(self, packet_id: int) -> bool:
+        """Whether the frame in flight was sent before under this id, in this session."""
+        entry = self._in_flight.get(packet_id)
+        return entry is not None and entry.earlier_id == packet_id
 
     def sent_besides(self) -> int:
         """A packet id for a QoS 1 frame that bypasses the queue. It counts in the window, but is not resent."""
@@ -78,56 +113,95 @@ class SendQueue:
         """Free a window slot. Returns the topic, "" if the frame bypassed the queue, or None if not in flight."""
         if packet_id not in self._in_flight:
             return None
-        frame = self._in_flight.pop(packet_id)
-        return frame.topic if frame is not None else ""
+        entry = self._in_flight.pop(packet_id)
+        return entry.frame.topic if entry is not None else ""
 
-    def connected(self, server_window: int, packet_max: int | None = None) -> int:
+    def try_later(self, packet_id: int) -> int:
+        """Queue a refused frame again, first. Returns how often it was refused, or 0 if it is not sent again.
+
+        All that were sent after it follow it again. Otherwise an older state could replace a newer one.
+        """
+        refused = self._in_flight.get(packet_id)
+        if refused is None or refused.refusals >= REFUSALS_MAX:
+            return 0
+        refused.refusals += 1
+        ids = list(self._in_flight)
+        later = ids[ids.index(packet_id) :]
+        for each in reversed(later):
+            if (entry := self._in_flight[each]) is not None:
+                entry.earlier_id = 0
+                self._put_back(entry)
+            self._in_flight[each] = None
+        del self._in_flight[packet_id]
+        return refused.refusals
+
+    def connected(
+        self, server_window: int, packet_max: int | None = None, *, session_present: bool = False
+    ) -> list[Frame]:
         """Record a new connection, with the broker's Receive Maximum and Maximum Packet Size.
 
-        Returns how many oversized frames were dropped. They were queued before the limit was known, and would end
+        Returns the oversized frames, which are dropped. They were queued before the limit was known, and would end
         this connection and every later one.
         """
-        self._connected = True
+        self._connected, self._alone = True, False
         self._window = min(WINDOW, server_window)
         self.packet_max = packet_max
-        return self._keep([each for each in self._queue if packet_max is None or publish_size(each) <= packet_max])
+        if not session_present:
+            for entry in self._queue:
+                entry.earlier_id = 0
+        return self.drop(lambda frame: packet_max is not None and publish_size(frame) > packet_max)
+
+    def blame(self) -> Frame | None:
+        """Note that a frame in flight may have ended the connection. Returns the one that is now given up."""
+        for packet_id, entry in self._in_flight.items():
+            if entry is not None:
+                entry.disconnects += 1
+                if entry.disconnects >= DISCONNECTS_MAX:
+                    del self._in_flight[packet_id]
+                    return entry.frame
+        return None
 
     def connection_lost(self) -> int:
         """Put the frames in flight back at the front of the queue. Returns how many QoS 0 frames were dropped."""
         self._connected = False
-        again = [frame for frame in self._in_flight.values() if frame is not None]
+        for packet_id, entry in reversed(self._in_flight.items()):
+            if entry is not None:
+                entry.earlier_id = packet_id
+                self._put_back(entry)
         self._in_flight.clear()
-        return len(again) + self._keep(again + [frame for frame in self._queue if frame.qos])
+        return len(self.drop(lambda frame: not frame.qos))
 
     def clear(self) -> int:
         """Empty the queue. Returns how many frames were dropped."""
-        return self._keep([])
+        return len(self.drop(lambda _: True))
 
-    def _keep(self, frames: list[Frame]) -> int:
-        """Replace the queue's content with these frames. Returns how much shorter the queue became."""
-        before = len(self._queue)
-        self._queue.clear()
-        self._queued_bytes = self._queued_qos0 = 0
-        for frame in frames:
-            self._append(frame)
-        return before - len(frames)
+    def drop(self, unwanted: Callable[[Frame], bool]) -> list[Frame]:
+        """Remove some frames from the queue, and return them."""
+        entries, self._queue, dropped = self._queue, deque(), []
+        for entry in entries:
+            if unwanted(entry.frame):
+                dropped.append(entry.frame)
+                self._count(entry.frame, -1)
+            else:
+                self._queue.append(entry)
+        return dropped
 
-    def _sent(self, frame: Frame | None) -> int:
+    def _sent(self, entry: _Entry | None) -> int:
         """Record a frame as in flight. Returns its packet id, which no other frame in flight has."""
-        while True:
-            self._last_id = self._last_id % (SUBSCRIPTION_ID - 1) + 1
-            if self._last_id not in self._in_flight:
-                self._in_flight[self._last_id] = frame
-                return self._last_id
+        packet_id = entry.earlier_id if entry is not None else 0
+        while not packet_id or packet_id in self._in_flight:
+            packet_id = self._last_id = self._last_id % (SUBSCRIPTION_ID - 1) + 1
+        self._in_flight[packet_id] = entry
+        return packet_id
 
-    def _append(self, frame: Frame) -> None:
-        self._queue.append(frame)
-        self._queued_bytes += len(frame.payload)
-        self._queued_qos0 += not frame.qos
+    def _put_back(self, entry: _Entry) -> None:
+        self._queue.appendleft(entry)
+        self._count(entry.frame, 1)
 
-    def _remove(self, position: int = 0) -> Frame:
-        frame = self._queue[position]
+    def _remove(self, position: int = 0) -> None:
+        self._count(self._queue[position].frame, -1)
         del self._queue[position]
-        self._queued_bytes -= len(frame.payload)
-        self._queued_qos0 -= not frame.qos
-        return frame
+
+    def _count(self, frame: Frame, sign: int) -> None:
+        self._queued_bytes += sign * len(frame.payload)
+        self._queued_qos0 += sign * (not frame.qos)

@@ -21,6 +21,8 @@ class ScriptedBroker:
         self.suback_code: int | None = GRANTED
         self.puback_code: int | None = SUCCESS
         self.answers_pings = True
+        self.hangs_up_on: bytes | None = None
+        """It closes the connection when a packet has these bytes."""
         self.packets: list[bytes] = []
         self.connects = 0
         self._current: socket.socket | None = None
@@ -60,6 +62,8 @@ class ScriptedBroker:
                     buffer += received
                     for packet in packets_in(buffer):
                         self.packets.append(packet)
+                        if self.hangs_up_on is not None and self.hangs_up_on in packet:
+                            client.shutdown(socket.SHUT_RDWR)
                         client.sendall(self._answer(packet) or b"")
 
     def _answer(self, packet: bytes) -> bytes | None:

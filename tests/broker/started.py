@@ -44,8 +44,7 @@ def has_no_delay(client: Client) -> bool:
     """Whether small packets leave at once."""
     connection = bus_of(client)._connection
     assert connection is not None
-    assert connection._transport is not None
-    found = connection._transport.get_extra_info("socket")
+    found = connection._client.socket()
     return bool(found.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY))
 
 

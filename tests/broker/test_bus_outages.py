@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from broker.bus import Identity, Subscription
 from broker.configuration import OPEN_PACKET_MAX
 from schemas.codec import Frame
 from tests.broker.words import BIRTH, LAST, frame, numbers, who
@@ -189,3 +190,14 @@ class TestSendingLater:
         sender.wait_messages(b"small")
         assert sender.bus.counts.dropped_out == 1
         assert [event.session_present for event in sender.connections] == [False]
+
+
+def test_a_foreign_subscription_has_no_prefix_and_its_deliveries_say_so(world: World) -> None:
+    wanted = (Subscription("t"), Subscription("collectd/#", 0, foreign=True))
+    adapter = world.connect(Identity("adapter", wanted), prefix="car-7")
+    adapter.wait_connected()
+    sender = world.connect(who("sender"))
+    sender.bus.publish(frame("collectd/load", "theirs"))
+    sender.bus.publish(frame("car-7/t", "ours"))
+    adapter.wait(lambda: len(adapter.deliveries) == 2)
+    assert {(each.topic, each.foreign) for each in adapter.deliveries} == {("collectd/load", True), ("t", False)}

@@ -12,7 +12,7 @@ from typing import Final
 
 import pytest
 
-from broker import connection
+from broker import link
 from broker.bus import Identity, Subscription
 from broker.loop import on_loop
 from broker.options import BrokerOptions
@@ -51,11 +51,11 @@ class TestLatency:
     def test_a_steady_stream_of_metrics_gathers_and_all_of_it_arrives_in_order(
         self, broker: RunningBroker, started: Started, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(connection, "GATHER_S", 1.0)
+        monkeypatch.setattr(link, "GATHER_S", 1.0)
         sender, listener = started.client(broker, Identity("sender")), started.client(broker, LISTENER)
         sender.wait_connected()
         listener.wait_connected()
-        *stream, last = [b"%d" % number for number in range(connection.GATHER_AFTER + 2)]
+        *stream, last = [b"%d" % number for number in range(link.GATHER_AFTER + 2)]
         sender.bus.publish(Frame("m", stream[0], 1))
         listener.wait_messages(stream[0])
         began = time.monotonic()

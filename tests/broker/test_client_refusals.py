@@ -6,10 +6,12 @@ from dataclasses import replace
 
 import pytest
 
+from broker.backoff import Backoff
 from broker.bus import Identity, Subscription
 from broker.client import MqttBus
 from broker.loop import loop
 from broker.options import BrokerOptions
+from broker.window import DISCONNECTS_MAX
 from schemas.codec import Frame
 from tests.broker.proxy import PUBACK
 from tests.broker.scripted import ScriptedBroker
@@ -84,7 +86,7 @@ def test_a_stop_while_the_broker_refuses_does_not_hammer_it(
     assert client.bus.counts.dropped_out == 1
 
 
-@pytest.mark.parametrize("code", [0x80, 0x87, 0x8F, 0x97, 0x00])
+@pytest.mark.parametrize("code", [0x80, 0x87, 0x8F, 0x00])
 def test_a_subscription_not_granted_as_asked_ends_the_client(
     scripted: ScriptedBroker, clients: list[Client], code: int
 ) -> None:
@@ -156,7 +158,7 @@ def test_a_broker_that_stops_answering_pings_is_noticed(scripted: ScriptedBroker
 def test_a_refused_publish_is_counted_and_makes_room_for_others(
     scripted: ScriptedBroker, clients: list[Client]
 ) -> None:
-    scripted.puback_code = 0x97
+    scripted.puback_code = 0x87
     client = connect(scripted, clients)
     client.wait_connected()
     for number in range(30):
@@ -204,3 +206,118 @@ def test_a_packet_id_still_in_flight_is_not_used_again(scripted: ScriptedBroker,
     bus._sending._last_id = 0
     client.bus.publish(Frame("t", b"a metric with the id of a request", qos=0))
     assert bus._sending.in_flight == 2
+
+
+def publishes(scripted):
+    """First byte, packet id and payload of each QoS 1 frame on a topic of one letter."""
+    return [(each[0], each[5:7], each[8:]) for each in scripted.packets if each[0] & 0xF6 == 0x32]
+
+
+@pytest.mark.parametrize("session_present", [True, False])
+def test_in_a_session_that_goes_on_a_frame_is_resent_with_its_id_as_a_duplicate(
+    scripted, clients, session_present
+):
+    scripted.puback_code = None
+    client = connect(scripted, clients)
+    client.wait_connected()
+    client.bus.publish(Frame("t", b"again"))
+    client.wait(lambda: scripted.published == 1)
+    scripted.connack = bytes((0x20, 3, session_present, 0, 0))
+    scripted.say("e0 01 8b")
+    client.wait(lambda: scripted.published == 2)
+    resent = (0x3A, b"\0\1", b"again") if session_present else (0x32, b"\0\2", b"again")
+    assert publishes(scripted) == [(0x32, b"\0\1", b"again"), resent]
+
+
+def test_the_brokers_own_words_and_the_other_server_are_told(scripted, clients):
+    client = connect(scripted, clients)
+    client.wait_connected()
+    told = b"\x1f\0\x08moved\nto" + b"\x1c\0\x06b:1883"
+    scripted.say(bytes((0xE0, len(told) + 2, 0x9C, len(told))).hex() + told.hex())
+    client.wait_connected(2)
+    assert "Use another server (moved to); it points to b:1883" in client.disconnections[0].reason
+
+
+def test_the_broker_is_told_the_largest_packet_that_we_take(scripted, clients):
+    connect(scripted, clients, BrokerOptions(packet_max=0x123456)).wait_connected()
+    assert bytes.fromhex("27 00 12 34 56") in scripted.packets[0]
+
+
+class TestQuotaExceeded:
+    def test_frames_are_sent_again_until_they_are_taken_and_the_newest_comes_last(self, scripted, clients):
+        scripted.puback_code = 0x97
+        client = connect(scripted, clients)
+        client.wait_connected()
+        for number in range(30):
+            client.bus.publish(Frame("t", b"%d" % number))
+        client.wait(lambda: [payload for *_, payload in publishes(scripted)].count(b"0") >= 2)
+        scripted.puback_code = 0
+        client.wait(lambda: client.bus.counts.published == 30)
+        assert [payload for *_, payload in publishes(scripted)][-30:] == [b"%d" % n for n in range(30)]
+        assert not client.bus.counts.refused
+        assert not client.disconnections
+
+    @pytest.mark.parametrize("refused", ["puback_code", "suback_code"])
+    def test_a_birth_or_a_subscription_is_tried_again(self, scripted, clients, refused):
+        answer = getattr(scripted, refused)
+        setattr(scripted, refused, 0x97)
+        identity = replace(UNIT, birth=Frame("b", b"born", retain=True))
+        client = Client(lambda deliver: MqttBus(BrokerOptions(port=scripted.port), identity, deliver))
+        clients.append(client)
+        client.wait(lambda: len(client.disconnections) > 0)
+        setattr(scripted, refused, answer)
+        client.wait_connected()
+        assert "Quota exceeded" in client.disconnections[0].reason
+        assert "access rules" not in client.disconnections[0].reason
+        assert not any(event.fatal for event in client.disconnections)
+
+
+class TestAFrameThatMakesTheBrokerDisconnect:
+    @pytest.fixture(autouse=True)
+    def _without_pauses(self, monkeypatch):
+        monkeypatch.setattr(Backoff, "pause", lambda *_: 0.0)
+
+    def test_it_is_dropped_and_told_and_its_neighbours_go_through(self, scripted, clients, caplog):
+        scripted.hangs_up_on = b"poison"
+        client = connect(scripted, clients)
+        for topic, payload in (("t", b"before"), ("p", b"poison"), ("p", b"one that follows")):
+            client.bus.publish(Frame(topic, payload))
+        client.wait(lambda: client.bus.counts.published == 2)
+        assert client.bus.counts.dropped_out == 1
+        assert publishes(scripted)[-1][2] == b"one that follows"
+        assert scripted.connects == DISCONNECTS_MAX + 1
+        assert "dropped a message of 6 bytes on p: the broker disconnects each time" in caplog.text
+
+    def test_a_state_that_is_published_again_does_not_end_the_next_connection(self, scripted, clients):
+        scripted.hangs_up_on = b"poison"
+        client, state = connect(scripted, clients), Frame("p", b"poison", retain=True)
+        client.bus.publish(state)
+        client.bus.publish(state)
+        client.wait_connected(DISCONNECTS_MAX + 1)
+        assert not client.bus.publish(state)
+        assert "disconnects each time" in client.bus.counts.refused["p"]
+        client.round_trip()
+        assert (scripted.connects, client.bus.counts.dropped_out) == (DISCONNECTS_MAX + 1, 3)
+
+    def test_a_broker_that_restarts_again_and_again_costs_no_frame(self, scripted, clients):
+        scripted.puback_code = None
+        client = connect(scripted, clients)
+        client.bus.publish(Frame("t", b"innocent"))
+        for times in range(1, DISCONNECTS_MAX + 2):
+            client.wait(lambda times=times: scripted.published == times)
+            scripted.say("e0 01 8b")
+        assert client.bus.counts.dropped_out == 0
+
+
+def test_a_refused_foreign_subscription_is_noted_and_ends_nothing(scripted, clients):
+    scripted.suback_code = 0x87
+    identity = Identity("unit", (Subscription("collectd/#", 0, foreign=True),))
+    clients.append(Client(lambda deliver: MqttBus(BrokerOptions(port=scripted.port), identity, deliver)))
+    clients[0].wait_connected()
+    assert clients[0].bus.counts.withheld == {"collectd/#": "Not authorized"}
+
+
+def test_pings_follow_the_brokers_keep_alive(scripted, clients):
+    scripted.connack = bytes.fromhex("20 06 00 00 03 13 00 01")
+    client = connect(scripted, clients, BrokerOptions(keepalive_s=600))
+    client.wait(lambda: b"\xc0\0" in scripted.packets)

@@ -6,10 +6,9 @@ import pytest
 
 from broker.backoff import FIRST_S, SLOWEST_S, STEADY_S, Backoff
 from broker.bus import Delivery, Identity
-from broker.frames import TopicPrefix, check_frame, matches
-from broker.packets import publish, publish_size
+from broker.frames import TopicPrefix, check_frame, matches, publish_size
 from broker.takeover import TakeoverWatch
-from broker.window import WINDOW, SendQueue
+from broker.window import REFUSALS_MAX, WINDOW, SendQueue
 from schemas.codec import Frame
 
 
@@ -41,7 +40,7 @@ class TestFrames:
         frame = Frame("t", bytes(length))
         remaining = 2 + 1 + 2 + 1 + length
         header = 1 + (1 if remaining < 128 else 2 if remaining < 16_384 else 3 if remaining < 2_097_152 else 4)
-        assert publish_size(frame) == header + remaining == len(publish(frame, 7))
+        assert publish_size(frame) == header + remaining
         check_frame(frame, publish_size(frame))
         with pytest.raises(ValueError, match="above the broker's limit"):
             check_frame(frame, publish_size(frame) - 1)
@@ -108,6 +107,27 @@ class TestOutbox:
         assert len(sending) == 2
         assert sending.put(Frame("t", bytes(101))) == 3
         assert sending.idle
+
+    def test_a_frame_refused_for_now_goes_again_alone_and_then_all_that_followed_it(self) -> None:
+        sending = SendQueue()
+        sending.connected(WINDOW)
+        for number in range(1, 5):
+            sending.put(Frame("t", b"%d" % number))
+        self.frames(sending)
+        sending.acknowledged(1)
+        assert sending.try_later(2) == 1
+        assert self.frames(sending) == [], "not before the others are answered"
+        assert [sending.acknowledged(3), sending.acknowledged(4)] == ["", ""]
+        assert self.frames(sending) == [b"2"]
+        sending.acknowledged(5)
+        assert self.frames(sending) == [b"3", b"4"]
+
+    def test_a_frame_that_is_always_refused_does_not_block_for_ever(self) -> None:
+        sending = SendQueue()
+        sending.connected(WINDOW)
+        sending.put(Frame("t", b""))
+        tries = [sending.try_later(sending.take()[1]) for _ in range(REFUSALS_MAX + 1)]
+        assert tries == [*range(1, REFUSALS_MAX + 1), 0]
 
 
 class TestBackoff:

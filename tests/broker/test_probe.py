@@ -13,7 +13,7 @@ from broker.bus import BusEvent, Connected, Identity
 from broker.client import MqttBus
 from broker.configuration import MosquittoConfiguration
 from broker.options import BrokerOptions
-from broker.packets import REFUSED_FROM
+from broker.paho_client import REFUSED_FROM
 from broker.probe import Probe, ask_to_publish
 from tests.fixtures.broker import RunningBroker, free_port, running_broker
 from tests.fixtures.watch import watching
@@ -106,7 +106,7 @@ def _answering(answer: bytes, *, close: bool = True) -> Iterator[BrokerOptions]:
         (b"", "closed the connection"),
         (bytes.fromhex("20 02 00 01"), "does not speak MQTT 5"),
         (bytes.fromhex("20 03 00 87 00"), "Not authorized"),
-        (bytes.fromhex("20 03 00 ee 00"), "reason code 238"),
+        (bytes.fromhex("20 03 00 ee 00"), "cannot be read"),
         (bytes.fromhex("e0 02 8b 00"), "Server shutting down"),
         (bytes.fromhex("20 05 00 00 02 ff ff"), "cannot be read"),
     ],

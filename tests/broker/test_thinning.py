@@ -1,112 +1,67 @@
-"""What is read at once is thinned packet by packet, and never cut in two."""
+"""Load shedding: under overload each topic keeps its newest messages, and each sender gets its share."""
 
-import random
+import os
+import signal
 
-import pytest
-
-from broker.packets import PUBLISH, Packet, Splitter, read_publish
+from broker.bus import Identity, Subscription
+from broker.link import BEHIND_AFTER
 from broker.thinning import PER_SENDER, PER_TOPIC, OverloadFilter, Thinned
+from schemas.codec import Frame
 
 
-def packet(topic: str, payload: bytes, head: int = 0x30) -> bytes:
-    name = topic.encode()
-    body = len(name).to_bytes(2, "big") + name + (b"\0\1" if head & 6 else b"") + b"\0" + payload
-    length, rest = bytearray(), len(body)
-    while True:
-        rest, low = rest >> 7, rest & 0x7F
-        length.append(low | (0x80 if rest else 0))
-        if not rest:
-            return bytes([head]) + length + body
+def kept(messages):
+    """What is left of pairs of topic and payload, and what was counted. A topic of None may not be dropped."""
+    thinned = Thinned()
+    return OverloadFilter(thinned).keep(messages, lambda message: message[0]), thinned
 
 
-PONG = (0xD0, b"")
+def test_the_newest_of_each_topic_come_through_and_all_that_may_not_be_dropped():
+    noisy = [("metrics/n/app/x", number) for number in range(1000)]
+    quiet = [("metrics/q/app/y", number) for number in range(3)]
+    others = [(None, number) for number in range(300)]
+    left, thinned = kept([*noisy[:500], *quiet, *others, *noisy[500:]])
+    assert left == [*quiet, *others, *noisy[-PER_TOPIC:]]
+    assert thinned.by_topic == {"metrics/n/app/x": 1000 - PER_TOPIC}
 
 
-class Reader:
-    """Gives a sieve what was read, and keeps what comes of it."""
-
-    def __init__(self) -> None:
-        self.thinned = Thinned()
-        self.messages: list[tuple[str, bytes]] = []
-        self.others: list[Packet] = []
-        self._splitter = Splitter()
-        self._filter = OverloadFilter(self.thinned)
-
-    def read(self, data: bytes, *, more_waits: bool = False) -> None:
-        read = self._splitter.split(data)
-        for head, body in self._filter.keep(read) if more_waits else read:
-            if head & 0xF0 == PUBLISH:
-                topic, _, payload = read_publish(head, body)
-                self.messages.append((topic, payload))
-            else:
-                self.others.append((head, body))
+def test_a_sender_of_many_topics_gets_its_share():
+    noisy = [(f"metrics/n/app/x{number}", 0) for number in range(1000)]
+    quiet = [(f"metrics/q/app/y{number}", 0) for number in range(100)]
+    left, thinned = kept([*quiet, *noisy])
+    assert left == [*quiet, *noisy[-PER_SENDER:]]
+    assert thinned.total == 1000 - PER_SENDER
 
 
-def test_the_newest_of_each_topic_come_through_and_what_is_no_live_qos_0_all_of_it() -> None:
-    reader = Reader()
-    noisy = [packet("metrics/n/app/x", b"%d" % number) for number in range(1000)]
-    quiet = [packet("metrics/q/app/y", b"%d" % number * 200) for number in range(3)]
-    others = [packet("perf/outcome", b"", 0x32), packet("metrics/n/app/x", b"kept", 0x31), b"\xd0\0"] * 100
-    data = b"".join([*noisy[:500], *quiet, *others, *noisy[500:]])
-    reader.read(data, more_waits=True)
-    assert reader.others == [PONG] * 100
-    assert reader.messages == [
-        *(("metrics/q/app/y", b"%d" % number * 200) for number in range(3)),
-        *[("perf/outcome", b""), ("metrics/n/app/x", b"kept")] * 100,
-        *(("metrics/n/app/x", b"%d" % number) for number in range(1000 - PER_TOPIC, 1000)),
-    ]
-    assert reader.thinned.by_topic == {"metrics/n/app/x": 1000 - PER_TOPIC}
+def test_topics_of_two_levels_that_differ_in_the_last_letter_are_different_senders():
+    messages = [(f"perf/x{letter}", 0) for letter in "abcdefghijklmnopqrstuvwxyz"] * PER_TOPIC
+    assert len(kept(messages)[0]) == len(messages) > PER_SENDER
 
 
-def test_a_sender_of_many_topics_gets_its_share() -> None:
-    reader = Reader()
-    noisy = [f"metrics/n/app/x{number}" for number in range(1000)]
-    quiet = [f"metrics/q/app/y{number}" for number in range(100)]
-    data = b"".join(packet(topic, b"") for topic in [*quiet, *noisy])
-    reader.read(data, more_waits=True)
-    assert [topic for topic, _ in reader.messages] == [*quiet, *noisy[-PER_SENDER:]]
-    assert reader.thinned.total == 1000 - PER_SENDER
+def burst(broker, started, frames):
+    """A listener that got these frames all at once."""
+    listener = started.client(broker, Identity("listener", (Subscription("#"),)))
+    sender = started.client(broker, Identity("sender"))
+    listener.wait_connected()
+    sender.wait_connected()
+    listener.takes_s = 0.0001  # so that it is slower than the broker
+    os.kill(broker.pid, signal.SIGSTOP)
+    try:
+        for frame in (*frames, Frame("end", b"end")):
+            sender.bus.publish(frame)
+    finally:
+        os.kill(broker.pid, signal.SIGCONT)
+    listener.wait_messages(b"end")
+    return listener
 
 
-def test_nothing_is_left_out_when_nothing_more_waits() -> None:
-    reader = Reader()
-    reader.read(packet("metrics/n/app/x", b"1") * 5000)
-    assert reader.messages == [("metrics/n/app/x", b"1")] * 5000
+def test_a_short_burst_arrives_whole(broker, started):
+    listener = burst(broker, started, [Frame("metrics/n/app/x", b"", qos=0)] * (BEHIND_AFTER - 10))
+    assert len(listener.messages) == BEHIND_AFTER - 9
 
 
-def test_properties_are_no_payload_and_what_is_no_message_is_none() -> None:
-    reader = Reader()
-    topic = b"\0\3t/x"
-    expiry, many = b"\5\2\0\0\0\1", b"\x80\1" + b"\x26\0\1a\0\x7a" + b"b" * 122
-    for properties in (b"\0", expiry, many):
-        body = topic + properties + b"said"
-        length = bytes([len(body)]) if len(body) < 128 else bytes([len(body) & 0x7F | 0x80, len(body) >> 7])
-        reader.read(b"\x30" + length + body)
-    assert reader.messages == [("t/x", b"said")] * 3
-    for broken in (b"\x30\3\0\x09A", b"\x30\0", b"\x30\6" + topic + b"\7"):
-        with pytest.raises((ValueError, LookupError)):
-            reader.read(broken)
-    with pytest.raises(ValueError, match="packet 0x34"):
-        reader.read(packet("t/x", b"of QoS 2", 0x34))
-    with pytest.raises(ValueError, match="more than four bytes"):
-        reader.read(b"\x30" + b"\xff" * 5)
-
-
-def test_wherever_reads_are_cut_only_whole_packets_come_and_none_is_lost() -> None:
-    random.seed(7)
-    reader = Reader()
-    said = [(f"t/{number % 50}", bytes(random.choice((0, 1, 100, 127, 128, 20_000)))) for number in range(300)]
-    data = b"".join(packet(*each, head) + b"\xd0\0" for each in said for head in (0x30, 0x32))
-    while data:
-        size = random.choice((1, 2, 3, 50, 5000, 40_000))
-        reader.read(data[:size], more_waits=random.random() < 0.1 and size < 5000)
-        data = data[size:]
-    assert reader.messages == [each for each in said for _ in range(2)]
-    assert reader.others == [PONG] * 600
-
-
-def test_topics_of_two_levels_that_differ_in_the_last_letter_are_different_senders() -> None:
-    reader = Reader()
-    topics = [f"perf/x{letter}" for letter in "abcdefghijklmnopqrstuvwxyz"]
-    reader.read(b"".join(packet(topic, b"") * PER_TOPIC for topic in topics), more_waits=True)
-    assert len(reader.messages) == len(topics) * PER_TOPIC > PER_SENDER
+def test_a_flood_is_shed_and_counted_and_requests_and_quiet_senders_come_through(broker, started):
+    noise = [Frame("metrics/n/app/x", b"", qos=0)] * 3000
+    others = [Frame("metrics/q/app/y", b"quiet", qos=0), Frame("metrics/n/app/x", b"request")]
+    listener = burst(broker, started, [*noise, *others, *noise])
+    assert [payload for _, payload in listener.messages if payload] == [b"quiet", b"request", b"end"]
+    assert listener.bus.counts.thinned.total == 6003 - len(listener.messages) > 0

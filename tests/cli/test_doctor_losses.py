@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from broker.configuration import MosquittoConfiguration
+from broker.limits import BrokerLimits
 from broker.mosquitto import find_mosquitto
 from broker.options import BrokerOptions
-from broker.packets import BrokerLimits
 from broker.probe import Probe
 from components.common.broker_settings import BrokerSettings
 from components.tools.cli.doctor.broker import check_promises, judge

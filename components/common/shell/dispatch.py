@@ -185,12 +185,14 @@ class Dispatcher:
 
     def _concerns_us(self, delivery: Delivery) -> bool:
         topic = delivery.topic
+        if delivery.foreign:
+            return True
         if topic == self._letters_topic or _only_deletes(delivery):
             return False
         return topic == self._status.topic or self._component.concerns(topic)
 
     def _decoded(self, delivery: Delivery) -> Decoded | Delivery:
-        if self._component.raw and delivery.topic != self._status.topic:
+        if delivery.foreign or (self._component.raw and delivery.topic != self._status.topic):
             return delivery
         if delivery.retained and not may_be_retained(delivery.topic):
             head = delivery.payload[:HEAD_BYTES].hex()

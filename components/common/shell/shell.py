@@ -255,7 +255,7 @@ class Shell:
         if self._stopping:
             return
         now = time.monotonic()
-        self._dispatcher.tick(self._denial() or self.beside)
+        self._dispatcher.tick(self._denial() or self._withheld_source() or self.beside)
         self._status.report("noisy", self.noise.report(now))
         self._check_denial(now)
         self._tick_within(self._pause_s)
@@ -269,6 +269,11 @@ class Shell:
             return f"the broker does not let it publish on {topic}{more}: {reason}"
         if self._status.withheld(time.monotonic()):
             return f"the broker withholds {self._status.topic} from it, and perhaps more: it may not read"
+        return None
+
+    def _withheld_source(self) -> str | None:
+        for topic, reason in self.bus.counts.withheld.items():
+            return f"the broker refuses its subscription to {topic}: {reason}; run piriscale broker-config -c FILE"
         return None
 
     def _check_denial(self, now: float) -> None:

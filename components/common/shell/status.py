@@ -5,13 +5,13 @@ Only one machine may publish under a node's name. So on each connection an agent
 machine's agent held the name. If so, the other agent gets time to show that it is alive.
 """
 
-import importlib.metadata
 from math import inf
 from typing import Final, Literal
 
 from broker.access import component_identity
 from broker.bus import Identity, Subscription
 from broker.frames import matches
+from components import __version__
 from components.common.component import Component, Instant
 from components.common.presence import away, is_rival, yields
 from schemas.codec import Decoded, Frame, encode
@@ -32,11 +32,8 @@ CONTEST_S: Final = 30.0
 
 
 def version() -> str:
-    """Version of the installed distribution; empty when it runs without being installed."""
-    try:
-        return importlib.metadata.version("piriscale")
-    except importlib.metadata.PackageNotFoundError:
-        return ""
+    """The version of piriscale."""
+    return __version__
 
 
 class OwnStatus:
@@ -167,7 +164,7 @@ def identity_of(
 
 def subscribes_to(component: Component, topic: str) -> bool:
     """Whether a component subscribes to a topic."""
-    return any(matches(one.filter, topic) for one in component.subscriptions())
+    return any(matches(one.filter, topic) for one in component.subscriptions() if not one.foreign)
 
 
 def client_id_of(role: Role, instance: str, topic_prefix: str = "", machine: str | None = None) -> str:

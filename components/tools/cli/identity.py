@@ -47,7 +47,7 @@ def options_of(settings: BrokerSettings, identity: str | None = None) -> BrokerO
     (host, port), *others = settings.addresses
     tls = None
     if settings.tls is not None:
-        tls = TlsFiles(settings.tls.ca_file, settings.tls.cert_file, settings.tls.key_file)
+        tls = TlsFiles(settings.tls.ca_file, settings.tls.cert_file, settings.tls.key_file, settings.tls.alpn)
         try:
             tls.context()
         except ValueError as error:
@@ -55,8 +55,8 @@ def options_of(settings: BrokerSettings, identity: str | None = None) -> BrokerO
             raise UsageError(f"broker.tls: {error}{hint}") from error
     password = _password(settings)
     for address in settings.addresses:
-        if password is not None and tls is None and not is_loopback(address[0]):
-            _log.warning("the password goes to %s:%d in clear; use mqtts://", *address)
+        if password is not None and tls is None and address[1] and not is_loopback(address[0]):
+            _log.warning("the password goes to %s:%d in clear; use mqtts:// or wss://", *address)
     for secret in (settings.password_file, settings.tls.key_file if settings.tls else None):
         if secret is not None and secret.stat().st_mode & stat.S_IROTH:
             _log.warning("%s can be read by everybody on this machine: chmod 600 %s", secret, secret)
@@ -68,6 +68,9 @@ def options_of(settings: BrokerSettings, identity: str | None = None) -> BrokerO
         username=settings.username,
         password=password,
         topic_prefix=settings.topic_prefix,
+        keepalive_s=settings.keepalive_s,
+        transport=settings.transport,
+        path=settings.websocket_path,
     )
 
 

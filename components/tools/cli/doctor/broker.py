@@ -8,9 +8,9 @@ from typing import Final
 from broker.bus import Connected, Disconnected, Identity, Inbox
 from broker.client import MqttBus
 from broker.configuration import PACKET_MAX
+from broker.limits import BrokerLimits
 from broker.mosquitto import BrokerError, find_mosquitto
 from broker.options import BrokerOptions
-from broker.packets import BrokerLimits
 from broker.probe import Probe
 from components.common.broker_settings import BrokerSettings
 from components.tools.cli.connection import Session, subscriptions_to

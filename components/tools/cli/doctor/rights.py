@@ -14,7 +14,7 @@ from broker.access import PER_NODE, Person, Principal, component_identity, right
 from broker.certificates import CertificateError, read_certificate
 from broker.frames import TopicPrefix
 from broker.options import BrokerOptions
-from broker.packets import REFUSED_FROM
+from broker.paho_client import REFUSED_FROM
 from broker.probe import Probe, ask_to_publish
 from components.common.broker_settings import BrokerSettings
 from components.common.settings import Settings

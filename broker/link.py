@@ -1,0 +1,220 @@
+"""paho's client on the process's event loop: when it reads, writes and pings.
+
+paho's callbacks only collect packets. They are handled after paho has returned, because paho holds a lock while it
+calls back, and a handler may publish.
+"""
+
+import asyncio
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, Final
+
+from paho.mqtt.client import DisconnectFlags, MQTTMessage
+from paho.mqtt.properties import Properties
+from paho.mqtt.reasoncodes import ReasonCode
+
+from broker.paho_client import PahoClient
+
+READ_MAX: Final = 250
+"""Packets that are read in one go. Then the other connections and the components have their turn."""
+BEHIND_AFTER: Final = 1000
+"""After this many packets without a pause in the stream, more arrives than we can handle."""
+GATHER_S: Final = 0.005
+GATHER_AFTER: Final = 100
+"""After this many QoS 0 messages in a row, each within `GATHER_S` of the last, reading pauses for `GATHER_S`.
+
+The next messages are then read together. Waking up for each one would be a fifth of all the work.
+"""
+CHECKS_PER_KEEPALIVE: Final = 8
+"""A ping is due after one keep-alive time. The broker waits for one and a half."""
+_KEEP_ALIVE_TIMEOUT: Final = 0x8D
+
+
+@dataclass(frozen=True)
+class Connack:
+    """The answer to CONNECT."""
+
+    session_present: bool
+    reason: ReasonCode
+    properties: Properties | None
+
+
+@dataclass(frozen=True)
+class Suback:
+    """The answer to SUBSCRIBE, with a reason for each filter."""
+
+    reasons: list[ReasonCode]
+    properties: Properties | None
+
+
+@dataclass(frozen=True)
+class Puback:
+    """The answer to PUBLISH."""
+
+    packet_id: int
+    reason: ReasonCode
+    properties: Properties | None
+
+
+@dataclass(frozen=True)
+class Disconnect:
+    """The broker ends the connection."""
+
+    reason: ReasonCode
+    properties: Properties | None
+
+
+@dataclass(frozen=True)
+class Broken:
+    """The connection ended without a DISCONNECT."""
+
+    timed_out: bool = False
+    invalid: str | None = None
+    """What was wrong with the broker's last packet."""
+
+
+Packet = MQTTMessage | Connack | Suback | Puback | Disconnect | Broken
+
+
+class Received:
+    """Collects what a paho client reads."""
+
+    def __init__(self, client: PahoClient) -> None:
+        self.packets: list[Packet] = []
+        self._client = client
+        note = self.packets.append
+        client.on_message = lambda _client, _data, message: note(message)
+        client.on_connect = lambda _client, _data, flags, *told: note(Connack(flags.session_present, *told))
+        client.on_subscribe = lambda _client, _data, _id, *told: note(Suback(*told))
+        client.on_disconnect = lambda _client, _data, *told: note(_end(*told))
+        self._on_puback: Callable[..., None] = lambda _client, _data, *told: note(Puback(*told))
+
+    def read(self, at_most: int) -> bool:
+        """Read until nothing more comes. Returns False if it stopped at `at_most` packets instead."""
+        client, packets = self._client, self.packets
+        client.on_publish = self._on_puback  # not while writing: paho would report each QoS 0 frame as answered
+        try:
+            while (before := len(packets)) < at_most:
+                client.read()
+                if client.socket() is None or (len(packets) == before and not client.has_unread()):
+                    return True
+        except ValueError as error:
+            if packets and isinstance(packets[-1], Broken):
+                packets.pop()
+            packets.append(Broken(invalid=str(error)))
+            return True
+        finally:
+            client.on_publish = None
+        return False
+
+    def take(self) -> list[Packet]:
+        """The packets since the last call."""
+        taken = self.packets.copy()
+        self.packets.clear()
+        return taken
+
+
+def _end(flags: DisconnectFlags, reason: ReasonCode, told: Properties | None) -> Disconnect | Broken:
+    if flags.is_disconnect_packet_from_server:
+        return Disconnect(reason, told)
+    return Broken(timed_out=reason.value == _KEEP_ALIVE_TIMEOUT)
+
+
+class Link:
+    """Drives a connected client until `close`. All methods run on the event loop.
+
+    `on_packets` gets what was read, and whether we are behind. It is also called when a full socket has drained.
+    """
+
+    def __init__(self, client: PahoClient, on_packets: Callable[[list[Packet], bool], None]) -> None:
+        self.congested = False
+        """Whether the broker reads too slowly."""
+        self._loop = asyncio.get_running_loop()
+        self._client = client
+        self._on_packets = on_packets
+        self._received = Received(client)
+        opened: Any = client.socket()
+        self._descriptor: int | None = opened.fileno()
+        self._without_pause = self._in_a_row = 0
+        self._read_at = 0.0
+        self._timer: asyncio.TimerHandle | None = None
+        client.on_socket_close = lambda *_: self._unwatch()
+        client.on_socket_register_write = lambda *_: self._flush_soon()
+        self._watch()
+        self._flush_soon()
+
+    def flush(self) -> None:
+        """Write all that paho has queued. Otherwise the loop's next iteration writes it."""
+        if self._descriptor is None or not self._client.want_write():
+            return
+        self._client.loop_write()
+        was_congested, self.congested = self.congested, self._client.want_write()
+        if self._descriptor is None:
+            self._loop.call_soon(self._hand_over)
+        elif self.congested and not was_congested:
+            self._loop.add_writer(self._descriptor, self.flush)
+        elif was_congested and not self.congested:
+            self._loop.remove_writer(self._descriptor)
+            self._loop.call_soon(self._hand_over)
+
+    def keep_alive(self) -> None:
+        """From now on let paho ping, and notice a broker that does not answer."""
+        if self._descriptor is not None and self._client.keepalive:
+            self._timer = self._loop.call_later(self._client.keepalive / CHECKS_PER_KEEPALIVE, self._check)
+
+    def close(self) -> None:
+        """Close the socket at once. Nothing is handed over after this."""
+        self._client.close()
+        self._client.on_socket_close = self._client.on_socket_register_write = None
+        self._on_packets = lambda _packets, _behind: None
+
+    def _flush_soon(self) -> None:
+        self._loop.call_soon(self.flush)
+
+    def _check(self) -> None:
+        self._client.loop_misc()
+        self._hand_over()
+        self.keep_alive()
+
+    def _hand_over(self) -> None:
+        self._on_packets(self._received.take(), False)
+
+    def _read(self) -> None:
+        if self._descriptor is None:
+            return
+        drained = self._received.read(READ_MAX)
+        packets = self._received.take()
+        self._without_pause = 0 if drained else self._without_pause + len(packets)
+        self._on_packets(packets, self._without_pause >= BEHIND_AFTER)
+        if drained:
+            self._gather(packets)
+        elif self._client.has_unread():
+            self._loop.call_soon(self._read)
+
+    def _gather(self, packets: list[Packet]) -> None:
+        """Pause reading for a moment while metrics come in a steady stream."""
+        now = time.monotonic()
+        if now > self._read_at + GATHER_S:
+            self._in_a_row = 0
+        self._read_at = now
+        for packet in packets:
+            if isinstance(packet, MQTTMessage):
+                self._in_a_row = 0 if packet.qos else self._in_a_row + 1
+        if self._in_a_row >= GATHER_AFTER and self._descriptor is not None:
+            self._read_at += GATHER_S
+            self._loop.remove_reader(self._descriptor)
+            self._loop.call_at(self._read_at, self._watch)
+
+    def _watch(self) -> None:
+        if self._descriptor is not None:
+            self._loop.add_reader(self._descriptor, self._read)
+
+    def _unwatch(self) -> None:
+        """The socket is about to be closed, and its number may soon mean another one."""
+        if self._descriptor is not None:
+            self._loop.remove_reader(self._descriptor)
+            self._loop.remove_writer(self._descriptor)
+        if self._timer is not None:
+            self._timer.cancel()
+        self._descriptor = None

@@ -1,0 +1,33 @@
+"""A real Mosquitto with limits of its own."""
+
+import time
+
+import pytest
+
+from broker.configuration import MosquittoConfiguration
+from broker.options import BrokerOptions
+from schemas.codec import Frame
+from tests.broker.started import UNIT
+from tests.fixtures.broker import running_broker
+
+
+def test_a_message_above_message_size_limit_is_named_and_costs_no_connection(started, caplog):
+    with running_broker(MosquittoConfiguration(extra=("message_size_limit 100",))) as broker:
+        client = started.client(broker, UNIT)
+        for topic, payload in (("t", b"before"), ("large", bytes(200)), ("t", b"after")):
+            client.bus.publish(Frame(topic, payload))
+        client.wait_messages(b"before", b"after")
+        client.round_trip()
+        assert not client.disconnections
+        assert list(client.bus.counts.refused) == ["large"]
+    assert "publish on large" in caplog.text
+    assert "message_size_limit" in caplog.text
+
+
+@pytest.mark.slow
+def test_an_idle_client_follows_the_brokers_keep_alive(started):
+    with running_broker(MosquittoConfiguration(extra=("max_keepalive 5",))) as broker:
+        client = started.client(broker, UNIT, BrokerOptions(keepalive_s=60))
+        client.wait_connected()
+        time.sleep(15)  # Mosquitto drops a silent client after 7.5 s, and looks every 5 s
+        assert not client.disconnections
