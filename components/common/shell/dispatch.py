@@ -208,6 +208,8 @@ class Dispatcher:
         if isinstance(item, Malformed):
             self.counters.rejected[item.reason].inc()
             self.publish(self._outbox.dead_letter(item))
+            if Malformed in getattr(self._component, "handlers", ()):  # it wants to tell the sender's mistake
+                self._handle(item, None)
             return
         if isinstance(item, BadRequest):
             self.counters.rejected["bad_request"].inc()
