@@ -134,7 +134,9 @@ def watched(browser: Browser, url: str, *, expect_live: bool = True) -> Iterator
     page.on(
         "request",
         lambda request: (
-            None if request.url.startswith((url, "about:")) else one.faults.append(f"asked {request.url}")
+            None
+            if request.url.startswith((url.partition("#")[0], "about:"))
+            else one.faults.append(f"asked {request.url}")
         ),
     )
     try:

@@ -13,16 +13,19 @@ from schemas.codec import encode
 from schemas.enums import ActionOutcome, CauseType, ConnectionState, Phase, Reason, SyncState, TaskState
 from schemas.limits import Limits
 from schemas.message import Message
+from schemas.metrics import AppMetrics
 from schemas.operations import ComponentStatus
 from schemas.performance import Indicator, PerfDegraded, PerfState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from schemas.topics import Role
 from tests.cli.fleet import use
 from tests.cli.system import publish
-from tests.dashboard.browser import watched
+from tests.dashboard.browser import PHONE, watched
 from tests.dashboard.desk import capacity, state
+from tests.dashboard.gallery import MARKUP
 from tests.dashboard.served import serving
 from tests.fixtures.broker import free_port, running_broker
+from tests.overview import shared_node
 from tests.overview.test_shortage import shortage
 
 pytestmark = pytest.mark.slow
@@ -173,3 +176,37 @@ def test_a_limit_that_was_lifted_is_not_shown_as_the_present_one(browser: Browse
             expect(one.page.locator("#chart-legend")).to_contain_text("limit 2 CPU")
             site.say(lifted)
             expect(one.page.locator("#chart-legend")).to_contain_text("limit none", timeout=15_000)
+
+
+def test_a_shared_node_is_a_stacked_bar_and_a_workload_shows_its_share(browser: Browser) -> None:
+    messages = [
+        *shared_node.shared(),
+        shared_node.demand("camera", 500, 1500, 2000, message=MARKUP),
+        shared_node.health("camera", "queue", 100),
+        *shared_node.taken_back(),
+        *shared_node.observed(),
+    ]
+    with serving() as site:
+        site.say(*messages)
+        with watched(browser, f"http://127.0.0.1:{site.port}/#workload=hpc-1%2Fcamera") as one:
+            page = one.page
+            bar = page.get_by_role("img", name="CPU of hpc-1")
+            extra = bar.get_by_title("camera +1.5 extra")
+            expect(extra).to_have_text("camera +1.5")
+            expect(bar.locator(".part").last).to_have_text("free 3.45")
+            page.wait_for_function("document.getAnimations().length === 0")
+            assert extra.bounding_box()["width"] / bar.bounding_box()["width"] == pytest.approx(1.5 / 8, abs=0.01)
+            expect(page.locator("#detail-share")).to_contain_text(
+                f"Own limits0.5 CPU, 512 MiBExtra1.5 CPUDemand2 CPU, 512 MiB · {MARKUP}"
+            )
+            expect(page.locator("#past-list")).to_contain_text("indexer · hpc-1 · CPU 1.6 → 1, for camera")
+            expect(page.locator("#past-list .line").first).to_have_text(f"radar · hpc-1 · {shared_node.WOULD}")
+            expect(page.locator("#no-refusals")).to_be_visible()
+
+            while "queue 12" not in page.locator("#chart-legend").text_content():
+                site.say(use("hpc-1", camera=900), AppMetrics(values={"queue": 12}, **shared_node.about("camera")))
+                page.wait_for_timeout(200)
+            for words in ("threshold 100", "own limit 0.5 CPU", "recommended 1.7 CPU"):
+                expect(page.locator("#chart-legend")).to_contain_text(words)
+            one.resize(PHONE, "dark")
+            assert (one.faint, one.overflow) == ([], 0)

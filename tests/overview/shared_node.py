@@ -80,7 +80,7 @@ def shared():
         holds("camera", 2000),
         holds("indexer", 1000),
         holds("logger", 500),
-        demand("camera", 500, 1500, 2000, priority=100, message="2000m cured it"),
+        demand("camera", 500, 1500, 2000, priority=100, message="2000m CPU cured it"),
         demand("indexer", 400, 600, 3200, priority=0, message="it is throttled; camera ranks higher"),
         health("camera"),
         Recommendation(

@@ -45,7 +45,7 @@ def test_status_shows_own_limits_extra_demand_and_why():
     lines = [" ".join(line.split()) for line in printed(picture(shared()))]
 
     assert lines[0] == "✓ all is well"
-    assert "hpc-1 camera 100 0.5 CPU, 512 MiB 1.5 CPU 2 CPU, 512 MiB 2 cured it" in lines
+    assert "hpc-1 camera 100 0.5 CPU, 512 MiB 1.5 CPU 2 CPU, 512 MiB 2 CPU cured it" in lines
     assert "the others have just their own limits" in lines
     assert "hpc-1 camera latency_ms above 300 a sample every 10 s, reacts in about 30 s" in lines
 
@@ -119,7 +119,7 @@ def test_an_overcommitted_node_is_told_the_remedy_and_is_well_with_it():
 def test_extra_that_is_taken_back_names_who_gets_it():
     seen = picture([*shared(), *taken_back()])
 
-    assert row(seen, "indexer").note.startswith("CPU 1.6 → 1, for camera")
+    assert row(seen, "indexer").note.endswith("· CPU 1.6 → 1, for camera")
     assert seen.events[-2].text.endswith(", for camera; camera ranks higher")
     assert [timeline_row(line)["text"] for line in folded(taken_back())] == ["CPU 1.6 → 1, for camera"]
 
@@ -127,7 +127,7 @@ def test_extra_that_is_taken_back_names_who_gets_it():
 def test_a_raise_after_a_fall_is_told_from_where_the_fall_ended():
     seen = picture([*shared(), *taken_back(), *scaling("act-8", "indexer", 1000, 1600, PERF)])
 
-    assert row(seen, "indexer").note.startswith("CPU 1 → 1.6 ·")
+    assert row(seen, "indexer").note.endswith("· CPU 1 → 1.6")
 
 
 def raised(metric, before, after, **more):

@@ -127,7 +127,7 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
         {name: _used(kind, use.usage if use else None, limits.number(name)) for name, kind in ROOMS.items()},
         f"{number(app.latency_ms)} ms" if app is not None and app.latency_ms is not None else "",
         dotted(condition.trouble, *remarks),
-        dotted(condition.note, done, share.brief, loans, strain, holds),
+        dotted(condition.note, share.brief, done, loans, strain, holds),
         describe(state.desired),
         describe_actual(actual, state.desired),
         share,

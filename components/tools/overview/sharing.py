@@ -104,7 +104,7 @@ def _stack(kind: Kind, node: NodeCapacity, held: dict[str, tuple[int, int]]) -> 
         own, extra = held[name]
         slices += [
             Slice("own", name, round(own * counted), f"{name} {kind.plain(own)}"),
-            Slice("extra", name, round(extra * counted), f"+{kind.plain(extra)}"),
+            Slice("extra", name, round(extra * counted), f"{name} +{kind.plain(extra)}"),
         ]
     other = max(0, allocated - limits)  # smaller workloads, those without a limit, and reservations
     slices += [

@@ -43,7 +43,7 @@ function update(made, row) {
   }
 }
 
-const titleOf = (slice) => (slice.kind === 'extra' ? `${slice.workload} ${slice.text} extra` : slice.text);
+const titleOf = (slice) => (slice.kind === 'extra' ? `${slice.text} extra` : slice.text);
 
 function makeSlice(slice) {
   const text = h('span');
