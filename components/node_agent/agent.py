@@ -155,7 +155,8 @@ class NodeAgent(Component):
 
     def _containers_changed(self, notice: ContainersChanged, now: Instant) -> list[Output]:
         trigger = SnapshotTrigger.UPDATE if notice.limits_only else SnapshotTrigger.CONTAINER
-        return self._snapshots.want(trigger, now, after_s=DEBOUNCE_S, fresh=not notice.limits_only)
+        after_s = 0.0 if notice.urgent else DEBOUNCE_S
+        return self._snapshots.want(trigger, now, after_s=after_s, fresh=not notice.limits_only)
 
     def _runtime_found(self, _notice: RuntimeFound, now: Instant) -> list[Output]:
         self._lost = None

@@ -21,6 +21,8 @@ REMEMBERED_S: Final = 60.0
 CONTAINERS_MAX: Final = 20_000
 YOUNG_MS: Final = 5000
 """For a container this young, everything in its counters counts as recent."""
+_COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "oom_kills")
+_OF_MEMORY: Final = ("memory_pressure_percent", "memory_limit_hits")
 
 
 @dataclass(slots=True)
@@ -132,6 +134,7 @@ class _Last:
     counters: Counters
     rates: Strain
     """The last reported strain: its rates only, without the counts."""
+    memory_limit: int | None
 
 
 class StrainMeter:
@@ -141,33 +144,40 @@ class StrainMeter:
         self._last: dict[str, _Last] = {}
 
     def strain(
-        self, container: Container, counters: Counters, at: float, epoch_ms: int, deaths: int = 0
+        self, container: Container, counters: Counters, at: float, epoch_ms: int, memory_limit: int | None = None
     ) -> Strain:
-        """The strain between the last sample and `at` (seconds). `deaths`: OOM kills that ended the container.
+        """The signs of shortage between the last sample and `at` (seconds). OOM kills are reported apart.
 
-        A run's first sample counts only memory events, and only if the run is young or was seen to begin:
+        A run's first sample counts only limit hits, and only if the run is young or was seen to begin:
         throttling during a start says nothing about later work. A sample right after another repeats the same
-        rates, and leaves the counts to the next sample.
+        rates, and leaves the counts to the next sample. Signs of a memory shortage are left out across a change of
+        `memory_limit`: they may be from the old limit, and would raise the new one again.
         """
         last = self._last.get(container.id)
+        changed = last is not None and last.memory_limit != memory_limit
         if last is not None and last.pid == container.pid:
             span_s, counts = at - last.at, counters.cpu_periods != last.counters.cpu_periods
-            if not deaths and (span_s < SHORTEST_SPAN_S or (span_s < PERIOD_S and not counts)):
-                return last.rates
+            too_soon = span_s < SHORTEST_SPAN_S or (span_s < PERIOD_S and not counts)
+            if too_soon:
+                return _without(last.rates, _OF_MEMORY) if changed else last.rates
             strain = _since(counters, last.counters, span_s * 1_000_000)
         elif last is not None or (container.started_at and epoch_ms - container.started_at <= YOUNG_MS):
-            strain = Strain(memory_limit_hits=_hits(counters, NOT_COUNTED), oom_kills=counters.oom_kills)
+            born_with = container.starts_with.memory_limit if container.starts_with else memory_limit
+            changed = born_with != memory_limit
+            strain = Strain(memory_limit_hits=_hits(counters, NOT_COUNTED))
         else:
             strain = Strain()
-        if deaths:
-            strain = strain.model_copy(update={"oom_kills": deaths + (strain.oom_kills or 0)})
-        rates = strain.model_copy(update=dict.fromkeys(("cpu_throttled_ms", "memory_limit_hits", "oom_kills")))
-        self._last[container.id] = _Last(container.pid, at, counters, rates)
+        strain = _without(strain, _OF_MEMORY) if changed else strain
+        self._last[container.id] = _Last(container.pid, at, counters, _without(strain, _COUNTS), memory_limit)
         return strain
 
     def keep_only(self, container_ids: set[str]) -> None:
         """Forget containers that are gone."""
         self._last = {key: last for key, last in self._last.items() if key in container_ids}
+
+
+def _without(strain: Strain, names: tuple[str, ...]) -> Strain:
+    return strain.model_copy(update=dict.fromkeys(names))
 
 
 def _since(now: Counters, before: Counters, span_us: float) -> Strain:
@@ -182,7 +192,7 @@ def _since(now: Counters, before: Counters, span_us: float) -> Strain:
             _risen(now.memory_pressure_us, before.memory_pressure_us), span_us or None
         ),
         memory_limit_hits=_hits(now, before),
-        oom_kills=_risen(now.oom_kills, before.oom_kills),
+        oom_kills=None if now.oom_kills is None else 0,
     )
 
 

@@ -11,6 +11,7 @@ from components.node_agent.runtime import (
     ContainerState,
     Enforced,
     NotRunningError,
+    OomKills,
     QueryFailedError,
 )
 from schemas.limits import Amount
@@ -38,6 +39,9 @@ class Observation:
     """Something that could not be read, and what to do."""
     complete: bool = True
     """Whether these are all containers. If not, the runtime could not be asked, and they are as last seen."""
+    ended: Sequence[Container] = ()
+    kills: Sequence[OomKills] = ()
+    """Only for a snapshot: what ended or was killed since the runtime was last asked."""
 
     @property
     def containers(self) -> Sequence[Container]:
@@ -70,6 +74,11 @@ class Observer:
                 living = tuple(sample for sample in observation.samples if sample.reading is not None)
                 return replace(observation, samples=living, problem=problem, complete=False)
         raise QueryFailedError(problem)
+
+    def for_snapshot(self, *, fresh: bool) -> Observation:
+        """Every container, with the runs that have ended and the OOM kills."""
+        seen = self.all(fresh=fresh)
+        return replace(seen, ended=self.runtime.ended(), kills=self.runtime.oom_kills())
 
     def some(self, containers: Iterable[Container]) -> Observation:
         """These containers, as they were seen last. One that is gone has no reading."""

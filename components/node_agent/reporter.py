@@ -1,17 +1,18 @@
 """Turns observations into reports of containers, cut to the size that a message may have."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final, TypeVar
 
+from components.node_agent.endings import Endings
 from components.node_agent.labels import own_policy, pullpiris
 from components.node_agent.meters import StrainMeter, UsageMeter
 from components.node_agent.observe import ContainerSample, Observation
-from components.node_agent.runtime import Container, Enforced
+from components.node_agent.runtime import Container, Enforced, OomKills
 from schemas.codec import MESSAGE_BYTES_MAX, pack
-from schemas.limits import Amount, Limits
+from schemas.limits import Amount
 from schemas.message import Wire
-from schemas.metrics import ContainerUse
+from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.node import ContainerReport
 from schemas.resources import Fence
 
@@ -39,6 +40,7 @@ class Reporter:
         self._fence_of = fence_of
         self._was_busy = was_busy
         self._wire = wire
+        self.endings = Endings()
         self._usage = UsageMeter()
         self._strain = StrainMeter()
         self._newest: Observation | None = None
@@ -68,7 +70,7 @@ class Reporter:
     ) -> tuple[tuple[ContainerReport, ...], bool]:
         """A report for each container, living ones first, then by name. Also returns whether all fit."""
         samples = sorted(seen.samples, key=lambda sample: (not sample.container.alive, sample.container.name))
-        reports = [self._report(sample, seen.at, began_at, epoch_ms) for sample in samples]
+        reports = [self._report(self.endings.explained(sample), seen.at, began_at, epoch_ms) for sample in samples]
         fitting = self._fitting(reports, wire)
         return tuple(fitting), len(fitting) == len(reports)
 
@@ -97,42 +99,33 @@ class Reporter:
         read = {"actual": reading.limits, "usage": usage, "peak": peak, "parents": reading.groups or None}
         return report.model_copy(update=read)
 
-    def uses(self, seen: Observation, epoch_ms: int, deaths: Mapping[str, int]) -> list[tuple[ContainerUse, ...]]:
-        """Usage, limits and strain of living containers, in as few batches as the message size allows.
-
-        `deaths` are OOM kills that ended containers, by id. They go with the new sample, else with the last one.
-        """
-        living = {
-            sample.container.id: self._use(sample.container, sample.reading, seen.at, epoch_ms, deaths)
+    def uses(self, seen: Observation, epoch_ms: int) -> list[tuple[ContainerUse, ...]]:
+        """Usage, limits and pressure of living containers, in as few batches as the message size allows."""
+        uses = [
+            self._use(sample.container, sample.reading, seen.at, epoch_ms)
             for sample in seen.samples
             if sample.reading is not None
-        }
-        self._last |= living
-        known = [*(self._newest.containers if self._newest else ()), *seen.containers] if deaths else []
-        names = {container.id: container.name for container in known}
-        uses = [*living.values()]
-        for gone in deaths.keys() & names.keys() - living.keys():
-            last = self._last.get(gone)  # report its last memory usage, and no CPU
-            memory, limits = (last.usage.memory, last.limits) if last else (0, Limits())
-            uses.append(
-                ContainerUse(
-                    workload_id=names[gone],
-                    runtime_id=gone,
-                    usage=Amount(memory=memory),
-                    limits=limits,
-                    oom_kills=deaths[gone],
-                )
-            )
-        batches: list[tuple[ContainerUse, ...]] = []
-        while uses or not batches:
-            batches.append(tuple(self._fitting(uses)))
-            uses = uses[len(batches[-1]) :]
-        return batches
+        ]
+        self._last |= {use.runtime_id: use for use in uses}
+        return self._batches(uses) or [()]
 
-    def _use(
-        self, container: Container, reading: Enforced, at: float, epoch_ms: int, deaths: Mapping[str, int]
-    ) -> ContainerUse:
-        strain = self._strain.strain(container, reading.counters, at, epoch_ms, deaths.get(container.id, 0))
+    def kills(self, node: str, kills: Sequence[OomKills]) -> list[ContainerMetrics]:
+        """A message for each report of OOM kills: with the limits at which they happened, and the last usage."""
+        messages = []
+        for container, number, limits in kills:
+            usage = last.usage if (last := self._last.get(container.id)) else Amount()
+            use = ContainerUse(
+                workload_id=container.name,
+                runtime_id=container.id,
+                usage=usage if container.alive else Amount(memory=usage.memory),
+                limits=limits,
+                oom_kills=number,
+            )
+            messages.append(ContainerMetrics(node=node, containers=(use,)))
+        return messages
+
+    def _use(self, container: Container, reading: Enforced, at: float, epoch_ms: int) -> ContainerUse:
+        strain = self._strain.strain(container, reading.counters, at, epoch_ms, reading.limits.memory_limit)
         return ContainerUse(
             workload_id=container.name,
             runtime_id=container.id,
@@ -140,6 +133,13 @@ class Reporter:
             limits=reading.limits,
             **dict(strain),
         )
+
+    def _batches(self, uses: list[ContainerUse]) -> list[tuple[ContainerUse, ...]]:
+        batches: list[tuple[ContainerUse, ...]] = []
+        while uses:
+            batches.append(tuple(self._fitting(uses)))
+            uses = uses[len(batches[-1]) :]
+        return batches
 
     def _fitting(self, parts: Sequence[Part], wire: Wire | None = None) -> Sequence[Part]:
         """The first parts that fit into one message. JSON needs more room; None: the configured format."""

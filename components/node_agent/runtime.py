@@ -142,6 +142,15 @@ class Enforced:
         return -(-max(self.memory_bytes, self.peak_bytes) // BYTES_PER_MIB)
 
 
+class OomKills(NamedTuple):
+    """Processes of a container that were killed for lack of memory."""
+
+    container: Container
+    number: int
+    limits: Limits
+    """The limits at which it happened. Higher ones may be in force by now."""
+
+
 @dataclass(frozen=True, slots=True)
 class Host:
     """The machine."""
@@ -175,6 +184,8 @@ class ContainersChanged:
 
     limits_only: bool = False
     """Only limits were changed, by us or by others."""
+    urgent: bool = False
+    """A container started. It may need its limits within a moment."""
 
 
 @dataclass(frozen=True)
@@ -279,12 +290,13 @@ class ContainerRuntime(Protocol):
         """The earliest signs that a limit is too low. Much cheaper than `read`. `memory`: read memory too."""
         return QuickReading()
 
-    def oom_deaths(self) -> Mapping[str, int]:
-        """How often an OOM kill ended each container since the last call, by full id.
+    def oom_kills(self) -> Sequence[OomKills]:
+        """The kills that `read` and `ended` have found since the last call."""
+        return ()
 
-        A container's counters vanish with it, so these kills cannot be read from its cgroup.
-        """
-        return {}
+    def ended(self) -> Sequence[Container]:
+        """The runs that ended since the last call, removed containers too. Read all living containers first."""
+        return ()
 
     def refuse_changes(self, container: Container, changes: Limits) -> Refusal | None:
         """Refuse limits that something inside the container forbids."""

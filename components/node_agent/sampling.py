@@ -5,7 +5,7 @@ It reads how often the kernel throttled each one, and how quickly its memory fil
 room, the peak CPU usage is measured too.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import chain
@@ -16,7 +16,7 @@ from components.common.settings import NodeAgentSettings
 from components.node_agent.meters import REMEMBERED_S, Highest
 from components.node_agent.observe import Observation, Observer
 from components.node_agent.reporter import Reporter
-from components.node_agent.runtime import Container, ContainerRuntimeError, QuickReading
+from components.node_agent.runtime import Container, ContainerRuntimeError, OomKills, QuickReading
 from components.node_agent.work import Poller, Take, next_period
 from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse, NodeMetrics
@@ -103,12 +103,12 @@ class Sampler:
     # The regular sample.
 
     def _begin_regular(self, now: Instant) -> list[Output]:
-        def read() -> tuple[NodeMetrics, Observation | None, Mapping[str, int]]:
+        def read() -> tuple[NodeMetrics, Observation | None, Sequence[OomKills]]:
             try:
                 seen = self._observer.all(fresh=False)
             except ContainerRuntimeError:  # the node's own metrics are still published
                 seen = None
-            return self._node_use(self._node), seen, self._observer.runtime.oom_deaths()
+            return self._node_use(self._node), seen, self._observer.runtime.oom_kills()
 
         if not self._regular.due(now):
             return []
@@ -116,13 +116,14 @@ class Sampler:
         return self._regular.poll(read, lambda found, now: self._publish_all(*found, now))
 
     def _publish_all(
-        self, node: NodeMetrics, seen: Observation | None, oom_deaths: Mapping[str, int], now: Instant
+        self, node: NodeMetrics, seen: Observation | None, kills: Sequence[OomKills], now: Instant
     ) -> list[Output]:
         """Publish the metrics, and learn which containers exist and which are near a limit."""
+        killed = self._reporter.kills(self._node, kills)
         if seen is None:
-            return [node]
+            return [node, *killed]
         still = self._reporter.still_running(seen)
-        batches = self._reporter.uses(still, now.epoch_ms, oom_deaths)
+        batches = self._reporter.uses(still, now.epoch_ms)
         read = [(sample.container, sample.reading) for sample in still.samples if sample.reading is not None]
         self._memory = {
             one.id: _Memory(kernel.memory_bytes, limit)
@@ -134,7 +135,7 @@ class Sampler:
         self._rests = {key: until for key, until in self._rests.items() if until > now.monotonic}
         self._track(chain.from_iterable(batches), now.monotonic)
         metrics = [ContainerMetrics(node=self._node, containers=batch) for batch in batches]
-        return [node, *metrics, *self._seen(seen, now)]
+        return [node, *killed, *metrics, *self._seen(seen, now)]
 
     # Between two regular samples.
 
@@ -150,18 +151,20 @@ class Sampler:
         fast = tuple(one.container for one in self._fast.values()) if sample else ()
         checked, fills = self._limited if check else (), self._memory.keys()
 
-        def read() -> tuple[Observation | None, _Readings]:
+        def read() -> tuple[Observation | None, _Readings, Sequence[OomKills]]:
             runtime = self._observer.runtime
             readings = {one.id: runtime.read_quickly(one, memory=one.id in fills) for one in checked}
-            return self._observer.some(fast) if fast else None, readings
+            return (self._observer.some(fast), readings, runtime.oom_kills()) if fast else (None, readings, ())
 
         return self._between.poll(read, lambda found, now: self._publish_some(*found, now))
 
-    def _publish_some(self, seen: Observation | None, readings: _Readings, now: Instant) -> list[Output]:
+    def _publish_some(
+        self, seen: Observation | None, readings: _Readings, kills: Sequence[OomKills], now: Instant
+    ) -> list[Output]:
         """Publish the fast samples, and decide which containers are sampled fast from now on."""
-        at, metrics = now.monotonic, list[Output]()
+        at, metrics = now.monotonic, list[Output](self._reporter.kills(self._node, kills))
         if seen is not None:
-            for batch in self._reporter.uses(self._reporter.still_running(seen), now.epoch_ms, {}):
+            for batch in self._reporter.uses(self._reporter.still_running(seen), now.epoch_ms):
                 self._track(batch, at)
                 metrics += [ContainerMetrics(node=self._node, containers=batch)] if batch else []
         for key, reading in readings.items():
@@ -208,7 +211,6 @@ def shows_shortage(use: ContainerUse) -> bool:
         or (use.cpu_pressure_percent or 0) >= 10 * SIGN_PERCENT
         or (use.memory_pressure_percent or 0) >= SIGN_PERCENT
         or use.memory_limit_hits
-        or use.oom_kills
     )
 
 

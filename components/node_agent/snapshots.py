@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any, Final
 
 from components.common.component import Instant, Output
+from components.node_agent.endings import SHOWN_S
 from components.node_agent.observe import Observation, Observer
 from components.node_agent.reporter import Reporter
 from components.node_agent.runtime import UnknownContainerError
@@ -83,10 +84,14 @@ class Snapshots:
         return self._begin(now)
 
     def compare(self, seen: Observation, now: Instant) -> list[Output]:
-        """Request a snapshot if a later observation shows other limits than reported: no event may announce it."""
+        """Request a snapshot if a later observation differs from the last one: no event may announce it."""
         if self.last is None or seen.seq <= self.last.seq:
             return []
         reported = {report.runtime_id: report.actual for report in self.last.containers}
+        whole = seen.complete and not self.last.truncated
+        living = {sample.container.id for sample in seen.samples if sample.reading is not None}
+        if whole and living != {key for key, actual in reported.items() if actual is not None}:
+            return self.want(SnapshotTrigger.CONTAINER, now, after_s=DEBOUNCE_S, fresh=False)
         for sample in seen.samples:
             limits = None if sample.reading is None else sample.reading.limits
             if sample.container.id in reported and reported[sample.container.id] != limits:
@@ -96,7 +101,7 @@ class Snapshots:
     def _begin(self, now: Instant) -> list[Output]:
         if not self._started or self._wanted is None or not self._poller.due(now):
             return []
-        trigger, read = self._wanted, partial(self._observer.all, fresh=self._wanted_fresh)
+        trigger, read = self._wanted, partial(self._observer.for_snapshot, fresh=self._wanted_fresh)
         self._wanted, self._wanted_fresh = None, False
         return self._poller.poll(read, partial(self._read, trigger, now.monotonic), partial(self._failed, trigger))
 
@@ -105,6 +110,10 @@ class Snapshots:
         if seen.problem is not None and seen.problem != self.problem:
             _log.warning("%s", seen.problem)
         self.problem = seen.problem
+        kills = self._reporter.kills(self._here["node"], seen.kills)
+        seen = self._reporter.endings.added_to(seen)
+        if self._reporter.endings.shows_removed:
+            self._periodic_at = min(self._periodic_at, now.monotonic + SHOWN_S)
         reports, whole = self._reporter.reports(seen, began_at, now.epoch_ms)
         if not whole:
             _log.warning("snapshot cut to %d of %d containers", len(reports), len(seen.samples))
@@ -118,7 +127,7 @@ class Snapshots:
         )
         consequences = self._seen(seen, now)
         again = self._begin(now) if seen.complete else self.want(trigger, now, after_s=RETRY_S)
-        return [self.last, *again, *consequences]
+        return [self.last, *kills, *again, *consequences]
 
     def _failed(self, trigger: SnapshotTrigger, error: Exception, now: Instant) -> list[Output]:
         """Publish nothing, since an empty snapshot would mean that all containers are gone. Retry soon."""

@@ -33,10 +33,9 @@ def podman_service(folder: Path, version: str, host: dict[str, Any]) -> Iterator
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             seen = [{"Id": "/", "Pid": os.getpid()}]  # every cgroup has that in its path
-            said = seen if "/containers/" in self.path else {"host": host}
-            body = b"OK" if self.path.endswith("/_ping") else json.dumps(said).encode()
+            said = seen if "/containers/" in self.path else {"host": host, "version": {"Version": version}}
+            body = json.dumps(said).encode()
             self.send_response(200)
-            self.send_header("Libpod-Api-Version", version)
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()
             self.wfile.write(body)

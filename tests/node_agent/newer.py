@@ -36,7 +36,9 @@ class NewerPodman:
         """Answer GETs with something that is no JSON."""
         self.gets = 0
         self.streams: list[str] = []
-        """The path of every stream of events that was opened; each tells of one start, and then nothing."""
+        """The path of every stream of events that was opened; each tells `events`, and then nothing."""
+        self.events = [{"Actor": {"ID": ID}, "Action": "start", "timeNano": 1_767_290_645_678_000_000}]
+        """As Podman 6 writes them. Without any, not even the headers are sent, as by 5.1.2 to 5.2.5."""
         self._closing = threading.Event()
         self.tree: Tree = unified(directory, SYSTEMD)
         self.tree.cgroup("", **V2_ALL)
@@ -111,11 +113,13 @@ class _Handler(BaseHTTPRequestHandler):
             self._send(200, b"<html>")
         elif self.path.endswith("/_ping"):
             self._answer(200, {})
+        elif self.path.endswith("/info"):
+            self._answer(200, {"version": {"Version": self._podman.version}})
         elif "/containers/" in self.path:
             state = {"Status": "running", "Pid": PID, "StartedAt": "2026-01-02T03:04:05.678901234+09:00"}
             self._answer(200, {"Name": "app", "Id": ID, "State": state, "HostConfig": self._podman.stored})
         elif "/events?" in self.path:
-            self._stream({"id": ID, "Action": "start", "timeNano": 1_767_290_645_678_000_000})
+            self._stream()
         else:
             self._answer(404, {"cause": "no such thing", "message": "no such thing"})
 
@@ -127,13 +131,13 @@ class _Handler(BaseHTTPRequestHandler):
         elif not self._dropped():
             self._answer(status, ID if status == 201 else {"cause": "crun", "message": self._podman.complaint})
 
-    def _stream(self, event: object) -> None:
+    def _stream(self) -> None:
         self._podman.streams.append(self.path)
-        line = json.dumps(event).encode() + b"\n"
-        self.send_response(200)
-        self.send_header("Transfer-Encoding", "chunked")
-        self.end_headers()
-        self.wfile.write(b"%x\r\n%s\r\n" % (len(line), line))
+        if lines := b"".join(json.dumps(event).encode() + b"\n" for event in self._podman.events):
+            self.send_response(200)
+            self.send_header("Transfer-Encoding", "chunked")
+            self.end_headers()
+            self.wfile.write(b"%x\r\n%s\r\n" % (len(lines), lines))
         self._podman.wait_for_close()
 
     def _answer(self, status: int, body: object) -> None:

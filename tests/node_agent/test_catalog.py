@@ -16,13 +16,13 @@ class Service:
     down = False
     calls = 0
 
-    def get(self, path: str, **_: str) -> object:
+    def containers(self):
         self.calls += 1
         if self.down:
             raise RuntimeUnavailableError("Podman is down")
-        if path == "/containers/json":
-            return [{"Names": [name], "Id": name, "State": "running"} for name in ("cam", "nav")]
-        name = path.split("/")[2]
+        return [{"Names": [name], "Id": name, "State": "running"} for name in ("cam", "nav")]
+
+    def inspect(self, name):
         return {"Name": name, "Id": name, "State": {"Status": "running"}}
 
 

@@ -11,7 +11,9 @@ from components.node_agent.podman import rest
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.podman.private import PrivatePodman
 from components.node_agent.runtime import ContainersChanged, Notice, RuntimeFound, RuntimeLost
+from schemas.node import NodeSnapshot
 from tests.fixtures.podman import MakeBox
+from tests.node_agent.live import LiveAgent
 from tests.node_agent.newer import NewerPodman
 from tests.node_agent.updater import Updater, wait_for
 
@@ -46,18 +48,52 @@ def test_stopping_does_not_wait_for_the_back_off(tmp_path: Path) -> None:
     assert time.monotonic() - began < 1
 
 
+@pytest.mark.parametrize("headers_come", [True, False])
 def test_a_stream_that_is_long_silent_is_opened_anew_and_nothing_is_called_lost(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """A quiet node is no lost one; yet a stream that broke unseen would blind the agent for good."""
+    tmp_path, monkeypatch, headers_come
+):
+    """A quiet node is no lost one, also where Podman sends the headers only with the first event."""
     monkeypatch.setattr(rest, "EVENTS_IDLE_S", 0.2)
-    podman = NewerPodman(tmp_path, "5.4.2")
+    podman = NewerPodman(tmp_path, "5.2.5")
+    podman.events = podman.events if headers_come else []
     watched = Watched(PodmanRuntime(f"unix://{podman.socket}", 10.0, root=tmp_path))
-    told = [watched.next() for _ in range(3)]
+    wait_for(lambda: len(podman.streams) >= 3, "it was opened anew twice")
     watched.stop()
     podman.close()
-    assert told == [RuntimeFound(), ContainersChanged(), RuntimeFound()]
-    assert [("since=" in path) for path in podman.streams[:2]] == [False, True], "what came between is not missed"
+    told = [watched.next() for _ in range(watched.told.qsize())]
+    assert told == [RuntimeFound(), *[ContainersChanged(urgent=True)] * headers_come], (
+        "a repeated event counts once"
+    )
+    assert all("since=" in path for path in podman.streams), "what came between is not missed"
+
+
+def test_podman_6_names_the_container_as_the_actor_and_tells_of_the_oom_kill(tmp_path):
+    podman = NewerPodman(tmp_path, "6.0.0")
+    attributes = {"name": "job", "containerExitCode": "137", "oomKilled": "true"}
+    podman.events = [
+        {"Actor": {"ID": "j1", "Attributes": attributes}, "Action": "died", "timeNano": time.time_ns()}
+    ]
+    watched = Watched(PodmanRuntime(f"unix://{podman.socket}", 10.0, root=tmp_path))
+    watched.until(ContainersChanged)
+    watched.stop()
+    podman.close()
+    assert [(one.name, one.id, one.oom_killed) for one in watched.runtime.ended()] == [("job", "j1", True)]
+    assert [kills.number for kills in watched.runtime.oom_kills()] == [1]
+
+
+def test_a_podman_without_events_gets_its_remedy_and_new_containers_are_still_seen(own_podman, tmp_path):
+    own_podman.stop_service()
+    configuration = own_podman.directory / "containers.conf"
+    configuration.write_text(configuration.read_text().replace('events_logger = "file"', 'events_logger = "none"'))
+    own_podman.start_service()
+    live = LiveAgent(own_podman.url, tmp_path, sync_interval_s=3600)
+    try:
+        live.wait(NodeSnapshot)
+        wait_for(lambda: 'set events_logger = "file"' in (live.agent.problem or ""), "the remedy is told")
+        own_podman.run("later")
+        assert live.wait_for_report("later", lambda report: report.running).trigger == "CONTAINER"
+    finally:
+        live.stop()
 
 
 class TestPodman:
@@ -108,23 +144,3 @@ class TestPodman:
 
 def names(update: Updater, *, fresh: bool) -> list[str]:
     return [container.name for container in update.runtime.containers(fresh=fresh)]
-
-
-def test_a_death_that_a_new_stream_tells_again_counts_once(
-    own_podman: PrivatePodman, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Else the container would be blamed for each later OOM kill on the machine."""
-    monkeypatch.setattr(rest, "EVENTS_IDLE_S", 0.5)
-    runtime, deaths = PodmanRuntime(own_podman.url, 10.0), list[int | None]()
-    monkeypatch.setattr(runtime._deaths, "died", lambda _id, code: deaths.append(code))
-    watched = Watched(runtime)
-    watched.until(RuntimeFound)
-    own_podman.run("killed")
-    own_podman.command("kill", "killed")
-    wait_for(lambda: bool(deaths), "its death is told")
-    while not watched.told.empty():
-        watched.next()
-    watched.until(RuntimeFound)
-    watched.until(RuntimeFound)
-    watched.stop()
-    assert deaths == [137]

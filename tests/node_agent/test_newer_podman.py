@@ -171,7 +171,7 @@ class TestConnection:
         podman.drop = 1
         podman.gets = 0
         assert runtime.resolve("app").id == ID, "known, so not asked"
-        assert runtime._rest.get("/containers/app/json")["Id"] == ID
+        assert runtime._rest.inspect("app")["Id"] == ID
         assert podman.gets == 2
 
     def test_but_not_for_ever(self, make: Make) -> None:

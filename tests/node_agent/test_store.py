@@ -102,7 +102,10 @@ def test_a_spoilt_slot_is_logged_and_the_others_count(tmp_path: Path, caplog: py
 
 
 def test_ending_what_never_began_is_nothing(tmp_path: Path) -> None:
-    FileStore(tmp_path).end("a" * 64)
+    store = FileStore(tmp_path)
+    store.begin("b" * 64, "here")
+    store.end("a" * 64)
+    assert store.pending() == FileStore(tmp_path).pending() == {"b" * 64: "here"}
 
 
 def test_the_next_boot_is_above_one_that_others_know_of(tmp_path: Path) -> None:

@@ -6,13 +6,10 @@ from pathlib import Path
 import pytest
 
 from components.node_agent.meters import StrainMeter
-from components.node_agent.podman.deaths import KILLED, OomDeaths
 from components.node_agent.podman.private import PrivatePodman
 from components.node_agent.runtime import Container, ContainerState, Counters
-from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse, Strain
-from tests.fixtures.podman import Box, MakeBox
-from tests.node_agent.driver import Driver
+from tests.fixtures.podman import MakeBox
 from tests.node_agent.live import LiveAgent
 from tests.node_agent.test_cgroups import (
     CONTAINER,
@@ -36,7 +33,6 @@ V2_STRAIN = {
     "memory__pressure": PSI.format(some=31_000),
     "memory__events": "low 0\nhigh 0\nmax 17\noom 2\noom_kill 1\noom_group_kill 0",
 }
-RUN = ("c1", 10)
 LATER = 1_000_000
 """Long after the containers started, epoch ms."""
 
@@ -108,7 +104,7 @@ class TestSinceTheLastSample:
     def test_of_one_that_has_just_started_only_what_ran_out_of_memory(self) -> None:
         """Its start is throttled, too, and says nothing of its work: it would be scaled for it."""
         young = StrainMeter().strain(container(), Counters(10, 4, memory_limit_hits=2, oom_kills=1), 100.0, 3000)
-        assert young == Strain(memory_limit_hits=2, oom_kills=1)
+        assert young == Strain(memory_limit_hits=2)
 
     def test_later_what_rose_since(self) -> None:
         meter = StrainMeter()
@@ -120,7 +116,7 @@ class TestSinceTheLastSample:
             cpu_pressure_percent=25,
             memory_pressure_percent=2,
             memory_limit_hits=2,
-            oom_kills=1,
+            oom_kills=0,
         )
 
     def test_right_after_another_look_the_same_is_told_and_what_is_counted_comes_with_the_next(self) -> None:
@@ -143,106 +139,22 @@ class TestSinceTheLastSample:
 
     def test_another_run_of_the_container_counts_from_its_begin(self) -> None:
         meter = StrainMeter()
-        meter.strain(container(), Counters(100, 10, oom_kills=2), 100.0, LATER)
-        told = meter.strain(container(pid=11), Counters(200, 100, oom_kills=3), 101.0, LATER)
-        assert (told.cpu_throttled_percent, told.oom_kills) == (None, 3)
+        meter.strain(container(), Counters(100, 10, memory_limit_hits=2), 100.0, LATER)
+        told = meter.strain(container(pid=11), Counters(200, 100, memory_limit_hits=3), 101.0, LATER)
+        assert (told.cpu_throttled_percent, told.memory_limit_hits) == (None, 3)
+
+    def test_hits_of_the_old_memory_limit_are_not_told_under_the_new_one(self):
+        meter = StrainMeter()
+        meter.strain(container(), Counters(memory_limit_hits=0, memory_pressure_us=0), 100.0, LATER, 64)
+        raised = Counters(memory_limit_hits=9, memory_pressure_us=500_000)
+        assert meter.strain(container(), raised, 101.0, LATER, 128) == Strain()
+        assert meter.strain(container(), Counters(memory_limit_hits=10), 102.0, LATER, 128).memory_limit_hits == 1
 
     def test_containers_that_are_gone_are_forgotten(self) -> None:
         meter = StrainMeter()
         meter.strain(container(), Counters(100, 10), 100.0, LATER)
         meter.keep_only(set())
         assert meter.strain(container(), Counters(200, 100), 101.0, LATER) == Strain()
-
-
-class Machine:
-    """A machine that counts its OOM kills."""
-
-    def __init__(self) -> None:
-        self.kills: int | None = 7
-        self.now = 100.0
-        self.deaths = OomDeaths(lambda: self.kills, lambda: self.now)
-
-
-@pytest.fixture
-def machine() -> Machine:
-    return Machine()
-
-
-class TestDeaths:
-    def test_a_kill_that_no_living_container_shows_ended_the_one_that_died(self, machine: Machine) -> None:
-        machine.kills = 8
-        machine.deaths.died("c1", KILLED)
-        assert machine.deaths.take() == {"c1": 1}
-        assert machine.deaths.take() == {}
-
-    def test_the_death_may_be_told_after_the_kill_was_counted(self, machine: Machine) -> None:
-        machine.kills = 8
-        assert machine.deaths.take() == {}
-        machine.now += 1
-        machine.deaths.died("c1", KILLED)
-        assert machine.deaths.take() == {"c1": 1}
-
-    def test_a_container_that_dies_long_after_a_kill_elsewhere_was_not_that(self, machine: Machine) -> None:
-        machine.kills = 8
-        machine.deaths.take()
-        machine.now += 10
-        machine.deaths.take()
-        machine.deaths.died("c1", KILLED)
-        assert machine.deaths.take() == {}
-
-    def test_a_kill_that_a_living_container_shows_is_its_own(self, machine: Machine) -> None:
-        machine.deaths.read(RUN, Counters(oom_kills=0))
-        machine.kills = 8
-        machine.deaths.read(RUN, Counters(oom_kills=1))
-        machine.deaths.died("c2", KILLED)
-        assert machine.deaths.take() == {}
-
-    def test_even_if_it_is_read_a_moment_later(self, machine: Machine) -> None:
-        machine.deaths.read(RUN, Counters(oom_kills=0))
-        machine.kills = 8
-        assert machine.deaths.take() == {}
-        machine.deaths.read(RUN, Counters(oom_kills=1))
-        assert machine.deaths.take() == {}
-        machine.deaths.died("c2", KILLED)
-        assert machine.deaths.take() == {}
-
-    @pytest.mark.parametrize("code", [0, 1, 143, None])
-    def test_another_end_is_no_oom_kill(self, machine: Machine, code: int | None) -> None:
-        machine.kills = 8
-        machine.deaths.died("c1", code)
-        assert machine.deaths.take() == {}
-
-    def test_a_kernel_that_does_not_count_tells_of_none(self, machine: Machine) -> None:
-        machine.kills = None
-        machine.deaths.died("c1", KILLED)
-        assert machine.deaths.take() == {}
-
-
-def uses(driver: Driver, name: str) -> list[ContainerUse]:
-    batches = [message.containers for message in driver.said if isinstance(message, ContainerMetrics)]
-    return [use for batch in batches for use in batch if use.workload_id == name]
-
-
-def test_a_kill_that_ended_a_container_is_told_with_what_was_seen_last() -> None:
-    driver = Driver()
-    driver.runtime.add("app", Limits(cpu_limit=200, memory_limit=64), usage=Amount(cpu=100, memory=60))
-    driver.start()
-    driver.advance(2.5, run=True)
-    driver.runtime.oom_kill("app")
-    driver.advance(3, run=True)
-    last = uses(driver, "app")[-1]
-    assert (last.oom_kills, last.usage, last.limits.memory_limit) == (1, Amount(cpu=0, memory=60), 64)
-    assert [use.oom_kills for use in uses(driver, "app")].count(1) == 1, "once"
-
-
-def test_a_kill_that_ended_a_container_before_it_was_ever_looked_at_is_told() -> None:
-    driver = Driver()
-    driver.start()
-    driver.advance(2, run=True)
-    driver.runtime.add("app", Limits(memory_limit=64))
-    driver.runtime.oom_kill("app")
-    driver.advance(3, run=True)
-    assert [use.oom_kills for use in uses(driver, "app")] == [1]
 
 
 @pytest.fixture
@@ -262,28 +174,3 @@ def test_a_real_kernel_throttles_and_it_is_told(live: LiveAgent, box: MakeBox) -
     wait_for(lambda: any((use.cpu_throttled_percent or 0) > 80 for use in told(live, name)), "it is throttled")
     # The kernel counts the time of a period when it is over.
     wait_for(lambda: any((use.cpu_throttled_ms or 0) > 20 for use in told(live, name)), "it is told for how long")
-
-
-WHEN_TOLD = "until [ -e /go ]; do /bin/busybox sleep 0.1; done"
-GROW = "/bin/busybox tail /dev/zero"
-
-
-def grows_once_seen(live: LiveAgent, container: Box) -> str:
-    """Let a container grow only when the agent has seen it: a slow one would take the kill for the past."""
-    wait_for(lambda: bool(told(live, container.name)), "the container is seen")
-    container.podman.command("exec", "--detach", container.name, "/bin/busybox", "touch", "/go")
-    return container.name
-
-
-def test_a_real_oom_kill_is_told_though_it_ended_the_container(live: LiveAgent, box: MakeBox) -> None:
-    name = grows_once_seen(live, box("box-grows", "sh", "-c", f"{WHEN_TOLD}; exec {GROW}", memory_mib=32))
-    wait_for(lambda: any(use.oom_kills for use in told(live, name)), "the kill is told")
-    live.wait(ContainerMetrics)
-    assert sum(use.oom_kills or 0 for use in told(live, name)) == 1
-
-
-def test_a_real_oom_kill_in_a_container_that_lives_on_is_told(live: LiveAgent, box: MakeBox) -> None:
-    script = f"{WHEN_TOLD}; {GROW}; /bin/busybox sleep 100"
-    name = grows_once_seen(live, box("box-lives", "sh", "-c", script, memory_mib=32))
-    wait_for(lambda: any(use.oom_kills for use in told(live, name)), "the kill is told")
-    assert sum(use.memory_limit_hits or 0 for use in told(live, name)) > 0

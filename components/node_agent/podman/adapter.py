@@ -3,7 +3,7 @@
 import logging
 import platform
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -24,6 +24,7 @@ from components.node_agent.runtime import (
     Host,
     Notice,
     NotRunningError,
+    OomKills,
     QuickReading,
     RuntimeInfo,
     RuntimeRefusedError,
@@ -117,7 +118,7 @@ class PodmanRuntime(ContainerRuntime):
             return body
         if self._rest.numbers >= FIRST_THAT_MERGES:
             return full_set(body, own, {})
-        inspected = self._rest.get(f"/containers/{container.id}/json")
+        inspected = self._rest.inspect(container.id)
         return full_set(body, own, inspected.get("HostConfig") or {})
 
     def _store_again(
@@ -179,8 +180,7 @@ class PodmanRuntime(ContainerRuntime):
 
     def info(self) -> RuntimeInfo:
         """Podman's version, what it may change, and the machine. Takes about 0.3 s: Podman measures CPU use."""
-        text = self._rest.version()
-        host = self._rest.get("/info").get("host") or {}
+        text, host = self._rest.info()
         runtime = host.get("ociRuntime") or {}
         self._kernel.weights.runtime_is(str(runtime.get("name")), version_in(str(runtime.get("version"))))
         return RuntimeInfo(
@@ -220,16 +220,20 @@ class PodmanRuntime(ContainerRuntime):
     def read(self, container: Container) -> Enforced:
         """What the kernel enforces on the container."""
         reading = self._kernel.read(container)
-        self._deaths.read((container.id, container.pid), reading.counters)
+        self._deaths.read(container, reading)
         return reading
 
     def read_quickly(self, container: Container, *, memory: bool = False) -> QuickReading:
         """The earliest signs that the container is short of CPU or memory."""
         return self._kernel.read_quickly(container, memory=memory)
 
-    def oom_deaths(self) -> Mapping[str, int]:
-        """Containers that the kernel ended for lack of memory."""
-        return self._deaths.take()
+    def oom_kills(self) -> Sequence[OomKills]:
+        """The kills since the last call."""
+        return self._deaths.kills()
+
+    def ended(self) -> Sequence[Container]:
+        """The runs that ended since the last call."""
+        return self._deaths.ended()
 
 
 def _unsupported(version: str, controllers: Sequence[str]) -> dict[str, str]:

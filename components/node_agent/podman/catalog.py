@@ -8,7 +8,6 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any, Final
-from urllib.parse import quote
 
 from pydantic import ValidationError
 
@@ -176,7 +175,7 @@ class Catalog:
             raise RuntimeUnavailableError(self._failure)
         changes = self._changes
         try:
-            rows = self._rest.get("/containers/json", all="true")
+            rows = self._rest.containers()
         except ContainerRuntimeError as error:
             self._failure, self._retry_at = str(error), time.monotonic() + RETRY_S
             raise
@@ -208,12 +207,12 @@ class Catalog:
 
     def inspect(self, workload: str) -> Container:
         """Ask Podman for one container. It replaces any other container with the same name."""
-        body = self._rest.get(f"/containers/{quote(workload, safe='')}/json")
+        body = self._rest.inspect(workload)
         container = from_inspect(body)
         kind, _, owner = _network_mode(body).partition(":")
         if kind == "container" and container.address is None:  # a pod's members use its infra container's network
             with suppress(UnknownContainerError):
-                container = replace(container, address=_address(self._rest.get(f"/containers/{owner}/json")))
+                container = replace(container, address=_address(self._rest.inspect(owner)))
         with self._lock:
             if first := self._starts.get(container.id):
                 container = replace(container, created_with=first.created_with)

@@ -1,69 +1,156 @@
-"""Containers that ended because the kernel killed them for lack of memory.
+"""OOM kills, and how containers ended.
 
-Their cgroups and counters are gone, and only some Podman versions notice. But the machine counts all OOM kills. A
-kill that no living container shows is attributed to a container that died of SIGKILL at that time.
+A living container shows its kills in its cgroup. The cgroup of a dead one is gone, and only Podman 6 says in its
+event why it died. But the machine counts all OOM kills. A kill that no living container shows is attributed to a
+container that died of SIGKILL at that time.
 """
 
 import threading
 import time
-from collections import Counter
-from collections.abc import Callable, Mapping
+from collections import OrderedDict, deque
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Final
 
-from components.node_agent.runtime import Counters
+from components.node_agent.meters import YOUNG_MS
+from components.node_agent.runtime import NO_LIMITS, Container, ContainerState, Enforced, OomKills
+from schemas.limits import Limits
 
 KILLED: Final = 137
 """The exit code of a first process that was ended by SIGKILL."""
 TOGETHER_S: Final = 5.0
 """A kill and the death that it caused are reported within this time of each other."""
-RUNS_MAX: Final = 20_000
+CONTAINERS_MAX: Final = 2000
+RUNS_KEPT: Final = 3
+"""Of each container. In a crash loop, the next run may be read before the death of the last is reported."""
+
+
+@dataclass(slots=True)
+class _Run:
+    """A run of a container, as it was last read."""
+
+    container: Container
+    limits: Limits
+    kills: int = 0
+    killed_at: float = -TOGETHER_S
+    ended: bool = False
+
+
+@dataclass(slots=True)
+class _History:
+    container: Container
+    runs: deque[_Run] = field(default_factory=lambda: deque(maxlen=RUNS_KEPT))
+
+
+@dataclass(frozen=True, slots=True)
+class _Death:
+    container: Container
+    at: float
 
 
 class OomDeaths:
-    """Matches the deaths that Podman reports with the kills that the kernel counts. Thread-safe."""
+    """Counts each OOM kill once, under the limits at which it happened. Thread-safe."""
 
-    def __init__(self, machine: Callable[[], int | None], clock: Callable[[], float] = time.monotonic) -> None:
-        """`machine` returns how many processes were killed on the whole machine; None: nobody knows."""
+    def __init__(self, machine: Callable[[], int | None], clock: Callable[[], float] = time.time) -> None:
+        """`machine` returns how many processes were killed on the whole machine; None: nobody knows.
+
+        `clock` is the wall clock, as in Podman's events.
+        """
         self._machine = machine
         self._clock = clock
+        self._began = clock()
         self._counted = machine()
         self._spare: list[float] = []
         """When kills were seen that no living container showed."""
-        self._killed: list[tuple[float, str]] = []
-        """The time and id of each container that died of SIGKILL."""
-        self._of_run: dict[tuple[str, int], int] = {}
         self._shown = 0
+        self._histories: OrderedDict[str, _History] = OrderedDict()
+        self._deaths: deque[_Death] = deque(maxlen=CONTAINERS_MAX)
+        self._kills: deque[OomKills] = deque(maxlen=CONTAINERS_MAX)
         self._lock = threading.Lock()
 
-    def read(self, run: tuple[str, int], counters: Counters) -> None:
-        """Note what a living container's own cgroup shows; `run` is its id and pid."""
-        kills = counters.oom_kills
-        if kills is None:
+    def inspected(self, container: Container) -> None:
+        """Remember a container that may be gone before it is ever read."""
+        with self._lock:
+            self._history(container).container = container
+
+    def read(self, container: Container, reading: Enforced) -> None:
+        """Note what a living container's own cgroup shows. An update reads right before and after it writes."""
+        kills = reading.counters.oom_kills or 0
+        with self._lock:
+            runs = self._history(container).runs
+            run = next((run for run in runs if run.container.pid == container.pid), None)
+            if run is None:
+                old = container.started_at < self._began * 1000 - YOUNG_MS
+                runs.append(run := _Run(container, reading.limits, kills if old else 0))
+            if kills > run.kills:
+                raised = (run.limits.memory_limit or 0) < (reading.limits.memory_limit or float("inf"))
+                limits = run.limits if raised and run.limits.memory_limit else reading.limits
+                self._kills.append(OomKills(container, kills - run.kills, limits))
+                self._shown += kills - run.kills
+                run.kills, run.killed_at = kills, self._clock()
+            run.limits = reading.limits
+
+    def died(self, container: Container, at: float) -> None:
+        """Note an end at `at` (epoch seconds). `container` holds what the event told, with the exit code."""
+        with self._lock:
+            self._deaths.append(_Death(container, at))
+
+    def kills(self) -> Sequence[OomKills]:
+        """The kills since the last call."""
+        with self._lock:
+            self._count()
+            kills = list(self._kills)
+            self._kills.clear()
+            return kills
+
+    def ended(self) -> Sequence[Container]:
+        """The containers that ended since the last call. All living ones must have been read just before."""
+        with self._lock:
+            self._count()
+            ended = [self._judge(death) for death in self._deaths]
+            self._deaths.clear()
+            return ended
+
+    def _history(self, container: Container) -> _History:
+        history = self._histories.get(container.id) or self._histories.setdefault(
+            container.id, _History(container)
+        )
+        self._histories.move_to_end(container.id)
+        if len(self._histories) > CONTAINERS_MAX:
+            self._histories.popitem(last=False)
+        return history
+
+    def _count(self) -> None:
+        counted, now = self._machine(), self._clock()
+        if counted is None or self._counted is None:
             return
-        with self._lock:
-            self._shown += max(0, kills - self._of_run.pop(run, kills))
-            self._of_run[run] = kills
-            if len(self._of_run) > RUNS_MAX:
-                del self._of_run[next(iter(self._of_run))]
+        more = counted - self._counted - self._shown
+        self._counted, self._shown = counted, 0
+        # Negative: a container shows only now a kill that the machine had counted before.
+        spare = self._spare[:more] if more < 0 else [*self._spare, *[now] * min(more, CONTAINERS_MAX)]
+        self._spare = [moment for moment in spare if moment >= now - TOGETHER_S]
 
-    def died(self, container_id: str, exit_code: int | None) -> None:
-        """Note the end of a container's first process."""
-        if exit_code == KILLED:
-            with self._lock:
-                self._killed.append((self._clock(), container_id))
-
-    def take(self) -> Mapping[str, int]:
-        """Deaths by OOM kills since the last time, by container id."""
-        with self._lock:
-            counted, now = self._machine(), self._clock()
-            if counted is None or self._counted is None:
-                return {}
-            more = counted - self._counted - self._shown
-            self._counted, self._shown = counted, 0
-            # Negative: a container shows only now a kill that the machine had counted before.
-            self._spare = self._spare[: len(self._spare) + more] if more < 0 else [*self._spare, *[now] * more]
-            found = Counter(name for _, name in self._killed[: len(self._spare)])
-            self._killed, self._spare = self._killed[len(self._spare) :], self._spare[len(self._killed) :]
-            self._killed = [one for one in self._killed if one[0] >= now - TOGETHER_S]
-            self._spare = [moment for moment in self._spare if moment >= now - TOGETHER_S][-RUNS_MAX:]
-            return found
+    def _judge(self, death: _Death) -> Container:
+        """The run that ended, and whether an OOM kill ended it. A kill that no reading showed is counted now."""
+        told, history = death.container, self._history(death.container)
+        runs = [run for run in history.runs if not run.ended and run.container.started_at <= death.at * 1000]
+        for run in runs:
+            run.ended = True
+        last = runs[-1] if runs else _Run(history.container, history.container.starts_with or NO_LIMITS)
+        watched = self._counted is not None and death.at >= max(self._began, self._clock() - TOGETHER_S)
+        shown = bool(told.exit_code) and last.killed_at >= death.at - TOGETHER_S
+        unexplained = watched and bool(told.exit_code and self._spare)
+        unseen = (told.exit_code == KILLED and unexplained) or (told.oom_killed and not last.kills)
+        oom_killed = bool(unseen or shown or (told.oom_killed and told.exit_code))
+        container = replace(
+            last.container,
+            state=ContainerState.STOPPED,
+            started_at=last.container.started_at or told.started_at,
+            address=None,
+            exit_code=told.exit_code,
+            oom_killed=oom_killed if oom_killed or (watched and not unexplained) else None,
+        )
+        if unseen:
+            del self._spare[:1]
+            self._kills.append(OomKills(container, 1, last.limits))
+        return container

@@ -10,6 +10,8 @@ import re
 import socket
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -36,6 +38,7 @@ TEXT_MAX: Final = 600
 ROOTFUL_URL: Final = "unix:///run/podman/podman.sock"
 
 _NEVER_SENT = (FileNotFoundError, ConnectionRefusedError, PermissionError, BlockingIOError)
+_GONE: Final = "no such container"
 _GONE_SCOPE: Final = ".scope not found"
 _STORED: Final = {
     "CpuShares": ("cpu", "shares"),
@@ -112,81 +115,110 @@ def _merged(bodies: Iterable[Resources]) -> Resources:
 
 
 class PodmanRest:
-    """One Podman service. Thread-safe: podman-py's session keeps a pool of connections alive."""
+    """One Podman service. Thread-safe: podman-py's session keeps a pool of connections alive.
+
+    Methods raise UnknownContainerError for a 404, RuntimeUnavailableError when nothing was sent,
+    RuntimeRefusedError for an error of Podman, RuntimeTimeoutError when the outcome is unknown.
+    """
 
     def __init__(self, url: str, timeout_s: float) -> None:
         """Connects to nothing yet. Raises ValueError for a URL podman-py cannot use."""
         self.url = url
         self._timeout_s = timeout_s
-        self._api = podman.PodmanClient(base_url=url, timeout=timeout_s).api
+        self._client: Any = podman.PodmanClient(base_url=url, timeout=timeout_s)
         self._version: tuple[int, ...] | None = None
 
-    def get(self, path: str, **params: str) -> Any:
-        """JSON of a GET; repeated once when a kept-alive connection turns out to be dead.
+    def containers(self) -> list[dict[str, Any]]:
+        """A row for each container, stopped ones too."""
+        return [one.attrs for one in self._ask(lambda: self._client.containers.list(all=True, sparse=True))]
 
-        Raises UnknownContainerError for a 404, RuntimeUnavailableError, RuntimeTimeoutError, RuntimeRefusedError.
-        """
-        try:
-            return self._get(path, params)
-        except RuntimeTimeoutError as error:
-            if not isinstance(error.__cause__, APIError) or timed_out(error.__cause__):
-                raise
-            return self._get(path, params)
+    def inspect(self, workload: str) -> dict[str, Any]:
+        """All about the container with this name, or whose id begins so."""
+        return dict(self._ask(lambda: self._client.containers.get(workload)).attrs)
 
-    def _get(self, path: str, params: Mapping[str, str]) -> Any:
-        try:
-            return self._request(self._api.get, path, params=params).json()
-        except ValueError as error:
-            raise QueryFailedError(f"Podman at {self.url} answered {path} with no JSON: {error}") from error
-
-    def _request(self, method: Callable[..., Any], path: str, **how: Any) -> Any:
-        """The response to one call. A failure raises the matching ContainerRuntimeError."""
-        try:
-            response = method(path, **({"timeout": (self._timeout_s, self._timeout_s)} | how))
-            response.raise_for_status()
-        except (APIError, PodmanError) as error:
-            raise self._runtime_error(error) from error
-        return response
+    def info(self) -> tuple[str, dict[str, Any]]:
+        """The service's version, such as "4.3.1", and its report of its host."""
+        info = self._ask(self._client.info)
+        text = str((info.get("version") or {}).get("Version", ""))
+        self._version = version_in(text)
+        return text, info.get("host") or {}
 
     def version(self) -> str:
-        """The service's version, such as "4.3.1". Raises ContainerRuntimeError."""
-        text = str(self._request(self._api.get, "/_ping").headers.get("Libpod-Api-Version", ""))
+        """The service's version, quickly enough for an update that comes before `info`.
+
+        This is a bare request. podman-py's `ping` hides the version, and for its `version` Podman asks the package
+        manager, which takes a hundred times as long.
+        """
+        text = str(self._ask(partial(self._client.api.get, "/_ping")).headers.get("Libpod-Api-Version", ""))
         self._version = version_in(text)
         return text
 
     @property
     def numbers(self) -> tuple[int, ...]:
-        """The service's version as numbers, from the last query. Raises ContainerRuntimeError."""
+        """The service's version as numbers, from the last query."""
         return self._version if self._version is not None else version_in(self.version())
 
     def update(self, container_id: str, resources: Resources) -> None:
         """Give a container these resources; returns when Podman confirms them. Never repeated.
 
-        Raises RuntimeUnavailableError when nothing was sent, UnknownContainerError, RuntimeRefusedError,
-        RuntimeTimeoutError when the outcome is unknown.
+        This is a bare request. podman-py's own `update` exists only since 5.5, and drops what it does not know.
         """
-        body, headers = json.dumps(resources), {"Content-Type": "application/json"}
-        self._request(self._api.post, f"/containers/{container_id}/update", data=body, headers=headers)
+        path, headers = f"/containers/{container_id}/update", {"Content-Type": "application/json"}
+        with self._errors():
+            self._client.api.post(path, data=json.dumps(resources), headers=headers).raise_for_status()
 
-    def open_events(self, actions: Sequence[str], since: float | None) -> Any:
-        """Open the stream of container events since `since` (epoch seconds; None: now). Returns the response.
+    def events(
+        self, actions: Sequence[str], since: float, opened: Callable[[Callable[[], None]], None]
+    ) -> Iterator[dict[str, Any]]:
+        """Container events since `since` (epoch seconds). It ends after EVENTS_IDLE_S of silence.
 
-        A new stream may mean another Podman, so its version is asked for again. Raises ContainerRuntimeError.
+        Podman 5.1.2 to 5.2.5 send even the headers only with the first event, so that silence is no fault either.
+        `opened` gets a function that breaks the stream from another thread.
         """
-        self._version = None
-        filters = {"type": ["container"], "event": list(actions)}
-        params = {"stream": "true", "filters": json.dumps(filters)}
-        if since is not None:
-            params["since"] = str(int(since - EVENTS_OVERLAP_S))
-        timeout = (self._timeout_s, EVENTS_IDLE_S)
-        return self._request(self._api.get, "/events", params=params, stream=True, timeout=timeout)
+        filters = ["type=container", *(f"event={action}" for action in actions)]
+        client: Any = podman.PodmanClient(base_url=self.url, timeout=EVENTS_IDLE_S)
+        with client, self._errors():
+            client.api.hooks["response"].append(lambda response, **_: opened(partial(_shut_down, response)))
+            try:
+                yield from client.events(since=int(since - EVENTS_OVERLAP_S), filters=filters, decode=True)
+            except (OSError, ValueError, AttributeError) as error:
+                if timed_out(error):
+                    return
+                if isinstance(error, APIError):
+                    raise
+                raise RuntimeUnavailableError(
+                    f"the event stream of Podman at {self.url} broke: {error}"
+                ) from error
+        raise RuntimeUnavailableError(f"Podman at {self.url} ended its event stream")
 
     def close(self) -> None:
         """Close all connections."""
-        self._api.close()
+        self._client.close()
+
+    def _ask(self, question: Callable[[], Any]) -> Any:
+        """The answer to a question. It is asked once more if a kept-alive connection turns out to be dead."""
+        try:
+            with self._errors():
+                return question()
+        except RuntimeTimeoutError as error:
+            if not isinstance(error.__cause__, APIError) or timed_out(error.__cause__):
+                raise
+        with self._errors():
+            return question()
+
+    @contextmanager
+    def _errors(self) -> Iterator[None]:
+        """Turn podman-py's errors into ours."""
+        try:
+            yield
+        except (APIError, PodmanError) as error:
+            raise self._runtime_error(error) from error
+        except ValueError as error:
+            raise QueryFailedError(f"Podman at {self.url} answered with no JSON: {error}") from error
 
     def _runtime_error(self, error: Exception) -> ContainerRuntimeError:
-        if isinstance(error, NotFound):
+        # For a container that is removed during the call, Podman answers 500.
+        if isinstance(error, NotFound) or (isinstance(error, APIError) and _GONE in _text_of(error)):
             return UnknownContainerError(f"Podman has no such container: {_text_of(error)}")
         if isinstance(error, APIError) and error.status_code is not None:
             return RuntimeRefusedError(_refusal(_text_of(error)))
@@ -199,6 +231,11 @@ class PodmanRest:
         if timed_out(error):
             return RuntimeTimeoutError(f"Podman gave no answer within {self._timeout_s:g} s; outcome unknown")
         return RuntimeTimeoutError(f"the connection to Podman broke: {_innermost(error)}; outcome unknown")
+
+
+def _shut_down(response: Any) -> None:
+    with suppress(OSError, AttributeError):  # it may just be ending by itself
+        response.raw.connection.sock.shutdown(socket.SHUT_RDWR)
 
 
 def _causes(error: BaseException) -> Iterator[BaseException]:

@@ -50,9 +50,8 @@ def check_podman(settings: NodeAgentSettings, cgroups: Cgroups) -> list[Finding]
         return [trouble]
     try:
         rest = PodmanRest(url, ANSWER_WITHIN_S)
-        version = rest.version()
-        host = rest.get("/info").get("host") or {}
-        running = {str(one["Id"]): int(one["Pid"]) for one in rest.get("/containers/json")}
+        version, host = rest.info()
+        running = {str(one["Id"]): int(one["Pid"]) for one in rest.containers() if one.get("Pid")}
         rest.close()
     except (ContainerRuntimeError, ValueError) as error:
         return [wrong(str(error), f"restart it: {start_command(url)}")]

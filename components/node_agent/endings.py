@@ -1,0 +1,54 @@
+"""How containers ended. The runtime's list does not show why, and lacks those that were removed at once."""
+
+from dataclasses import replace
+from typing import Final
+
+from components.node_agent.observe import ContainerSample, Observation
+from components.node_agent.runtime import Container
+
+SHOWN_S: Final = 5.0
+"""A container that failed and was removed stays in snapshots for this long."""
+ORDINARY_EXITS: Final = (None, 0, 137, 143)
+"""Unknown, success, and the two signals with which Podman stops a container."""
+
+
+class Endings:
+    """The last ending of each container, for as long as it is reported."""
+
+    def __init__(self) -> None:
+        self._last: dict[str, tuple[Container, float]] = {}
+        """With the time at which it became known, by id."""
+        self.shows_removed = False
+
+    def added_to(self, seen: Observation) -> Observation:
+        """A snapshot's observation, with the containers that failed and are gone."""
+        self._last |= {one.id: (one, seen.at) for one in seen.ended}
+        ids, names = {one.id for one in seen.containers}, {one.name for one in seen.containers}
+        self._last = {
+            key: (one, at) for key, (one, at) in self._last.items() if key in ids or seen.at < at + SHOWN_S
+        }
+        removed = {
+            one.name: ContainerSample(one)
+            for one, _ in self._last.values()
+            if one.id not in ids and one.name not in names and _failed(one)
+        }
+        self.shows_removed = bool(removed)
+        return replace(seen, samples=(*seen.samples, *removed.values()))
+
+    def explained(self, sample: ContainerSample) -> ContainerSample:
+        """The sample with the cause of its container's ending, if that is known."""
+        listed = sample.container
+        ended, _ = self._last.get(listed.id, (None, 0.0))
+        if ended is None or listed.alive or listed.exit_code not in (None, ended.exit_code):
+            return sample
+        known = replace(
+            listed,
+            exit_code=ended.exit_code,
+            oom_killed=listed.oom_killed or ended.oom_killed,
+            created_with=listed.created_with or ended.created_with,
+        )
+        return ContainerSample(known)
+
+
+def _failed(container: Container) -> bool:
+    return bool(container.oom_killed) or container.exit_code not in ORDINARY_EXITS
