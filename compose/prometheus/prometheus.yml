@@ -21,6 +21,7 @@ scrape_configs:
           - debug-tap:9464
           - dashboard:9464
           - node-agent:9464
+          - metrics-adapter:9464
   - job_name: prometheus
     static_configs:
       - targets:

@@ -1,4 +1,4 @@
-# What an engineer wants to be told. Every alert names its runbook: a heading in the README beside this file.
+# What an engineer wants to be told. The runbook has a row for every alert.
 # `vehicle` is the external label of prometheus.yml where several vehicles are watched; without it nothing changes.
 groups:
   - name: piriscale-workloads
@@ -16,7 +16,7 @@ groups:
             in force {{ with printf `piriscale_actual_cpu_cores{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value }}{{ else }}no{{ end }} cores.
             Memory: desired {{ with printf `piriscale_desired_memory_bytes{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}{{ else }}no {{ end }}B,
             in force {{ with printf `piriscale_actual_memory_bytes{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}{{ else }}no {{ end }}B.
-          runbook: compose/prometheus/README.md#piriscaledriftlasting
+          runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleWorkloadFailed
         expr: piriscale_sync_state{state="FAILED"} == 1
@@ -30,7 +30,7 @@ groups:
             {{ $labels.node }} into force, or to learn what is in force there. This affects
             {{ with printf `sum(piriscale_sync_state{state="FAILED",node=%q})` $labels.node | query }}{{ . | first | value }}{{ end }} of
             {{ with printf `sum(piriscale_sync_state{node=%q})` $labels.node | query }}{{ . | first | value }}{{ end }} workloads of this node.
-          runbook: compose/prometheus/README.md#piriscaleworkloadfailed
+          runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleWorkloadAtMaximum
         expr: >-
@@ -47,7 +47,34 @@ groups:
             {{ with printf `piriscale_actual_cpu_cores{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value }}{{ else }}unlimited{{ end }} cores and
             {{ with printf `piriscale_usage_memory_bytes{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}B{{ else }}unknown{{ end }} of
             {{ with printf `piriscale_actual_memory_bytes{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}B{{ else }}unlimited{{ end }} of memory.
-          runbook: compose/prometheus/README.md#piriscaleworkloadatmaximum
+          runbook: components/docs/observing.md#alerts
+
+      # Only for workloads that measure themselves: a background job may want more for ever.
+      - alert: PiriscaleDemandUnmet
+        expr: >-
+          piriscale_demand_cpu_cores > 1.1 * (piriscale_baseline_cpu_cores + piriscale_extra_cpu_cores)
+          and on (vehicle, node, workload) piriscale_workload_degraded == 1
+          and on (vehicle, node, workload) (piriscale_app_latency_seconds or piriscale_app_throughput or piriscale_app_fps)
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.workload }} on {{ $labels.node }} is degraded and gets less CPU than it needs"
+          description: >-
+            For more than 2 minutes {{ $labels.workload }} on {{ $labels.node }} has been degraded, and has not got its
+            demand of {{ $value }} cores.
+          runbook: components/docs/observing.md#alerts
+
+      - alert: PiriscaleOomKills
+        expr: increase(piriscale_oom_kills_total[10m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.workload }} on {{ $labels.node }} runs out of memory"
+          description: >-
+            In the last 10 minutes the kernel killed about {{ $value | printf "%.0f" }} processes of {{ $labels.workload }}
+            on {{ $labels.node }} for lack of memory.
+          runbook: components/docs/observing.md#alerts
 
   - name: piriscale-nodes
     rules:
@@ -62,12 +89,15 @@ groups:
             For more than 1 minute the agent of {{ $labels.node }} has not been connected to the broker.
             {{ with printf `sum(piriscale_sync_state{node=%q})` $labels.node | query }}{{ . | first | value }}{{ else }}0{{ end }} workloads
             run on with the limits they had; nothing is known of them, and nothing can be changed.
-          runbook: compose/prometheus/README.md#piriscalenodelost
+          runbook: components/docs/observing.md#alerts
 
+      # Extra CPU is only lent, so a node that is full of it is not short.
       - alert: PiriscaleCapacityShort
         expr: >-
           sum without (kind) (piriscale_node_capacity_cores{kind="available"})
           / sum without (kind) (piriscale_node_capacity_cores{kind="total"}) < 0.05
+          unless on (vehicle, node) sum by (vehicle, node) (piriscale_extra_cpu_cores)
+          / sum by (vehicle, node) (piriscale_node_capacity_cores{kind="total"}) >= 0.05
         for: 10m
         labels:
           severity: warning
@@ -80,7 +110,7 @@ groups:
             {{ with printf `piriscale_node_capacity_cores{node=%q,kind="allocated"}` $labels.node | query }}{{ . | first | value }}{{ end }} are allocated and
             {{ with printf `piriscale_node_capacity_cores{node=%q,kind="reserved"}` $labels.node | query }}{{ . | first | value }}{{ end }} reserved for the system.
             The next scaling may be refused.
-          runbook: compose/prometheus/README.md#piriscalecapacityshort
+          runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleCapacityShort
         expr: >-
@@ -98,7 +128,7 @@ groups:
             {{ with printf `piriscale_node_capacity_bytes{node=%q,kind="allocated"}` $labels.node | query }}{{ . | first | value | humanize1024 }}B{{ end }} are allocated and
             {{ with printf `piriscale_node_capacity_bytes{node=%q,kind="reserved"}` $labels.node | query }}{{ . | first | value | humanize1024 }}B{{ end }} reserved for the system.
             The next scaling may be refused.
-          runbook: compose/prometheus/README.md#piriscalecapacityshort
+          runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleScalingRefusedForRoom
         expr: >-
@@ -106,11 +136,11 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Scaling is refused because nodes have no room"
+          summary: "Scaling is refused because nodes are full"
           description: >-
             In the last 10 minutes about {{ $value | printf "%.0f" }} actions were refused with INSUFFICIENT_CPU or
             INSUFFICIENT_MEMORY.
-          runbook: compose/prometheus/README.md#piriscalescalingrefusedforroom
+          runbook: components/docs/observing.md#alerts
 
   - name: piriscale-system
     rules:
@@ -126,7 +156,7 @@ groups:
             broker. It connected again
             {{ with printf `piriscale_broker_reconnects_total{component=%q,instance=%q}` $labels.component $labels.instance | query }}{{ . | first | value }}{{ else }}0{{ end }} times
             since it was started.
-          runbook: compose/prometheus/README.md#piriscalecomponentdown
+          runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleComponentUnhealthy
         expr: piriscale_component_healthy == 0 and piriscale_component_up == 1
@@ -140,7 +170,7 @@ groups:
             yet not healthy, one of
             {{ with printf `count(piriscale_component_healthy{instance=%q} == 0)` $labels.instance | query }}{{ . | first | value }}{{ end }}
             there. Its /healthz says what is wrong: a disk that is full, for example, or a Podman that does not answer.
-          runbook: compose/prometheus/README.md#piriscalecomponentunhealthy
+          runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleProcessDown
         expr: up{job="piriscale"} == 0
@@ -153,7 +183,7 @@ groups:
             For more than 1 minute {{ $labels.instance }} has not answered when its metrics were asked for; of
             {{ with query `count(up{job="piriscale"})` }}{{ . | first | value }}{{ end }} processes
             {{ with query `sum(up{job="piriscale"})` }}{{ . | first | value }}{{ end }} answer.
-          runbook: compose/prometheus/README.md#piriscaleprocessdown
+          runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleCertificateExpires
         expr: 0 < (piriscale_certificate_expires_timestamp_seconds - time()) < 30 * 86400
@@ -164,7 +194,7 @@ groups:
           description: >-
             {{ $value | humanizeDuration }} are left of the certificate with which {{ $labels.component }} at
             {{ $labels.instance }} connects to the broker; then the broker refuses it.
-          runbook: compose/prometheus/README.md#piriscalecertificateexpires
+          runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleCertificateExpired
         expr: time() - piriscale_certificate_expires_timestamp_seconds >= 0
@@ -175,7 +205,7 @@ groups:
           description: >-
             The certificate of {{ $labels.component }} at {{ $labels.instance }} expired
             {{ $value | humanizeDuration }} ago. An open connection may last, but the broker refuses a new one.
-          runbook: compose/prometheus/README.md#piriscalecertificateexpired
+          runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleBrokerDropsMessages
         expr: increase(piriscale_broker_dropped_messages_total[10m]) > 0
@@ -186,7 +216,7 @@ groups:
           description: >-
             In the last 10 minutes the broker dropped about {{ $value | printf "%.0f" }} messages, although it had
             acknowledged them: the queue of some client that is away or slow is full.
-          runbook: compose/prometheus/README.md#piriscalebrokerdropsmessages
+          runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleMessagesLost
         expr: >-
@@ -199,7 +229,7 @@ groups:
           description: >-
             In the last 10 minutes about {{ $value | printf "%.0f" }} messages of {{ $labels.component }} at
             {{ $labels.instance }} were lost: its queues were full, or the broker refused them.
-          runbook: compose/prometheus/README.md#piriscalemessageslost
+          runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleFlooded
         expr: sum by (vehicle, job, instance, component) (increase(piriscale_messages_thinned_total[5m])) > 1000
@@ -211,18 +241,18 @@ groups:
             In the last 5 minutes {{ $labels.component }} at {{ $labels.instance }} left out about
             {{ $value | printf "%.0f" }} messages, so that the others get their turn; most on
             {{ with printf `topk(1, piriscale_messages_thinned_total{instance=%q,component=%q,topic!=""})` $labels.instance $labels.component | query }}{{ . | first | label "topic" }}{{ else }}many topics{{ end }}.
-          runbook: compose/prometheus/README.md#piriscaleflooded
+          runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleNoRoomToWatch
         expr: sum by (vehicle, job, instance) (increase(piriscale_samples_refused_total[10m])) > 0
         labels:
           severity: warning
         annotations:
-          summary: "MonitoringServer at {{ $labels.instance }} has no room to watch more workloads"
+          summary: "MonitoringServer at {{ $labels.instance }} cannot watch more workloads"
           description: >-
             In the last 10 minutes it left out {{ $value | printf "%.0f" }} samples of workloads or nodes beyond what it
             can watch. Its `problem` names the nodes.
-          runbook: compose/prometheus/README.md#piriscalenoroomtowatch
+          runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleStatesOverwritten
         expr: sum by (vehicle, job, instance, node) (increase(piriscale_states_overwritten_total[10m])) > 0
@@ -233,7 +263,7 @@ groups:
           description: >-
             In the last 10 minutes ResourceManager published {{ $value | printf "%.0f" }} retained states of {{ $labels.node }}
             again, since somebody else had overwritten them.
-          runbook: compose/prometheus/README.md#piriscalestatesoverwritten
+          runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleBrokerFills
         expr: piriscale_broker_memory_bytes > 2e8 or predict_linear(piriscale_broker_stored_bytes[15m], 3600) > 2e8
@@ -245,4 +275,4 @@ groups:
           description: >-
             For more than 2 minutes the broker has used, or will within an hour, more than 200 MB of the 268 MB that it may
             have: {{ $value | humanize }}B. When it is full it disconnects whoever sends.
-          runbook: compose/prometheus/README.md#piriscalebrokerfills
+          runbook: components/docs/observing.md#alerts

@@ -90,6 +90,9 @@ def test_what_is_watched_is_all_there() -> None:
         assert all(f'kind="{kind}"' in node for kind in ("allocated", "reserved", "available", "total")), metric
     for kind in ("desired_cpu_cores", "actual_cpu_cores", "desired_memory_bytes", "actual_memory_bytes"):
         assert f"piriscale_{kind}" in workload
+    for kind in ("baseline", "extra", "demand"):
+        assert f"piriscale_{kind}_cpu_cores" in workload
+        assert f"piriscale_{kind}_memory_bytes" in workload
 
 
 def test_capacity_is_stacked_but_its_total_is_a_line_above() -> None:

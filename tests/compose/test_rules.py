@@ -1,6 +1,5 @@
 """Alert rules: valid, tried by promtool both ways, and each with a runbook that exists."""
 
-import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -33,12 +32,6 @@ def promtool(*arguments: str | Path) -> str:
     return done.stdout + done.stderr
 
 
-def anchors(markdown: Path) -> set[str]:
-    """The headings of a document, as links name them."""
-    headings = re.findall(r"^#+ (.+)$", markdown.read_text(encoding="utf-8"), flags=re.MULTILINE)
-    return {re.sub(r"[^a-z0-9 _-]", "", heading.lower()).replace(" ", "-") for heading in headings}
-
-
 def tried(name: str) -> list[bool]:
     """Whether each trial of an alert expects it to fire."""
     tests = yaml.safe_load(RULE_TESTS.read_text(encoding="utf-8"))["tests"]
@@ -69,8 +62,8 @@ def test_an_alert_says_what_is_wrong_in_numbers_and_what_to_do(rule: dict[str, A
     assert "query" in notes["description"] or "$value" in notes["description"], "no numbers"
     assert rule["labels"]["severity"] in ("warning", "critical")
     document, _, heading = notes["runbook"].partition("#")
-    assert heading == rule["alert"].lower()
-    assert heading in anchors(ROOT / document)
+    section = (ROOT / document).read_text(encoding="utf-8").partition(f"# {heading.title()}\n")[2]
+    assert f"`{rule['alert'].removeprefix('Piriscale')}`" in section
 
 
 def test_every_service_of_the_configuration_is_scraped_once() -> None:

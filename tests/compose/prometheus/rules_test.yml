@@ -30,7 +30,7 @@ tests:
               description: >-
                 For more than 2 minutes the limits of nav on hpc-1 have differed from those desired. CPU: desired 2 cores,
                 in force 0.5 cores. Memory: desired 512MiB, in force no B.
-              runbook: compose/prometheus/README.md#piriscaledriftlasting
+              runbook: components/docs/observing.md#alerts
       - alertname: PiriscaleWorkloadFailed
         eval_time: 3m
 
@@ -66,7 +66,7 @@ tests:
               description: >-
                 For more than 2 minutes it has not been possible to bring the desired limits of nav on hpc-1 into force,
                 or to learn what is in force there. This affects 1 of 2 workloads of this node.
-              runbook: compose/prometheus/README.md#piriscaleworkloadfailed
+              runbook: components/docs/observing.md#alerts
 
   - name: degraded at the maximum
     interval: 30s
@@ -99,7 +99,7 @@ tests:
               description: >-
                 For more than 2 minutes nav on hpc-1 has been degraded at the maximum of its policy: it uses 2.00 of 2
                 cores and 256MiB of unlimited of memory.
-              runbook: compose/prometheus/README.md#piriscaleworkloadatmaximum
+              runbook: components/docs/observing.md#alerts
 
   - name: an agent that stays away, one that is back soon, and one that is there
     interval: 30s
@@ -124,11 +124,77 @@ tests:
               description: >-
                 For more than 1 minute the agent of hpc-1 has not been connected to the broker. 1 workloads run on with
                 the limits they had; nothing is known of them, and nothing can be changed.
-              runbook: compose/prometheus/README.md#piriscalenodelost
+              runbook: components/docs/observing.md#alerts
 
-  - name: CPU and memory that are short, and a node with room
+  - name: a demand that is not met, one that is, and that of a background job
     interval: 1m
     input_series:
+      - series: 'piriscale_baseline_cpu_cores{node="hpc-1",workload="nav"}'
+        values: 0.5x5
+      - series: 'piriscale_extra_cpu_cores{node="hpc-1",workload="nav"}'
+        values: 0.5x5
+      - series: 'piriscale_demand_cpu_cores{node="hpc-1",workload="nav"}'
+        values: 2x5
+      - series: 'piriscale_workload_degraded{node="hpc-1",workload="nav"}'
+        values: 1x5
+      - series: 'piriscale_app_latency_seconds{node="hpc-1",workload="nav"}'
+        values: 0.45x5
+      - series: 'piriscale_baseline_cpu_cores{node="hpc-1",workload="cam"}'
+        values: 0.5x5
+      - series: 'piriscale_extra_cpu_cores{node="hpc-1",workload="cam"}'
+        values: 1.5x5
+      - series: 'piriscale_demand_cpu_cores{node="hpc-1",workload="cam"}'
+        values: 2x5
+      - series: 'piriscale_workload_degraded{node="hpc-1",workload="cam"}'
+        values: 1x5
+      - series: 'piriscale_app_latency_seconds{node="hpc-1",workload="cam"}'
+        values: 0.45x5
+      - series: 'piriscale_baseline_cpu_cores{node="hpc-1",workload="xz"}'
+        values: 0.5x5
+      - series: 'piriscale_extra_cpu_cores{node="hpc-1",workload="xz"}'
+        values: 0.5x5
+      - series: 'piriscale_demand_cpu_cores{node="hpc-1",workload="xz"}'
+        values: 2x5
+      - series: 'piriscale_workload_degraded{node="hpc-1",workload="xz"}'
+        values: 1x5
+    alert_rule_test:
+      - alertname: PiriscaleDemandUnmet
+        eval_time: 1m
+      - alertname: PiriscaleDemandUnmet
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: hpc-1, workload: nav}
+            exp_annotations:
+              summary: nav on hpc-1 is degraded and gets less CPU than it needs
+              description: For more than 2 minutes nav on hpc-1 has been degraded, and has not got its demand of 2 cores.
+              runbook: components/docs/observing.md#alerts
+
+  - name: OOM kills
+    interval: 1m
+    input_series:
+      - series: 'piriscale_oom_kills_total{node="hpc-1",workload="nav"}'
+        values: 0x10 9x20
+    alert_rule_test:
+      - alertname: PiriscaleOomKills
+        eval_time: 25m
+      - alertname: PiriscaleOomKills
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: hpc-1, workload: nav}
+            exp_annotations:
+              summary: nav on hpc-1 runs out of memory
+              description: In the last 10 minutes the kernel killed about 9 processes of nav on hpc-1 for lack of memory.
+              runbook: components/docs/observing.md#alerts
+
+  - name: CPU and memory that are short, a node with free capacity, and one that is full of extra
+    interval: 1m
+    input_series:
+      - series: 'piriscale_node_capacity_cores{node="hpc-3",kind="total"}'
+        values: 8x20
+      - series: 'piriscale_node_capacity_cores{node="hpc-3",kind="available"}'
+        values: 0x20
+      - series: 'piriscale_extra_cpu_cores{node="hpc-3",workload="xz"}'
+        values: 3x20
       - series: 'piriscale_node_capacity_cores{node="hpc-1",kind="total"}'
         values: 8x20
       - series: 'piriscale_node_capacity_cores{node="hpc-1",kind="allocated"}'
@@ -161,14 +227,14 @@ tests:
               description: >-
                 For more than 10 minutes less than 5 % of the CPU of hpc-1 has been available: 2.5% of 8 cores, of which
                 7 are allocated and 0.8 reserved for the system. The next scaling may be refused.
-              runbook: compose/prometheus/README.md#piriscalecapacityshort
+              runbook: components/docs/observing.md#alerts
           - exp_labels: {severity: warning, node: hpc-2, resource: memory}
             exp_annotations:
               summary: Node hpc-2 has hardly any memory left to give
               description: >-
                 For more than 10 minutes less than 5 % of the memory of hpc-2 has been available: 0% of 16GiB, of which
                 14.4GiB are allocated and 1.6GiB reserved for the system. The next scaling may be refused.
-              runbook: compose/prometheus/README.md#piriscalecapacityshort
+              runbook: components/docs/observing.md#alerts
 
   - name: refusals for shortage, and for other reasons
     interval: 1m
@@ -185,10 +251,10 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
             exp_annotations:
-              summary: Scaling is refused because nodes have no room
+              summary: Scaling is refused because nodes are full
               description: >-
                 In the last 10 minutes about 3 actions were refused with INSUFFICIENT_CPU or INSUFFICIENT_MEMORY.
-              runbook: compose/prometheus/README.md#piriscalescalingrefusedforroom
+              runbook: components/docs/observing.md#alerts
       - alertname: PiriscaleScalingRefusedForRoom
         eval_time: 25m
 
@@ -213,7 +279,7 @@ tests:
               description: >-
                 For more than 1 minute policy_manager at a has run without a connection to the broker. It connected again
                 4 times since it was started.
-              runbook: compose/prometheus/README.md#piriscalecomponentdown
+              runbook: components/docs/observing.md#alerts
 
   - name: a component that is connected and yet cannot do its work, and one that is not even connected
     interval: 30s
@@ -238,7 +304,7 @@ tests:
               description: >-
                 For more than 1 minute resource_manager at a has been connected to the broker and yet not healthy, one of
                 2 there. Its /healthz says what is wrong: a disk that is full, for example, or a Podman that does not answer.
-              runbook: compose/prometheus/README.md#piriscalecomponentunhealthy
+              runbook: components/docs/observing.md#alerts
 
   - name: a process that does not answer, and one of another job
     interval: 30s
@@ -260,7 +326,7 @@ tests:
               summary: piriscale at a does not answer
               description: >-
                 For more than 1 minute a has not answered when its metrics were asked for; of 2 processes 1 answer.
-              runbook: compose/prometheus/README.md#piriscaleprocessdown
+              runbook: components/docs/observing.md#alerts
 
   - name: a broker that drops, and one that once did
     interval: 1m
@@ -281,7 +347,7 @@ tests:
               description: >-
                 In the last 10 minutes the broker dropped about 100 messages, although it had acknowledged them: the queue
                 of some client that is away or slow is full.
-              runbook: compose/prometheus/README.md#piriscalebrokerdropsmessages
+              runbook: components/docs/observing.md#alerts
       - alertname: PiriscaleBrokerDropsMessages
         eval_time: 25m
 
@@ -306,7 +372,7 @@ tests:
               description: >-
                 In the last 5 minutes monitoring_server at a left out about 5000 messages, so that the others get their turn;
                 most on metrics/n/app/x.
-              runbook: compose/prometheus/README.md#piriscaleflooded
+              runbook: components/docs/observing.md#alerts
 
   - name: more workloads than can be watched
     interval: 1m
@@ -321,11 +387,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: piriscale, instance: a}
             exp_annotations:
-              summary: MonitoringServer at a has no room to watch more workloads
+              summary: MonitoringServer at a cannot watch more workloads
               description: >-
                 In the last 10 minutes it left out 500 samples of workloads or nodes beyond what it can watch. Its `problem`
                 names the nodes.
-              runbook: compose/prometheus/README.md#piriscalenoroomtowatch
+              runbook: components/docs/observing.md#alerts
       - alertname: PiriscaleNoRoomToWatch
         eval_time: 20m
 
@@ -346,7 +412,7 @@ tests:
               description: >-
                 In the last 10 minutes ResourceManager published 1 retained states of n again, since somebody else had overwritten
                 them.
-              runbook: compose/prometheus/README.md#piriscalestatesoverwritten
+              runbook: components/docs/observing.md#alerts
       - alertname: PiriscaleStatesOverwritten
         eval_time: 20m
 
@@ -371,7 +437,7 @@ tests:
               description: >-
                 For more than 2 minutes the broker has used, or will within an hour, more than 200 MB of the 268 MB that it may
                 have: 250MB. When it is full it disconnects whoever sends.
-              runbook: compose/prometheus/README.md#piriscalebrokerfills
+              runbook: components/docs/observing.md#alerts
 
   - name: messages lost by our own queues and by refusals, and none lost
     interval: 1m
@@ -402,14 +468,14 @@ tests:
               description: >-
                 In the last 10 minutes about 9 messages of debug_tap at a were lost: its queues were full, or the broker
                 refused them.
-              runbook: compose/prometheus/README.md#piriscalemessageslost
+              runbook: components/docs/observing.md#alerts
           - exp_labels: {severity: warning, job: piriscale, instance: b, component: node_agent}
             exp_annotations:
               summary: node_agent at b loses messages
               description: >-
                 In the last 10 minutes about 9 messages of node_agent at b were lost: its queues were full, or the
                 broker refused them.
-              runbook: compose/prometheus/README.md#piriscalemessageslost
+              runbook: components/docs/observing.md#alerts
 
   - name: a certificate that is valid for 30 days and 10 minutes, and one for longer
     interval: 1m
@@ -430,7 +496,7 @@ tests:
               description: >-
                 29d 23h 59m 0s are left of the certificate with which node_agent at a connects to the broker; then the
                 broker refuses it.
-              runbook: compose/prometheus/README.md#piriscalecertificateexpires
+              runbook: components/docs/observing.md#alerts
       - alertname: PiriscaleCertificateExpired
         eval_time: 20m
 
@@ -451,7 +517,7 @@ tests:
               description: >-
                 1m 0s are left of the certificate with which node_agent at a connects to the broker; then the broker
                 refuses it.
-              runbook: compose/prometheus/README.md#piriscalecertificateexpires
+              runbook: components/docs/observing.md#alerts
       - alertname: PiriscaleCertificateExpired
         eval_time: 9m
       - alertname: PiriscaleCertificateExpires
@@ -465,7 +531,7 @@ tests:
               description: >-
                 The certificate of node_agent at a expired 0s ago. An open connection may last, but the broker
                 refuses a new one.
-              runbook: compose/prometheus/README.md#piriscalecertificateexpired
+              runbook: components/docs/observing.md#alerts
       - alertname: PiriscaleCertificateExpired
         eval_time: 20m
         exp_alerts:
@@ -475,4 +541,4 @@ tests:
               description: >-
                 The certificate of node_agent at a expired 10m 0s ago. An open connection may last, but the broker
                 refuses a new one.
-              runbook: compose/prometheus/README.md#piriscalecertificateexpired
+              runbook: components/docs/observing.md#alerts
