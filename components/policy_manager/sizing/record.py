@@ -1,0 +1,111 @@
+"""What is remembered of one workload. Pure, and bounded.
+
+It ages with the time for which the workload was observed, not with the calendar: a parked vehicle forgets nothing.
+"""
+
+import math
+from dataclasses import dataclass, field
+from typing import Final
+
+from schemas.limits import Limits
+from schemas.units import CPU_LIMIT_MIN, LARGEST_QUANTITY
+
+BUCKET: Final = 1.03
+"""Each bucket of the histogram ends so many times higher than the one before."""
+HALF_LIFE_S: Final = 86_400
+WINDOW_S: Final = 6 * 3600
+WINDOWS: Final = 8
+"""Peaks, kills and cures count for so many windows: two days."""
+WEIGHT_MIN_S: Final = 0.5
+MODES_MAX: Final = 16
+STARTS_MAX: Final = 16
+
+
+@dataclass(slots=True)
+class Window:
+    """The highest values of a few hours, in millicores and MiB; 0: none."""
+
+    memory: int = 0
+    memory_exhausted: int = 0
+    """A limit that was hit, or under which a process was killed."""
+    kills: int = 0
+    cpu_given: int = 0
+    cpu_cured: int = 0
+    memory_cured: int = 0
+
+
+@dataclass(slots=True)
+class Usage:
+    """A workload's use in one mode."""
+
+    observed_s: float = 0.0
+    cpu: dict[int, float] = field(default_factory=dict)
+    """A histogram of the CPU that it needed: decayed seconds by bucket."""
+    held_s: float = 0.0
+    """The decayed seconds in which its CPU limit held it back."""
+    windows: list[Window] = field(default_factory=lambda: [Window()])
+
+    def add(self, millicores: float, seconds: float, limit: int | None, *, held: bool) -> None:
+        """Count a need that lasted so many seconds, under this CPU limit."""
+        if (self.observed_s + seconds) // WINDOW_S > self.observed_s // WINDOW_S:
+            self._age()
+        bucket = math.ceil(math.log(max(1, millicores / CPU_LIMIT_MIN), BUCKET))
+        self.cpu[bucket] = round(self.cpu.get(bucket, 0) + seconds, 1)
+        self.observed_s += seconds
+        self.held_s += seconds if held else 0
+        self.windows[-1].cpu_given = max(self.windows[-1].cpu_given, limit or LARGEST_QUANTITY)
+
+    def _age(self) -> None:
+        kept = 0.5 ** (WINDOW_S / HALF_LIFE_S)
+        self.cpu = {bucket: round(s * kept, 1) for bucket, s in self.cpu.items() if s * kept >= WEIGHT_MIN_S}
+        self.held_s *= kept
+        self.windows = [*self.windows, Window()][-WINDOWS:]
+
+    @property
+    def held_share(self) -> float:
+        """The share of the time in which its CPU limit held it back."""
+        return min(1, self.held_s / sum(self.cpu.values())) if self.cpu else 0
+
+    def cpu_percentile(self, share: float) -> float:
+        """The millicores that were enough for this share of the time; 0: nothing was observed."""
+        above = (1 - share) * sum(self.cpu.values())
+        for bucket in sorted(self.cpu, reverse=True):
+            if (above := above - self.cpu[bucket]) < 0:
+                return CPU_LIMIT_MIN * BUCKET**bucket
+        return 0
+
+    def highest(self, name: str) -> int:
+        """The highest value of a field of `Window`."""
+        return max(int(getattr(window, name)) for window in self.windows)
+
+
+@dataclass(slots=True)
+class Record:
+    """All that is stored of a workload."""
+
+    own: Limits
+    mode: str = ""
+    """The present mode; empty: none."""
+    modes: dict[str, Usage] = field(default_factory=dict)
+    starts: list[int] = field(default_factory=list)
+    """The memory peak of each of its last starts, MiB. It may start in any mode."""
+    seen_s: float = 0.0
+    """When it last ran, in seconds for which its node was observed."""
+
+    @property
+    def usage(self) -> Usage:
+        """Its use in the present mode. Beyond MODES_MAX, a new mode replaces the one that was observed least."""
+        if self.mode not in self.modes:
+            if len(self.modes) >= MODES_MAX:
+                del self.modes[min(self.modes, key=lambda mode: self.modes[mode].observed_s)]
+            self.modes[self.mode] = Usage()
+        return self.modes[self.mode]
+
+    @property
+    def memory_peak(self) -> int:
+        """The most MiB that it took in the present mode, or at a start."""
+        return max([self.usage.highest("memory"), *self.starts])
+
+    def started(self) -> None:
+        """Begin to note the peak of another start."""
+        self.starts = [*self.starts, 0][-STARTS_MAX:]

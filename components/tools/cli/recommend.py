@@ -1,0 +1,157 @@
+"""`recommend`: the limits that containers should be created with, as a table or as lines to paste."""
+
+import csv
+import json
+import re
+import sys
+from collections.abc import Iterator, Sequence
+from enum import StrEnum
+from itertools import groupby
+from typing import Annotated, Final
+
+import typer
+
+from components.tools.cli.connection import Session, subscriptions_to
+from components.tools.cli.errors import CliError, UsageError
+from components.tools.cli.options import Configured, Json, Scope
+from components.tools.cli.screen import console, printable, show_table
+from components.tools.overview.words import lasting
+from schemas.limits import ROOMS, Limits
+from schemas.resources import NodeCapacity, ResourceState
+from schemas.sizing import Recommendation
+from schemas.units import MILLICORES_PER_CPU
+from schemas.wording import describe, describe_actual
+
+_KEYS: Final = {"node", "workload_id", "observed_s", "current", "recommended", "message"}
+_CONVERTED: Final = re.compile(
+    r"[^a-z].*|true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-. ]?[0-9.-]+", re.IGNORECASE
+)
+"""What a spreadsheet takes for a formula, a number, a truth value or a date."""
+
+
+class Format(StrEnum):
+    """What the recommendations are printed for."""
+
+    QUADLET = "quadlet"
+    PODMAN = "podman"
+    PULLPIRI = "pullpiri"
+    CSV = "csv"
+
+
+def recommend(
+    settings: Configured,
+    node: Scope = None,
+    workload: Scope = None,
+    form: Annotated[
+        Format | None, typer.Option("--format", case_sensitive=False, help="Print lines to paste, or CSV.")
+    ] = None,
+    as_json: Json = False,
+) -> None:
+    """Show the limits that each container should be created with.
+
+    They rest on its use in the present mode. Exit code 1 when there is none yet; with --json it is 0.
+    """
+    if as_json and form:
+        raise UsageError("choose one of --json and --format")
+    with Session(settings.broker, subscriptions_to(Recommendation, NodeCapacity, ResourceState)) as session:
+        heard = list({one.topic: one.decoded for one in session.retained()}.values())
+    known = sorted((one for one in heard if isinstance(one, Recommendation)), key=_key)
+    chosen = [one for one in known if node in (None, one.node) and workload in (None, one.workload_id)]
+    if as_json:
+        print(json.dumps({"workloads": [one.model_dump(include=_KEYS, exclude_none=True) for one in chosen]}))
+    elif not known:
+        raise CliError("no recommendation yet: policy_manager needs a few seconds of a running container")
+    elif not chosen:
+        raise CliError(f"no recommendation for {workload or 'a workload'} on {node or 'any node'}")
+    elif form is Format.CSV:
+        csv.writer(sys.stdout, lineterminator="\n").writerows(_csv(chosen))
+    elif form:
+        for one in chosen:  # the lines of a single workload stand alone, for `podman run $(...)`
+            why = printable(f"# {one.workload_id} on {one.node}: {one.message}")
+            print(why, file=sys.stdout if len(chosen) > 1 else sys.stderr)
+            print(lines(form, one.recommended))
+    else:
+        heads = ("NODE", "WORKLOAD", "NOW", "RECOMMENDED", "OBSERVED", "WHY")
+        show_table(console(), "", heads, _rows(chosen, heard))
+
+
+def lines(form: Format, limits: Limits) -> str:
+    """Limits in the spelling that the program reads. Pullpiri silently ignores `500m`, and Podman `512Mi`."""
+    cpus = limits.cpu_limit and f"{limits.cpu_limit / MILLICORES_PER_CPU:.3f}".rstrip("0").rstrip(".")
+    written = {"cpu": cpus, "memory": limits.memory_limit}
+    if form is Format.PULLPIRI:
+        spellings = {"cpu": '    cpu: "{}"', "memory": '    memory: "{}Mi"'}
+    else:
+        spellings = {"cpu": "--cpus={}", "memory": "--memory={}m"}
+    parts = [spellings[key].format(value) for key, value in written.items() if value]
+    if form is Format.PULLPIRI:
+        return "\n".join(["resources:", "  limits:", *parts])
+    # Quadlet has no key for CPU, and Memory= only from Podman 5.5 on.
+    return ("[Container]\nPodmanArgs=" if form is Format.QUADLET else "") + " ".join(parts)
+
+
+def _key(one: Recommendation | ResourceState) -> tuple[str, str]:
+    return one.node, one.workload_id
+
+
+def _csv(chosen: Sequence[Recommendation]) -> Iterator[Sequence[object]]:
+    yield (
+        *("node", "workload", "observed_s", "current_millicores", "current_mib"),
+        *("recommended_millicores", "recommended_mib", "message"),
+    )
+    for one in chosen:
+        limits = (each.number(name) for each in (one.current, one.recommended) for name in ROOMS)
+        yield _text(one.node), _text(one.workload_id), one.observed_s, *limits, _text(f"why: {one.message}")
+
+
+def _text(cell: str) -> str:
+    """A cell that stays text in a spreadsheet."""
+    return "'" + cell if _CONVERTED.fullmatch(cell) else printable(cell)
+
+
+def _rows(chosen: Sequence[Recommendation], heard: Sequence[object]) -> Iterator[Sequence[str]]:
+    capacities = {one.node: one for one in heard if isinstance(one, NodeCapacity)}
+    running = {_key(one) for one in heard if isinstance(one, ResourceState) and one.actual is not None}
+    for node, of_node in groupby(chosen, lambda one: one.node):
+        counted = []
+        for one in of_node:
+            runs = _key(one) in running or node not in capacities
+            counted += [one] if runs else []
+            limits, observed = (describe_actual(one.current), describe(one.recommended)), one.observed_s * 1000
+            yield (
+                node,
+                one.workload_id,
+                *limits,
+                lasting(observed),
+                one.message + ("" if runs else "; not running"),
+            )
+        yield (
+            node,
+            "(together)",
+            "",
+            describe(_sum(counted)) if counted else "",
+            "",
+            _balance(counted, capacities.get(node)),
+        )
+
+
+def _sum(counted: Sequence[Recommendation]) -> Limits:
+    return Limits(**{name: sum(one.recommended.number(name) or 0 for one in counted) or None for name in ROOMS})
+
+
+def _balance(counted: Sequence[Recommendation], capacity: NodeCapacity | None) -> str:
+    """What the node would gain or lack with these limits."""
+    changes, lacks, total = [], [], _sum(counted)
+    for name, kind in ROOMS.items():
+        pairs = [(one.current.number(name), one.recommended.number(name)) for one in counted]
+        if gain := sum(now - then for now, then in pairs if now and then):
+            changes.append(
+                f"{'gain' if gain > 0 else 'give'} {kind.words(abs(gain))}{'' if gain > 0 else ' more'}"
+            )
+        if capacity is not None:
+            most = kind.room(capacity.allocatable or capacity.total.less(capacity.reserved))
+            if (lack := (total.number(name) or 0) - most) > 0:
+                lacks.append(f"it lacks {kind.words(lack)} for that")
+    unlimited = sum(any(one.current.number(name) is None for name in ROOMS) for one in counted)
+    notes = [f"limits that {unlimited} of them do not have yet are not compared"] if unlimited else []
+    return "; ".join([f"the node would {' and '.join(changes) or 'gain nothing'}", *lacks, *notes])

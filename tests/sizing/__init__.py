@@ -1,0 +1,1 @@
+"""Recommended limits: what they rest on, and what survives a restart."""
