@@ -59,6 +59,8 @@ class Kind:
     """Converts a value to the form in which it is compared."""
     rounding: Callable[[int], int] = lambda _: 0
     """How much the value in force may differ from a requested value because of rounding."""
+    rounded_up_to: int = 1
+    """A runtime may also round a requested value up to a multiple of this."""
     within: Callable[[Any, Any, Any], Value] | None = None
     """Caps a value by the other limits, as the kernel does. Its arguments: the value, desired, actual."""
     falls_freely: bool = True
@@ -97,7 +99,8 @@ class Kind:
     def same(self, wanted: Value, present: Value) -> bool:
         """Whether a limit in force is the one that was asked for."""
         if isinstance(wanted, int) and isinstance(present, int):
-            return abs(wanted - present) <= self.rounding(wanted)
+            rounded_up = wanted + -wanted % self.rounded_up_to
+            return abs(wanted - present) <= self.rounding(wanted) or present == rounded_up
         return bool(self.measure(wanted) == self.measure(present))
 
     def exceeds(self, wanted: Value, most: Value) -> bool:

@@ -132,8 +132,8 @@ CPU: Final = Kind(
     noun="CPU",
     phrase="{} CPU",
     none=lambda total: total.cpu,
-    # systemd rounds quotas up to whole percents of a CPU.
     rounding=lambda wanted: max(CPU_STEP_MILLICORES, min(CPU_ROUNDING_MAX_MILLICORES, wanted // 100)),
+    rounded_up_to=10,  # runc and systemd round quotas up to whole percents of a CPU
     part="cpu",
     chart_units=(("CPU", MILLICORES_PER_CPU),),
     shortage=Reason.INSUFFICIENT_CPU,

@@ -2,12 +2,12 @@
 
 import math
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
 from enum import StrEnum
 from typing import Annotated, Any, ClassVar, Final, Literal
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_validator
 
 LARGEST_INTEGER: Final = 2**53
 """Integers above this lose digits in JSON clients that know only doubles."""
@@ -23,6 +23,20 @@ LIKENESS: Final = 0.8
 """From this similarity on, a word is a near miss: one wrong letter in five."""
 LETTERS_MAX: Final = 64
 """Only so many letters are compared. The time to compare grows with the square of the length."""
+STRANGE_MAX: Final = 32
+"""The most unknown fields of an `Order`. Each is compared with the known ones, which takes time."""
+_DRY_RUN: Final = (
+    "dry_run",
+    "dry",
+    "dry_run_only",
+    "simulate",
+    "simulation",
+    "preview",
+    "what_if",
+    "check_only",
+    "validate_only",
+    "noop",
+)
 
 Id = Annotated[str, Field(min_length=1, max_length=ID_LENGTH_MAX)]
 Count = Annotated[int, Field(strict=True, ge=0, le=LARGEST_INTEGER)]
@@ -88,6 +102,45 @@ class Message(Frozen):
     wire: Wire | None = Field(
         None, exclude=True, description="the encoding in which it arrived; JSON is answered in JSON; never sent"
     )
+
+
+class Order(Message):
+    """A message by which people have something done. Ignoring one of its fields could do more than they wanted.
+
+    So a field is also read in another case or with other punctuation, and a near miss of a restraint is refused.
+    """
+
+    restraints: ClassVar[tuple[str, ...]] = ()
+    """The fields that hold something back. `dry_run` is one in every order, also where it is not supported."""
+    synonyms: ClassVar[Mapping[str, str]] = {}
+    """Other names that are read as a field."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _as_meant(cls, body: Any) -> Any:
+        if not isinstance(body, dict) or body.keys() <= cls.model_fields.keys():
+            return body
+        strange = [key for key in body if key not in cls.model_fields]
+        if len(strange) > STRANGE_MAX:
+            raise ValueError(f"more than {STRANGE_MAX} fields are unknown")
+        fields = {letters(name): name for name in cls.model_fields} | {
+            letters(k): v for k, v in cls.synonyms.items()
+        }
+        read = dict(body)
+        for key in strange:
+            if field := fields.get(letters(key)):
+                if read.setdefault(field, body[key]) != body[key]:
+                    raise ValueError(f"{key!r} contradicts {field}")
+                continue
+            inner = list(body[key])[:STRANGE_MAX] if isinstance(body[key], dict) else []  # as in "options": {...}
+            for word in (key, *inner):
+                near = nearest(word, (*cls.restraints, *_DRY_RUN))
+                field = "dry_run" if near in _DRY_RUN else near
+                if field in cls.model_fields and (word == key or field == "dry_run"):
+                    raise ValueError(f"{word!r} is no field here, and nothing was done; write {field}")
+                if field == "dry_run" and body[key] is not False:
+                    raise ValueError(f"{word!r} is not supported here, and nothing was done")
+        return read
 
 
 class Request(Message):

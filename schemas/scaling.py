@@ -1,13 +1,14 @@
 """Scaling actions, their status, and the switch that pauses automatic scaling."""
 
 import json
+from collections.abc import Mapping
 from typing import Annotated, ClassVar, Final
 
 from pydantic import Field
 
 from schemas.enums import ActionOutcome, CauseType, OnShortage, Phase, Reason, TaskState
 from schemas.limits import Amount, Limits
-from schemas.message import Count, Frozen, Id, Message, Name, Text, is_name
+from schemas.message import Count, Frozen, Id, Message, Name, Order, Text, is_name
 
 PRIORITY_DEFAULT: Final = 50
 PRIORITY_MAX: Final = 100
@@ -30,13 +31,14 @@ class Cause(Frozen):
     message: Text | None = Field(None, description="why, in words")
 
 
-class ScalingAction(Message):
+class ScalingAction(Order):
     """Change the limits of a running container (ResourceScalingAction).
 
     The sender repeats it until the final status for its `action_id` arrives.
     """
 
     identity: ClassVar[tuple[str, ...]] = ("action_id",)
+    restraints: ClassVar[tuple[str, ...]] = ("base_generation", "wait_s")
 
     action_id: Id
     node: Name
@@ -123,7 +125,7 @@ class ScalingStatus(Message):
     outcome: ActionOutcome | None = None
     reason: Reason | None = None
     message: Text = ""
-    target: Limits | None = Field(None, description="what it asks for; only while it waits, and of a dry run")
+    target: Limits | None = Field(None, description="what the action asks for")
     desired: Limits | None = None
     actual: Limits | None = None
     generation: Count | None = None
@@ -161,8 +163,11 @@ class VehicleMode(Message):
     mode: Name
 
 
-class ScalingControl(Message):
+class ScalingControl(Order):
     """Pause or resume automatic scaling, everywhere or for one node or workload. Manual actions still run."""
+
+    restraints: ClassVar[tuple[str, ...]] = ("node", "workload")
+    synonyms: ClassVar[Mapping[str, str]] = {"workload_id": "workload", "container": "workload", "node_id": "node"}
 
     paused: bool
     node: Name | None = None

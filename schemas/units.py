@@ -133,6 +133,16 @@ def parse_number(text: str) -> int:
     return int(text)
 
 
+def format_cpu(millicores: int | None) -> str:
+    """Write millicores as "1500m"; None is "unlimited"."""
+    return "unlimited" if millicores is None else f"{millicores}m"
+
+
+def format_memory(mib: int | None) -> str:
+    """Write MiB as "512Mi"; None is "unlimited"."""
+    return "unlimited" if mib is None else f"{mib}Mi"
+
+
 def cpus(millicores: int) -> str:
     """CPUs with two decimals at most: "0.25", "2", "12.5"."""
     return f"{millicores / MILLICORES_PER_CPU:.2f}".rstrip("0").rstrip(".")

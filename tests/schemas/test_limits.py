@@ -113,3 +113,12 @@ def test_limits_that_come_again_are_shared_and_what_only_equals_them_is_still_re
     assert read(1) is read(1)
     with pytest.raises(ValueError, match=r"limits\.cpu_limit"):
         read(wrong)
+
+
+def test_a_cpu_limit_holds_when_systemd_rounded_it_up_but_not_down() -> None:
+    def holds(desired, actual):
+        return not mismatches(Limits(cpu_limit=desired), Limits(cpu_limit=actual))
+
+    assert all(holds(wanted, -(-wanted // 10) * 10) for wanted in range(10, 1000))
+    assert not holds(380, 375)
+    assert not holds(100, 110)
