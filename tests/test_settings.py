@@ -23,7 +23,8 @@ username = "piriscale"
 password_file = "/etc/piriscale/password"
 topic_prefix = "fleet/car-7"
 wire = "json"
-tls = { ca_file = "/ca.pem", cert_file = "/cert.pem", key_file = "/key.pem" }
+tls = { ca_file = "/ca.pem", cert_file = "/cert.pem", key_file = "/key.pem", alpn = "mqtt" }
+keepalive_s = 30
 
 [node_agent]
 node = "hpc-1"
@@ -50,6 +51,9 @@ workload = "nav_*"
 mode = "driving"
 latency_ms = 300
 throughput_min = 25
+fps_min = 24
+above = { queue = 100 }
+below = { hits = 25 }
 cpu_percent = 85
 memory_percent = 90
 throttled_percent = 30
@@ -73,14 +77,23 @@ startup = { cpu = "2", for_s = 20 }
 undo = false
 priority = 70
 restore_after_s = 600
+reclaim = false
+max_memory_factor = 2
+observe = true
+
+[[source]]
+workload = "nav_map"
+probe = "http://127.0.0.1:8080/"
 
 [policy_manager]
 database = "/data/policy.sqlite3"
+observe = true
 
 [resource_manager]
 database = "/data/resources.sqlite3"
 reserved = { cpu = "500m", memory = "5%" }
 drift = "adopt"
+overcommit = { cpu = 1.5, memory = 1.1 }
 lease_s = 30
 absent_hold_s = 100
 
@@ -148,7 +161,9 @@ def test_an_empty_file_runs(tmp_path: Path) -> None:
 
 def test_every_key_can_be_set_and_arrives(tmp_path: Path) -> None:
     settings, defaults = load(tmp_path, EVERY_KEY), Settings()
-    assert written(tomllib.loads(EVERY_KEY)) == keys(Settings)
+    given = written(tomllib.loads(EVERY_KEY))
+    left_out = {key for key in keys(Settings) if not any(f"{one}.".startswith(f"{key}.") for one in given)}
+    assert all(key.startswith("source.") for key in left_out), "the kinds of sources have tests of their own"
     for section, value in settings:
         assert value != getattr(defaults, section), section
     assert settings.broker.addresses == [("broker.car", 8884)]
@@ -200,7 +215,7 @@ def test_every_key_can_be_set_and_arrives(tmp_path: Path) -> None:
             "[[policy]]\nmax = {cpu = 4}",
             'policy.0.max.cpu = 4: this is 4m, at least 10m are needed; "2" in quotes',
         ),
-        ("[[policy]]\nmax = {cpu = 1.5}", "policy.0.max.cpu = 1.5"),
+        ("[[policy]]\nmax = {memory = 1.5}", "policy.0.max.memory = 1.5: this is no memory quantity"),
         ("[[policy]]\nmax = {memory = '2G i'}", "write 512Mi, 2Gi"),
         ("[[policy]]\nmax = {memory = 0}", "policy.0.max.memory = 0"),
         ("[[policy]]\nmin = {cpu = '2'}\nmax = {cpu = '1'}", "min.cpu (2000) must be at most max.cpu (1000)"),
@@ -236,7 +251,7 @@ def test_a_file_that_cannot_be_read_is_named(tmp_path: Path) -> None:
     with pytest.raises(SettingsError, match=r"absent\.toml"):
         load_settings(tmp_path / "absent.toml")
     (tmp_path / "latin.toml").write_bytes(b"# \xff\n")
-    with pytest.raises(SettingsError, match="codec"):
+    with pytest.raises(SettingsError, match="line 1 is in another encoding; save as UTF-8"):
         load_settings(tmp_path / "latin.toml")
     with pytest.raises(SettingsError, match="directory"):
         load_settings(tmp_path)
@@ -297,7 +312,6 @@ def test_the_members_of_a_cluster_keep_their_order(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "text",
     [
-        "[broker]\nurl = 'mqtts://h'",
         "[broker]\nurl = 'mqtt://h'\n[broker.tls]\nca_file = 'ca.pem'",
         "[broker.tls]\nca_file = 'ca.pem'",
         "[broker]\nurl = ['mqtts://a', 'mqtt://b']\n[broker.tls]\nca_file = 'ca.pem'",

@@ -44,6 +44,12 @@ def action_of(written: Mapping[str, Any], action_id: str, cause: CauseType) -> S
         raise ValueError("; ".join(f"{write}, not {value!r}" for write, value in mistakes)) from error
 
 
+def warnings_about(written: Mapping[str, Any]) -> list[str]:
+    """What to tell at once about a valid action: limits that probably mean something else than was meant."""
+    told = (kind.warning(str(written[kind.option])) for kind in KINDS.values() if written.get(kind.option))
+    return [warning for warning in told if warning]
+
+
 class OpenActions:
     """Actions that are repeated until their final status comes, or their time is up. `now` is monotonic."""
 

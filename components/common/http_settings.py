@@ -7,7 +7,7 @@ from typing import Annotated
 from pydantic import Field, model_validator
 
 from broker.configuration import is_loopback
-from components.common.broker_settings import Section
+from components.common.quantities import Section
 
 
 class MetricsSettings(Section):

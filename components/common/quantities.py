@@ -1,16 +1,28 @@
-"""Quantities of the configuration: CPU and memory as people write them, limits, the share of the system."""
+"""Values of the configuration as people write them: durations, paths, limits, the share of the system."""
 
+import os
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import lru_cache
-from typing import Annotated, Any, Final
+from pathlib import Path
+from typing import Annotated, Any, Final, get_args
 
-from pydantic import AliasChoices, BaseModel, BeforeValidator, ConfigDict, Field, create_model, model_validator
+from pydantic import (
+    AliasChoices,
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    ValidationInfo,
+    create_model,
+    field_validator,
+    model_validator,
+)
 
 from schemas.kinds import Setting
-from schemas.limits import SETTINGS, Amount, Limits
+from schemas.limits import KINDS, SETTINGS, Amount, Limits
 from schemas.message import NAME_PATTERN
-from schemas.units import parse_cpu, parse_memory, read_cpu
+from schemas.units import parse_cpu, parse_duration, parse_memory, read_cpu
 
 RESERVED_CPU_MIN: Final = 100
 RESERVED_MEMORY_MIN: Final = 256
@@ -22,6 +34,66 @@ Seconds = Annotated[float, Field(gt=0, le=86_400)]
 Pattern = Annotated[str, Field(min_length=1, max_length=128)]
 Mode = Annotated[str, Field(pattern=NAME_PATTERN)]
 Cpu = Annotated[int, BeforeValidator(read_cpu), Field(gt=0, strict=True)]
+
+
+class Section(BaseModel):
+    """A part of the configuration: unknown keys are mistakes.
+
+    A key's name and type say how it may be written: `_s` and `_ms` as "30s" or "180ms", `_percent` as "80%", a
+    path with `~`. `true` and `false` are no numbers.
+    """
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    @field_validator("*", mode="before")
+    @classmethod
+    def _as_written(cls, value: Any, info: ValidationInfo) -> Any:
+        name = str(info.field_name)
+        types = set(types_in(cls.model_fields[name].annotation))
+        values = value.values() if isinstance(value, dict) else [value]
+        if types & {int, float} and bool not in types and any(isinstance(one, bool) for one in values):
+            raise ValueError("a number is needed, not true or false")
+        if Path in types:
+            return [_expanded(one) for one in value] if isinstance(value, list) else _expanded(value)
+        unit = name.rpartition("_")[2]
+        if isinstance(value, str) and unit in ("s", "ms") and re.fullmatch(r"\s*[0-9.].*[^0-9.\s]\s*", value):
+            return parse_duration(value, unit)
+        return value.removesuffix("%") if isinstance(value, str) and unit == "percent" else value
+
+
+def types_in(annotation: Any) -> Iterator[type]:
+    """The classes within a type such as `tuple[Path, ...] | None`."""
+    if isinstance(annotation, type):
+        yield annotation
+    for inner in get_args(annotation):
+        yield from types_in(inner)
+
+
+def _expanded(path: Any) -> Any:
+    """A path whose first part, if it is `~` or `$NAME`, is what a shell would make of it."""
+    if not isinstance(path, str) or not path.startswith(("~", "$")):
+        return path
+    first, slash, rest = path.partition("/")
+    folder = os.path.expanduser(os.path.expandvars(first))  # noqa: PTH111 - this one does not raise
+    if slash and (not folder or folder == first):
+        raise ValueError(f"{first} is not known here; write the whole path")
+    return folder + slash + rest
+
+
+_KIND_OF: Final = {key: KINDS[name] for name, setting in SETTINGS.items() for key in (name, setting.key)}
+
+
+def warnings_in(body: Any, place: str = "") -> Iterator[str]:
+    """The quantities in a valid configuration that probably mean something else than their writer meant."""
+    if not isinstance(body, dict | list):
+        return
+    items = body.items() if isinstance(body, dict) else enumerate(body)
+    for key, value in items:
+        if key in _KIND_OF and place.endswith((".min.", ".max.", ".baseline.", ".startup.", ".reserved.")):
+            if value and (warning := _KIND_OF[key].warning(value)):
+                yield f"{place}{key}: {warning}"
+        else:
+            yield from warnings_in(value, f"{place}{key}.")
 
 
 def _field(name: str, setting: Setting) -> Any:
@@ -53,6 +125,14 @@ class ReservedSettings(BaseModel):
     cpu: str = "10%"
     memory: str = "10%"
 
+    @field_validator("cpu", "memory", mode="before")
+    @classmethod
+    def _number_as_text(cls, value: Any, info: ValidationInfo) -> Any:
+        """A number without quotes means what it means in a limit."""
+        if type(value) is int and value:
+            return _KIND_OF[str(info.field_name)].show(value)
+        return str(value) if type(value) in (int, float) else value
+
     @model_validator(mode="after")
     def _readable(self) -> "ReservedSettings":
         self.of(Amount(cpu=1000, memory=1024))
@@ -74,7 +154,7 @@ def _kept(reserved: ReservedSettings, total: Amount) -> Amount:
 def _share(text: str, total: int, parse: Callable[[str], int], least: int) -> int:
     if not text.endswith("%"):
         return 0 if text.strip() == "0" else parse(text)
-    percent = float(text[:-1]) if re.fullmatch(r"[0-9]{1,3}(\.[0-9]+)?%", text) else -1.0
+    percent = float(text[:-1]) if re.fullmatch(r"[0-9]{1,3}(\.[0-9]+)? ?%", text) else -1.0
     if not 0 <= percent <= 100:
         raise ValueError(f"{text!r} is not a share; write 0% to 100%, or a quantity")
     return max(least, int(total * percent / 100))

@@ -1,18 +1,15 @@
 """The configuration: one TOML file for all components, validated whole at start. An empty file runs."""
 
-import hashlib
 import os
 import re
 import socket
-import tomllib
 from collections.abc import Iterable
-from fnmatch import fnmatchcase
 from pathlib import Path
-from typing import Annotated, Any, Final, Literal, TypeVar
+from typing import Annotated, Final, Literal, TypeVar
 
-from pydantic import BaseModel, Field, ValidationError, model_validator
+from pydantic import Field, ValidationError, model_validator
 
-from components.common.broker_settings import BrokerSettings, Section
+from components.common.broker_settings import BrokerSettings
 from components.common.http_settings import DashboardSettings, FormUse, MetricsSettings
 from components.common.monitoring_settings import MonitoringSettings as MonitoringSettings
 from components.common.monitoring_settings import ThresholdSettings as ThresholdSettings
@@ -22,16 +19,18 @@ from components.common.quantities import Measure as Measure
 from components.common.quantities import Mode as Mode
 from components.common.quantities import Pattern as Pattern
 from components.common.quantities import Percent as Percent
-from components.common.quantities import ReservedSettings
+from components.common.quantities import ReservedSettings, Section, warnings_in
 from components.common.quantities import Seconds as Seconds
 from components.common.quantities import Share as Share
+from components.common.settings_file import explain, read_toml
+from components.common.settings_file import keys_of as keys_of
+from components.common.settings_fingerprint import fingerprint
+from components.common.settings_lookup import first_match, in_force
 from components.common.source_settings import SourceSettings
-from schemas.limits import SETTINGS, Limits
 from schemas.message import NAME_PATTERN
 from schemas.topics import RESERVED, Role, reserved_text
 
-_WITH_PASSWORD: Final = re.compile(r"(://).*@")
-"""Finds a password in a URL. Such a URL is refused, and the error text must not repeat the password."""
+_DEFAULT_POLICY: Final = PolicySettings()
 
 
 class SettingsError(ValueError):
@@ -129,6 +128,7 @@ class Settings(Section):
     pullpiri: PullpiriSettings = PullpiriSettings()
     mode: Mode | None = None
     """The mode of the vehicle, until `control/mode` says another."""
+    _warnings: tuple[str, ...] = ()
 
     @model_validator(mode="after")
     def _page_is_no_way_around_certificates(self) -> "Settings":
@@ -136,7 +136,9 @@ class Settings(Section):
         if self.broker.tls is not None and page.scale_form and page.socket is None:
             raise ValueError(
                 "dashboard.scale_form = true with [broker.tls]: anyone who reaches the port could scale without a "
-                "certificate, so this needs dashboard.socket, a file that only those who may scale can open"
+                "certificate, so this needs dashboard.socket. Under [dashboard] write "
+                'socket = "/run/piriscale/page.sock" '
+                "(who may open that file may scale), or scale_form = false (the page only shows)"
             )
         return self
 
@@ -162,9 +164,18 @@ class Settings(Section):
     @property
     def fingerprint(self) -> str:
         """A hash of the rules that the whole control plane must share. Equal hashes mean equal rules."""
-        rules = self.model_dump_json(include={"monitoring", "policy", "resource_manager", "pullpiri", "mode"})
-        own = '"(partition|database)":("[^"]*"|null)'
-        return hashlib.sha256(re.sub(own, "", rules).encode()).hexdigest()[:8]
+        return fingerprint(self)
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """What is valid in the file, but probably means something else than its writer meant."""
+        return self._warnings
+
+    def warned(self, warnings: Iterable[str]) -> "Settings":
+        """A copy with these warnings added."""
+        copy = self.model_copy()
+        copy._warnings = (*self._warnings, *warnings)  # noqa: SLF001 - same class
+        return copy
 
     def in_mode(self, mode: str | None) -> "Settings":
         """The settings for another vehicle mode; None: for the configured mode."""
@@ -172,25 +183,24 @@ class Settings(Section):
 
     def present(self, entries: Iterable[_Moded]) -> list[_Moded]:
         """The entries that apply in the current mode. Entries that name the mode come first."""
-        return sorted((one for one in entries if one.mode in (None, self.mode)), key=lambda one: one.mode is None)
+        return in_force(entries, self.mode)
 
     def policy_of(self, workload: str) -> PolicySettings:
         """The first policy that matches, else the default one."""
-        present = self.present(self.policy)
-        return next((one for one in present if fnmatchcase(workload, one.workload)), PolicySettings())
+        return first_match(self.policy, self.mode, workload) or _DEFAULT_POLICY
 
     def thresholds_of(self, workload: str) -> ThresholdSettings | None:
         """The first thresholds that match; their percentages default to the policy's."""
-        for found in self.present(self.monitoring.thresholds):
-            if fnmatchcase(workload, found.workload):
-                policy = self.policy_of(workload)
-                return found.model_copy(
-                    update={
-                        "cpu_percent": found.cpu_percent or policy.cpu_percent,
-                        "memory_percent": found.memory_percent or policy.memory_percent,
-                    }
-                )
-        return None
+        found = first_match(self.monitoring.thresholds, self.mode, workload)
+        if found is None:
+            return None
+        policy = self.policy_of(workload)
+        return found.model_copy(
+            update={
+                "cpu_percent": found.cpu_percent or policy.cpu_percent,
+                "memory_percent": found.memory_percent or policy.memory_percent,
+            }
+        )
 
 
 def load_settings(path: Path | None) -> Settings:
@@ -201,47 +211,13 @@ def load_settings(path: Path | None) -> Settings:
     if path is None:
         return Settings()
     try:
-        body = tomllib.loads(path.read_text(encoding="utf-8"))
-    except (OSError, UnicodeDecodeError) as error:
+        body = read_toml(path)
+    except (OSError, ValueError) as error:
         raise SettingsError(f"{path}: {error}") from error
-    except tomllib.TOMLDecodeError as error:
-        raise SettingsError(f"{path}: no TOML: {error}") from error
     try:
-        return Settings.model_validate(body)
+        return Settings.model_validate(body).warned(warnings_in(body))
     except ValidationError as error:
-        raise SettingsError(f"{path}: {_explain(error)}") from error
-
-
-def _explain(error: ValidationError) -> str:
-    texts = []
-    for mistake in error.errors(include_url=False):
-        key = ".".join(str(part) for part in mistake["loc"])
-        if mistake["type"] == "extra_forbidden":
-            texts.append(f"{key}: no such key; allowed here: {', '.join(_keys_beside(mistake['loc']))}")
-        elif not key:  # an error of the whole configuration
-            texts.append(mistake["msg"].removeprefix("Value error, "))
-        elif mistake["type"] == "tuple_type":
-            how = f"one [[{key}]] each" if isinstance(mistake["input"], dict) else "in [ ]"
-            texts.append(f"{key} = {mistake['input']!r}: a list is needed, {how}")
-        else:
-            value = _WITH_PASSWORD.sub(r"\1…@", repr(mistake["input"]))
-            texts.append(f"{key} = {value}: {mistake['msg'].removeprefix('Value error, ')}")
-    return "; ".join(texts)
-
-
-def _keys_beside(location: tuple[int | str, ...]) -> list[str]:
-    model: Any = Settings
-    for part in location[:-1]:
-        if isinstance(part, str):
-            annotation = model.model_fields[part].annotation
-            candidates = [annotation, *getattr(annotation, "__args__", ())]
-            model = next(c for c in candidates if isinstance(c, type) and issubclass(c, BaseModel))
-    return keys_of(model)
-
-
-def keys_of(section: type[BaseModel]) -> list[str]:
-    """The keys that people write in a section."""
-    return [setting.key for setting in SETTINGS.values()] if section is Limits else list(section.model_fields)
+        raise SettingsError(f"{path}: {explain(error, Settings)}") from error
 
 
 def state_directory() -> Path:

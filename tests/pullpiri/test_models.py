@@ -72,7 +72,7 @@ def test_memory_has_suffixes_or_is_bytes(file: Path, written: str, mib: int) -> 
         ("{cpu: 5m}", "limits.cpu: this is 5m, at least 10m are needed"),
         ("{cpu: -1}", "limits.cpu: '-1' is not a CPU quantity"),
         ("{cpu: [1]}", "limits.cpu: a text or number is needed"),
-        ("{memory: 12Gb}", "limits.memory: '12Gb' is not a memory quantity; write 512Mi, 2Gi, 500M or bytes"),
+        ("{memory: 12Gig}", "limits.memory: '12Gig' is not a memory quantity; write 512Mi, 2Gi, 512m or bytes"),
         ("{memory: 64}", "limits.memory: '64' is less than 1 MiB"),
         ("many", "resources.limits: a map is needed"),
         ('{cpu: "1", cpu: "2"}', "limits.cpu: stands here for the second time"),
@@ -164,3 +164,62 @@ def test_what_pullpiri_itself_does_not_understand_is_told(
 def test_what_pullpiri_understands_is_read_without_a_word(file: Path, caplog: pytest.LogCaptureFixture) -> None:
     read(file, NAVIGATION + "---\n" + model("{cpu: '1.5', memory: 512M}"))
     assert caplog.text == ""
+
+
+MERGED = """
+base: &base {cpu: "1", memory: 64Mi}
+more: &more {<<: *base, memory: 128Mi}
+kind: Model
+metadata: {name: radio, namespace: cabin}
+spec:
+  containers:
+    - &first {name: merged, resources: {limits: {<<: *base}}}
+    - {name: own-first, resources: {limits: {cpu: "2", <<: *base}}}
+    - {name: listed, resources: {limits: {<<: [*more, *base]}}}
+    - {<<: *first, name: whole}
+    - {name: circle, resources: {limits: &self {<<: *self, cpu: "3"}}}
+"""
+
+
+def test_merge_keys_are_read_with_their_precedence(file, caplog) -> None:
+    assert {name: cpu_and_memory(one) for name, one in read(file, MERGED).items()} == {
+        "radio_merged": (1000, 64),
+        "radio_own-first": (2000, 64),
+        "radio_listed": (1000, 128),
+        "radio_whole": (1000, 64),
+        "radio_circle": (3000, None),
+    }
+    assert not caplog.messages
+
+
+@pytest.mark.parametrize(
+    ("right", "written", "millicores"),
+    [
+        ("Model", "model", 2000),
+        ("limits", "Limits", 2000),
+        ("cpu", "CPU", 2000),
+        ("kind", "Kind", 2000),
+        ("limits", "limit", None),
+        ("cpu", "cpus", None),
+        ("resources", "ressources", None),
+    ],
+)
+def test_a_near_miss_is_told_and_read_if_only_its_case_differs(file, caplog, right, written, millicores) -> None:
+    found = read(file, model('{cpu: "2"}').replace(right, written))
+    assert found["radio_tuner"].limits.cpu_limit == millicores
+    [told] = caplog.messages
+    assert told.startswith(f"{file}:")
+    assert f"Pullpiri knows no {written!r}" in told
+    assert told.endswith(f"write {right}")
+
+
+@pytest.mark.parametrize("text", ["", "kind: Scenario", "- kind: Model", "kind: Models"])
+def test_a_named_file_without_a_model_is_told(file, caplog, text) -> None:
+    assert read(file, text) == {}
+    assert f"{file}: there is no document of kind Model or Pod" in caplog.messages[-1]
+
+
+def test_a_file_in_utf_16_is_refused_with_the_remedy(file) -> None:
+    file.write_text(NAVIGATION, encoding="utf-16")
+    with pytest.raises(ModelError, match="save as UTF-8"):
+        read_models([file])

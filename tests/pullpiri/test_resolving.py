@@ -8,7 +8,7 @@ from components.common.settings import ThresholdSettings
 from schemas.enums import Reason, SnapshotTrigger
 from schemas.node import MODEL_LABEL, ContainerReport, NodeSnapshot
 from schemas.performance import PerfDegraded
-from tests.monitoring_server.car import Car
+from tests.monitoring_server.driver import MonitorDriver
 from tests.resource_manager.bench import Bench, container
 
 
@@ -79,33 +79,33 @@ def snapshot(*containers: ContainerReport, truncated: bool = False) -> NodeSnaps
 
 
 @pytest.fixture
-def car() -> Car:
-    return Car(ThresholdSettings(workload="*", latency_ms=300))
+def car() -> MonitorDriver:
+    return MonitorDriver(ThresholdSettings(workload="*", latency_ms=300))
 
 
-def degraded(car: Car, named: str) -> list[str]:
+def degraded(car: MonitorDriver, named: str) -> list[str]:
     """The workloads of which an event tells after three slow samples under this name."""
     events = car.latency(450, 450, 450, workload=named)
     return [event.workload_id for event in events if isinstance(event, PerfDegraded)]
 
 
-def test_metrics_under_a_models_name_are_its_containers(car: Car) -> None:
+def test_metrics_under_a_models_name_are_its_containers(car: MonitorDriver) -> None:
     car.hear(snapshot(of_model("navigation_router", "navigation")))
     assert degraded(car, "navigation") == ["navigation_router"]
     assert car.server.fleet.workloads == 1, "nobody is watched twice"
 
 
-def test_metrics_under_a_model_of_several_containers_stay_as_they_are(car: Car) -> None:
+def test_metrics_under_a_model_of_several_containers_stay_as_they_are(car: MonitorDriver) -> None:
     car.hear(snapshot(of_model("radio_tuner", "radio"), of_model("radio_player", "radio")))
     assert degraded(car, "radio") == ["radio"]
 
 
-def test_metrics_under_a_containers_own_name_are_its(car: Car) -> None:
+def test_metrics_under_a_containers_own_name_are_its(car: MonitorDriver) -> None:
     car.hear(snapshot(of_model("camera_front", "camera"), container("camera")))
     assert degraded(car, "camera") == ["camera"]
 
 
-def test_a_container_that_went_away_takes_its_models_name_with_it(car: Car) -> None:
+def test_a_container_that_went_away_takes_its_models_name_with_it(car: MonitorDriver) -> None:
     car.hear(snapshot(of_model("navigation_router", "navigation")))
     car.hear(snapshot(truncated=True))
     assert degraded(car, "navigation") == ["navigation_router"], "absence proves nothing here"

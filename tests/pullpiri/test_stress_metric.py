@@ -11,7 +11,7 @@ from schemas.codec import Malformed, decode
 from schemas.metrics import VALUES_MAX, AppMetrics
 from schemas.operations import RejectReason
 from schemas.performance import PerfDegraded
-from tests.monitoring_server.car import Car
+from tests.monitoring_server.driver import MonitorDriver
 
 TOPIC = "metrics/hpc-1/app/navigation_router"
 STRESS = {
@@ -43,10 +43,10 @@ def test_messagepack_does_as_well() -> None:
 
 
 def test_a_slow_one_raises_an_event() -> None:
-    car = Car(ThresholdSettings(workload="navigation_router", latency_ms=300))
+    car = MonitorDriver(ThresholdSettings(workload="navigation_router", latency_ms=300))
     events = []
     for _ in range(3):
-        car.now += 1
+        car.clock.sleep(1)
         events += car.hear(read(STRESS))
     assert [type(event) for event in events] == [PerfDegraded]
 

@@ -2,17 +2,18 @@
 
 import logging
 import re
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
 import yaml
 
 from components.common.settings import SettingsError
+from components.common.settings_file import read_text
 from schemas.kinds import Setting
 from schemas.limits import SETTINGS, Limits
-from schemas.message import NAME_LENGTH_MAX, is_name
+from schemas.message import NAME_LENGTH_MAX, is_name, letters, nearest
 from schemas.wording import shown
 
 _log = logging.getLogger(__name__)
@@ -27,6 +28,16 @@ _UNDERSTOOD: Final = {"cpu": re.compile(r"\d+(\.\d+)?"), "memory": re.compile(r"
 FILE_BYTES_MAX: Final = 64 * 1024
 """A model has a few hundred bytes. Parsing a megabyte of YAML takes seconds, and would delay the start."""
 _NULL: Final = "tag:yaml.org,2002:null"
+_MERGE: Final = "tag:yaml.org,2002:merge"
+_NEIGHBOURS: Final = frozenset({"namespace", "initContainers", "gpu"})
+"""Keys that resemble one of ours, and are right."""
+
+Tell = Callable[[str], None]
+"""Takes a warning."""
+
+
+def _to_log(warning: str) -> None:
+    _log.warning("%s", warning)
 
 
 class ModelError(SettingsError):
@@ -40,6 +51,11 @@ class Place:
     file: Path
     path: str
     node: yaml.Node
+    tell: Tell = _to_log
+
+    def warn(self, text: str) -> None:
+        """Tell something about this value that does not stop the start."""
+        self.tell(str(self.wrong(text)))
 
     def wrong(self, text: str) -> ModelError:
         """An error that points at this value."""
@@ -58,16 +74,41 @@ class Place:
         return isinstance(self.node, yaml.ScalarNode) and (self.node.tag == _NULL or not self.node.value)
 
     def find(self, key: str) -> "Place | None":
-        """The value of a key; None: it is absent. Raises ModelError if this is not a map, or has the key twice."""
+        """The value of a key; None: it is absent. A near miss is told, and read if only its case differs.
+
+        Raises ModelError if this is not a map, or has the key twice.
+        """
         if self.empty:
             return None
-        if not isinstance(self.node, yaml.MappingNode):
-            raise self.wrong("a map is needed")
         path = f"{self.path}.{key}" if self.path else key
-        found = [Place(self.file, path, inner) for name, inner in self.node.value if name.value == key]
-        if len(found) > 1:
-            raise found[1].wrong("stands here for the second time")
-        return found[0] if found and not found[0].empty else None
+        for pairs in self._maps():
+            found = [(name, inner) for name, inner in pairs if letters(name.value) == key]
+            if len(found) > 1:
+                raise replace(self, path=path, node=found[1][1]).wrong("stands here for the second time")
+            for name, _ in found or pairs:
+                if name.value != key and name.value not in _NEIGHBOURS and nearest(name.value, [key]):
+                    fate = "only piriscale reads it" if found else "it is ignored"
+                    replace(self, path=path, node=name).warn(
+                        f"Pullpiri knows no {name.value!r}, so {fate}; write {key}"
+                    )
+            if found:
+                place = replace(self, path=path, node=found[0][1])
+                return None if place.empty else place
+        return None
+
+    def _maps(self) -> Iterator[list[tuple[yaml.Node, yaml.Node]]]:
+        """The keys and values of this map, then those of each map that `<<` merges in, by falling precedence."""
+        waiting, seen = [self.node], set()
+        while waiting:
+            node = waiting.pop()
+            if not isinstance(node, yaml.MappingNode):
+                raise replace(self, node=node).wrong("a map is needed")
+            if node in seen:  # anchors may form a circle
+                continue
+            seen.add(node)
+            yield [pair for pair in node.value if isinstance(pair[0], yaml.ScalarNode) and pair[0].tag != _MERGE]
+            for merged in (inner for name, inner in reversed(node.value) if name.tag == _MERGE):
+                waiting += reversed(merged.value) if isinstance(merged, yaml.SequenceNode) else [merged]
 
     def need(self, key: str) -> "Place":
         """The value of a key. Raises ModelError if it is absent."""
@@ -81,10 +122,10 @@ class Place:
         if not isinstance(self.node, yaml.SequenceNode):
             raise self.wrong("a list is needed")
         for number, inner in enumerate(self.node.value):
-            yield Place(self.file, f"{self.path}[{number}]", inner)
+            yield replace(self, path=f"{self.path}[{number}]", node=inner)
 
 
-def documents(file: Path) -> Iterator[Place]:
+def documents(file: Path, tell: Tell = _to_log) -> Iterator[Place]:
     """The maps among the documents of a file. Raises ModelError for invalid YAML, or more than 64 KiB."""
     try:
         size = file.stat().st_size
@@ -92,14 +133,14 @@ def documents(file: Path) -> Iterator[Place]:
             raise ModelError(f"{file}: neither a file nor a folder")
         if size > FILE_BYTES_MAX:
             raise ModelError(f"{file}: more than {FILE_BYTES_MAX} bytes; this is no model")
-        text = file.read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError) as error:
+        text = read_text(file, FILE_BYTES_MAX)
+    except (OSError, UnicodeError) as error:
         raise ModelError(f"{file}: cannot be read: {error}") from error
     try:
         nodes = list(yaml.compose_all(text, Loader=yaml.SafeLoader))
     except (yaml.YAMLError, RecursionError) as error:
         raise ModelError(f"{file}: no YAML: {' '.join(str(error).split())}") from error
-    return (Place(file, "", node) for node in nodes if isinstance(node, yaml.MappingNode))
+    return (Place(file, "", node, tell) for node in nodes if isinstance(node, yaml.MappingNode))
 
 
 @dataclass(frozen=True)
@@ -116,32 +157,40 @@ class Described:
     """File and line."""
 
 
-def read_models(paths: Iterable[Path]) -> dict[str, Described]:
+def read_models(paths: Iterable[Path], tell: Tell = _to_log) -> dict[str, Described]:
     """Every container that the models in these files and folders make, by name. Folders are read recursively.
 
     Raises ModelError naming file, line and field; also when two models describe one container differently.
     """
     found: dict[str, Described] = {}
-    for file in _files(paths):
-        for document in documents(file):
-            kind = document.find("kind")
-            if kind is None or kind.text not in KINDS:
-                continue
-            for one in _containers(document):
-                before = found.setdefault(one.workload, one)
-                if (before.limits, before.requests) != (one.limits, one.requests):
-                    raise ModelError(f"{one.place}: {one.workload} is described differently at {before.place}")
+    for path in paths:
+        models = [one for file in _files(path) for one in documents(file, tell) if _is_model(one)]
+        if not models:
+            tell(f"{path}: there is no document of kind {' or '.join(KINDS)} in it, so it sets no limits")
+        for one in (container for model in models for container in _containers(model)):
+            before = found.setdefault(one.workload, one)
+            if (before.limits, before.requests) != (one.limits, one.requests):
+                raise ModelError(f"{one.place}: {one.workload} is described differently at {before.place}")
     return found
 
 
-def _files(paths: Iterable[Path]) -> Iterator[Path]:
-    for path in paths:
-        if path.is_dir():
-            yield from sorted(file for file in path.rglob("*") if file.suffix in ENDINGS and file.is_file())
-        elif path.exists():
-            yield path
-        else:
-            raise ModelError(f"{path}: there is no such file or folder")
+def _files(path: Path) -> list[Path]:
+    if path.is_dir():
+        return sorted(file for file in path.rglob("*") if file.suffix.lower() in ENDINGS and file.is_file())
+    if not path.exists():
+        raise ModelError(f"{path}: there is no such file or folder")
+    return [path]
+
+
+def _is_model(document: Place) -> bool:
+    kind = document.find("kind")
+    if kind is None or (near := nearest(kind.text, KINDS)) is None:
+        return False
+    read = letters(kind.text) == letters(near)
+    if kind.text != near:
+        fate = "only piriscale reads it" if read else "it is ignored"
+        kind.warn(f"Pullpiri knows no {kind.text!r}, so {fate}; write {near}")
+    return read
 
 
 def _containers(model: Place) -> Iterator[Described]:
@@ -153,6 +202,8 @@ def _containers(model: Place) -> Iterator[Described]:
             allowed = f"letters, digits, '.', '_' and '-', at most {NAME_LENGTH_MAX}"
             raise own.wrong(f"{workload!r} cannot be a workload's name: {allowed}")
         resources = container.find("resources")
+        if misplaced := container.find("limits"):
+            misplaced.warn("it is ignored here; write it under resources")
         limits, requests = (_quantities(resources, key) for key in ("limits", "requests"))
         for limit, (key, _) in SETTINGS.items():
             least, most = requests.number(limit), limits.number(limit)
@@ -177,8 +228,8 @@ def _quantity(part: Place, setting: Setting) -> int | None:
         return None
     text = place.text.strip()
     if part.path.endswith("limits") and not (understood and understood.fullmatch(text)):
-        warning = "%s: %s = %s: Pullpiri's own agent does not understand this, and sets no such limit"
-        _log.warning(warning, place.file, place.path, text)
+        warning = "Pullpiri's own agent does not understand this, and sets no such limit"
+        place.tell(f"{place.file}: {place.path} = {text}: {warning}")
     try:
         return setting.read(f"{text[:-1]}k" if text.endswith("K") else text)
     except ValueError as error:

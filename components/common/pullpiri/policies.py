@@ -18,16 +18,20 @@ def with_models(settings: Settings) -> Settings:
     """
     if not settings.pullpiri.models:
         return settings
-    found = read_models(settings.pullpiri.models)
+    told: list[str] = []
+    found = read_models(settings.pullpiri.models, told.append)
+    warnings = list(dict.fromkeys(told))  # a merged map is read once for each container
+    for warning in warnings:
+        _log.warning("%s", warning)
     _log.info("models of Pullpiri describe %d containers", len(found))
     modes = dict.fromkeys((None, *(policy.mode for policy in settings.policy)))
     own = [
         _filled(given, one, settings.pullpiri.max_factor)
+        for in_mode in (settings.model_copy(update={"mode": mode}) for mode in modes)
         for one in found.values()
-        for mode in modes
-        if (given := settings.model_copy(update={"mode": mode}).policy_of(one.workload)).mode == mode
+        if (given := in_mode.policy_of(one.workload)).mode == in_mode.mode
     ]
-    return settings.model_copy(update={"policy": (*own, *settings.policy)})
+    return settings.model_copy(update={"policy": (*own, *settings.policy)}).warned(warnings)
 
 
 def _filled(given: PolicySettings, one: Described, factor: float | None) -> PolicySettings:

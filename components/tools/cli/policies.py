@@ -1,6 +1,5 @@
 """The thresholds and policy of each workload, and their source: the configuration, or a label of its container."""
 
-from fnmatch import fnmatchcase
 from typing import Any, Final
 
 from pydantic import BaseModel
@@ -10,6 +9,7 @@ from components.common.labelled import policy_for, thresholds_for
 from components.common.pullpiri.models import ModelError
 from components.common.pullpiri.policies import with_models
 from components.common.settings import PolicySettings, Settings
+from components.common.settings_lookup import first_match
 from components.tools.cli.screen import printable, show_table
 from components.tools.overview.newest import Key
 from schemas.labels import OwnPolicy
@@ -22,16 +22,18 @@ _BY_OPTION: Final = {kind.option: kind for kind in KINDS.values()}
 def show_policies(states: dict[Key, ResourceState], settings: Settings, screen: Console) -> None:
     """Print a row for each workload that the configuration or a label names. Without rows, print nothing."""
     try:
-        settings = with_models(settings)
+        of_file, settings = len(settings.warnings), with_models(settings)
+        for warning in settings.warnings[of_file:]:
+            screen.print(warning, style="yellow")
     except ModelError as error:  # they may be on the control plane's machine only
         screen.print(f"policies are shown without Pullpiri's models: {printable(str(error))}", style="dim")
-    rows, entries = [], settings.present(settings.monitoring.thresholds)
+    rows = []
     for (node, name), state in states.items():
         own = state.policy
         if own is not None and own.untouchable:
             rows.append((node, name, "–", "nobody: piriscale.enabled=false (label)"))
             continue
-        watched = next((one for one in entries if fnmatchcase(name, one.workload)), None)
+        watched = first_match(settings.monitoring.thresholds, settings.mode, name)
         thresholds = _with_sources(thresholds_for(settings, name, own), watched, own)
         policy = _with_sources(policy_for(settings, name, own), settings.policy_of(name), own)
         if watched or thresholds or policy:

@@ -2,7 +2,6 @@
 
 import contextlib
 import inspect
-import re
 import sys
 import time
 import uuid
@@ -11,7 +10,7 @@ from typing import Annotated, Final
 
 import typer
 
-from components.common.by_hand import action_of
+from components.common.by_hand import action_of, warnings_about
 from components.tools.cli.connection import Session, node_of, state_of, subscriptions_to
 from components.tools.cli.errors import (
     EXIT_NOT_DONE,
@@ -32,14 +31,13 @@ from schemas.operations import ComponentStatus
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from schemas.topics import Role
+from schemas.units import parse_duration
 from schemas.wording import describe, describe_actual
 
 OWN_WITHIN_S: Final = 60.0
 ANSWER_MARGIN_S: Final = 2.0
 """An action that waits for room gives up this much earlier than the command, so that the command sees its end."""
 
-_DURATION: Final = re.compile(r"(?P<number>\d+(?:\.\d+)?)\s*(?P<unit>ms|s|m|h|)")
-_SECONDS: Final = {"ms": 0.001, "s": 1.0, "": 1.0, "m": 60.0, "h": 3600.0}
 LONGEST_S: Final = 86_400.0
 
 _FOLLOWED: Final = (ScalingStatus, ComponentStatus, NodeInfo, NodeCapacity)
@@ -48,8 +46,10 @@ EXIT_OF: Final[dict[object, int]] = {ActionOutcome.COMPLETED: EXIT_OK, ActionOut
 
 def _seconds(wait: str) -> float:
     """Seconds of "500ms", "60s", "60", "5m" or "1h". Raises UsageError."""
-    match = _DURATION.fullmatch(wait.strip())
-    seconds = float(match["number"]) * _SECONDS[match["unit"]] if match else 0.0
+    try:
+        seconds = parse_duration(wait)
+    except ValueError:
+        seconds = 0.0
     if not 0 < seconds <= LONGEST_S:
         raise UsageError(f"--wait {wait!r}: write a duration of at most a day, such as 500ms, 60s, 5m or 1h")
     return seconds
@@ -106,6 +106,8 @@ def scale(
             raise UsageError(str(error)) from error
 
     action(node or "unknown")  # mistakes first, before anything is connected
+    for warning in warnings_about(written):
+        print(f"piriscale: {warning}", file=sys.stderr)
     with Session(settings.broker, subscriptions_to(*_FOLLOWED)) as session:
         chosen = action(node or node_of(session.overview(), None))
         return _follow(session, chosen, wait_s, as_json=as_json)
