@@ -3,7 +3,7 @@
 from typing import Final
 
 from broker.options import BrokerOptions
-from schemas import forwarded
+from schemas.moved import forwarded
 
 __getattr__ = forwarded(__name__)
 

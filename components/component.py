@@ -9,7 +9,7 @@ from typing import Protocol, runtime_checkable
 from prometheus_client import Metric
 
 from components.common.component import Instant
-from schemas import forwarded
+from schemas.moved import forwarded
 
 __getattr__ = forwarded(__name__)
 

@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from schemas import forwarded
 from schemas.documents import document
+from schemas.moved import forwarded
 from schemas.topics import TOPICS
 
 __getattr__ = forwarded(__name__)

@@ -1,4 +1,9 @@
-"""ActionController: carries out scalings step by step. Each scaling gets exactly one final status."""
+"""ActionController: carries out scalings step by step. Each scaling gets exactly one final status.
+
+`controller` decides which task runs on which workload, and `workflow` moves a `task` through its steps. `journal`
+stores what was accepted and how it ended. `nodes` is what nodes report, `refusals` the answers for which no task
+begins, and `exposition` what Prometheus sees.
+"""
 
 from collections.abc import Callable
 

@@ -1,7 +1,10 @@
-"""The scaling sequence of one task: validate, record, update, confirm. Read it top to bottom.
+"""The scaling sequence of one task: validate, record, update, confirm.
 
 Each step sends a request that is repeated until its answer comes. A step returns the messages to publish, or the
 final status when the task ends with it.
+
+If a grant is likely, RECORD is sent ahead, together with the validation. That saves two hops and one wait for the
+disk. `begin` sends it, `_record` waits for its answer, and `recorded` sends an ordinary RECORD if it failed.
 """
 
 from collections.abc import Sequence

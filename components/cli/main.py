@@ -1,5 +1,5 @@
 """Forwards to `components.tools.cli.main`. Console scripts of the first release import `main` from here."""
 
-from schemas import forwarded
+from schemas.moved import forwarded
 
 __getattr__ = forwarded(__name__)

@@ -1,4 +1,12 @@
-"""ResourceManager: owner of the desired state, of capacity and of reservations; judge of what is in force."""
+"""ResourceManager: owner of the desired state, of capacity and of reservations; judge of what is in force.
+
+`manager` maps each message to a step. An action passes `admission`, `recording`, `judgement` and `ending`.
+Between actions, `containers` takes in snapshots, `presence` follows what comes and goes, `drift` reconciles, and
+`retained` handles what people delete or overwrite.
+
+Each step gets a `unit_of_work`: the `ledger` of frozen `records`, which is stored, and `live`, which is not.
+`room` is the arithmetic of capacity.
+"""
 
 import time
 from collections.abc import Callable

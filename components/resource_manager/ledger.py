@@ -1,4 +1,8 @@
-"""The durable ledger: all that is known, in memory for reading and in SQLite for keeping."""
+"""The durable ledger: all that is known, in memory for reading and in SQLite for keeping.
+
+Bodies are the JSON of the records. A new field, or a new value in one, needs a new entry in `_MIGRATIONS` even if
+no row changes: by the version an older release knows that it cannot read the file.
+"""
 
 import sqlite3
 from collections import UserDict, defaultdict

@@ -121,7 +121,10 @@ def topics():
 
 def settings(file):
     """What a configuration file means."""
-    from components.common.settings import load_settings
+    try:
+        from components.common.settings import load_settings
+    except ModuleNotFoundError:  # the first release
+        from components.settings import load_settings
 
     return load_settings(Path(file)).model_dump(mode="json")
 

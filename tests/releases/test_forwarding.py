@@ -6,8 +6,8 @@ import pytest
 
 from components.common.component import Component
 from components.common.settings import Settings
-from schemas import MOVED
 from schemas.codec import decode, encode
+from schemas.moved import MOVED
 from schemas.node import StatusReply, StatusRequest
 from schemas.topics import TOPICS
 

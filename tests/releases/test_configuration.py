@@ -1,0 +1,58 @@
+"""A release's configuration and labels mean what they meant, and a changed default is on the upgrade page."""
+
+import re
+import subprocess
+
+import pytest
+
+from tests.releases.release import OURS, ROOT
+
+pytestmark = pytest.mark.slow
+
+LABELS = {
+    "enabled": "true",
+    "latency-ms": "300",
+    "cpu-min": "500m",
+    "cpu-max": "2",
+    "memory-min": "512M",
+    "memory-max": "2Gi",
+    "factor": "1.5",
+    "priority": "80",
+    "lend": "true",
+    "startup-cpu": "1.5",
+    "startup-s": "20",
+}
+
+
+def differences(before, now, path=""):
+    """The keys of `before` that have another value `now`. New keys do not count."""
+    if isinstance(before, list) and isinstance(now, list) and len(before) == len(now):
+        return [key for pair in zip(before, now, strict=True) for key in differences(*pair, path)]
+    if isinstance(before, dict) and isinstance(now, dict):
+        return [key for name in before for key in differences(before[name], now.get(name, ...), f"{path}.{name}")]
+    return [] if before == now else [path]
+
+
+def test_the_example_with_every_key_means_the_same(second, tmp_path):
+    show = ["git", "-C", ROOT, "show", f"{second.name}:components/configuration.md"]
+    example = subprocess.check_output(show, text=True).split("```toml")[1].split("```")[0]
+    optional = r"(?m)^# (?=(mode|data_dir|podman_url|state_dir|node|database|restore_after_s|max_factor|names) = )"
+    (file := tmp_path / "piriscale.toml").write_text(re.sub(optional, "", example))
+    before = second.probe("settings", str(file))
+    assert before["policy"][0]["restore_after_s"] == 600
+    assert differences(before, OURS.probe("settings", str(file))) == []
+
+
+def test_each_changed_default_is_on_the_upgrade_page(release, tmp_path):
+    (file := tmp_path / "piriscale.toml").write_text('[[policy]]\n[[monitoring.thresholds]]\nworkload = "*"\n')
+    changed = differences(release.probe("settings", str(file)), OURS.probe("settings", str(file)))
+    page = (ROOT / "components/docs/upgrading.md").read_text()
+    assert ".policy.restore_after_s" in changed
+    assert [key for key in changed if f"{key.rpartition('.')[2]} = " not in page] == []
+
+
+def test_labels_mean_the_same(second):
+    labels = {f"piriscale.{name}": value for name, value in LABELS.items()}
+    before = second.probe("labels", labels)
+    assert len(before) == len(labels)
+    assert differences(before, OURS.probe("labels", labels)) == []

@@ -1,0 +1,135 @@
+"""A release and ours play the same story. Ours has all its JSON keys and metrics, and opens what it stored."""
+
+import json
+import re
+import shutil
+import sqlite3
+import time
+from contextlib import closing
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from pathlib import Path
+
+import pytest
+from prometheus_client.parser import text_string_to_metric_families
+
+from components.action_controller.journal import read_endings
+from components.resource_manager import Ledger
+from tests.releases.release import OURS
+from tests.releases.vehicle import NODE, WITHIN_S, Vehicle, running_vehicle
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+
+BY_HAND = "by-hand"
+AN_ID = re.compile(r"[0-9a-f]{16}|^act-|^[0-9]+$")
+NOW_TEXT = "./api/events.put.workloads.*.desired.*"
+"""The second release made text of this map of the first. Both cannot be kept; the upgrade page says so."""
+
+
+def play(vehicle, release):
+    """Scale by hand, automatically, in vain and while paused. Returns what `scale` printed."""
+    vehicle.start(release)
+    assert vehicle.scale("sim-1", BY_HAND, cpu_limit=750, memory_limit=300)["outcome"] == "COMPLETED"
+    vehicle.relieve("sim-2")
+    assert release.run("pause", "--workload", "sim-4", "-c", vehicle.file).returncode == 0
+    vehicle.degrade("sim-4", reason="PAUSED")
+    vehicle.recover("sim-4")
+    return {
+        "scale": vehicle.ask(release, "scale", "sim-3", "--node", NODE, "--cpu", "1"),
+        "scale, refused": vehicle.ask(release, "scale", "sim-3", "--node", NODE, "--cpu", "999"),
+    }
+
+
+def outputs(vehicle, release):
+    """What the commands, the page's routes and /metrics give now."""
+    got = {"status": vehicle.ask(release, "status"), "history": vehicle.ask(release, "history")}
+    with vehicle.open(vehicle.page, "/api/events") as stream:
+        got["/api/events"] = json.loads(next(line for line in stream if line.startswith(b"data:"))[5:])
+    with vehicle.open(vehicle.page, f"/api/series?node={NODE}&workload=sim-2") as answer:
+        got["/api/series"] = json.load(answer)
+    with vehicle.open(vehicle.page, f"/api/timeline?key={got['/api/series']['marks'][-1]['key']}") as answer:
+        got["/api/timeline"] = json.load(answer)
+    form = {"node": NODE, "workload": "sim-6", "cpu": "1", "dry_run": True}
+    with vehicle.open(vehicle.page, "/api/scale", json.dumps(form).encode()) as answer:
+        got["/api/scale"] = json.load(answer)
+    with vehicle.open(vehicle.metrics, "/metrics") as answer:
+        families = text_string_to_metric_families(answer.read().decode())
+        got["/metrics"] = [{one.name: one.labels} for family in families for one in family.samples]
+    return got
+
+
+def keys(value, path=""):
+    """The paths of all keys, such as `.steps[].at`."""
+    if isinstance(value, list):
+        return {key for item in value for key in keys(item, f"{path}[]")}
+    if isinstance(value, dict):
+        paths = [(f"{path}.{'*' if AN_ID.search(name) else name}", item) for name, item in value.items()]
+        return {key for inner, item in paths for key in (inner, *keys(item, inner))}
+    return set()
+
+
+@dataclass
+class Played:
+    vehicle: Vehicle
+    keys: set
+
+
+@pytest.fixture(scope="module")
+def ours(tmp_path_factory):
+    """Our components after the story, still running."""
+    with running_vehicle(tmp_path_factory.mktemp("ours")) as vehicle:
+        yield Played(vehicle, keys(play(vehicle, OURS)))
+
+
+@pytest.fixture(scope="module")
+def theirs(release, tmp_path_factory):
+    """A release's files and broker after the story. Its components are stopped."""
+    with running_vehicle(tmp_path_factory.mktemp(release.name)) as vehicle:
+        given = keys(play(vehicle, release) | outputs(vehicle, release))
+        vehicle.stop()
+        yield Played(vehicle, given)
+
+
+def test_no_key_of_a_command_or_route_and_no_metric_or_label_is_lost(theirs, ours):
+    assert {".status.workloads[].desired.cpu_limit", "./metrics[].piriscale_sync_state.state"} <= theirs.keys
+    lost = {key for key in theirs.keys - ours.keys if not fnmatchcase(key, NOW_TEXT)}
+    end = time.monotonic() + WITHIN_S
+    while lost and time.monotonic() < end:  # some keys come late, such as those of a measured effect
+        lost -= keys(outputs(ours.vehicle, OURS))
+    assert not lost, "\n".join(sorted(lost))
+
+
+def rows(path, statement):
+    with closing(sqlite3.connect(path)) as connection:
+        return connection.execute(statement).fetchall()
+
+
+def test_what_a_release_stored_opens_whole(theirs, tmp_path):
+    vehicle = theirs.vehicle
+    ended = {one.final.action_id for one in read_endings(vehicle.database("action_controller"), 100)}
+    assert len(ended) >= 5
+    history = vehicle.ask(OURS, "history")  # before any of our components has migrated a file
+    assert all(action_id in json.dumps(history) for action_id in ended)
+
+    copy = Path(shutil.copy(vehicle.database("resource_manager"), tmp_path))
+    stored = {name: json.loads(body) for name, body in rows(copy, "SELECT name, body FROM workloads")}
+    with closing((ledger := Ledger(copy, 0)).database):
+        opened = {name: record for (_, name), record in ledger.workloads.items()}
+        assert ledger.row(BY_HAND).verdict == "SYNCHRONIZED"
+    assert {name: one.generation for name, one in opened.items()} == {
+        name: one["generation"] for name, one in stored.items()
+    }
+    assert opened["sim-1"].desired.by_name == {"cpu_limit": 750, "memory_limit": 300}
+
+    (final,) = vehicle.published("scaling/status", action_id=BY_HAND, phase="done")
+    since = len(vehicle.messages)
+    vehicle.start(OURS)
+    vehicle.restored("sim-1", 750, since)
+    vehicle.restored("sim-3", 1000, since)
+    again = vehicle.scale("sim-1", BY_HAND, cpu_limit=750, memory_limit=300)
+    assert (again["generation"], again["timings_ms"]) == (final["generation"], final["timings_ms"])
+    vehicle.degrade("sim-4", reason="PAUSED")
+    vehicle.relieve("sim-5")
+    vehicle.stop()
+    assert list(vehicle.folder.glob("*set-aside*")) == []
+    assert vehicle.published("deadletter/") == []
