@@ -17,6 +17,7 @@ class SourceStatus(Frozen):
     value: Annotated[float, Field(allow_inf_nan=False)] | None = Field(None, description="absent: none yet")
     at: Count | None = Field(None, description="when the value was read, UTC epoch ms")
     error: Text | None = Field(None, description="why it gives no value, and the remedy; absent: it works")
+    note: Text | None = Field(None, description="how the value is computed, if that is not what one would expect")
 
 
 class NodeSources(Message):
@@ -24,3 +25,4 @@ class NodeSources(Message):
 
     node: Name
     sources: tuple[SourceStatus, ...] = ()
+    unlisted: Count = Field(0, description="further sources that did not fit into this message")

@@ -1,12 +1,133 @@
 """The entries `[[source]]` of the configuration: where an application already offers a metric."""
 
+import re
+from enum import StrEnum
+from typing import Annotated, Final, Self
+from urllib.parse import urlsplit
+
+from pydantic import AfterValidator, ConfigDict, Field, model_validator
+
 from components.common.broker_settings import Section
 from schemas.message import Name
+from schemas.topics import lookup
+
+METRIC_PATTERN: Final = r"[A-Za-z_:][A-Za-z0-9_:]*"
+"""The name of a Prometheus metric."""
+_FILTER: Final = re.compile(r"(([^+#/\0]*|\+)/)*([^+#/\0]*|\+|#)")
+
+
+class SourceKind(StrEnum):
+    """The kinds of source. Each is also the key that holds the source's address."""
+
+    PROMETHEUS = "prometheus"
+    PROBE = "probe"
+    TOPIC = "topic"
+    PULLPIRI = "pullpiri"
+
+
+_KEYS: Final = {
+    SourceKind.PROMETHEUS: {"metric", "labels", "quantile", "per"},
+    SourceKind.PROBE: set(),
+    SourceKind.TOPIC: {"path", "labels"},
+    SourceKind.PULLPIRI: {"process"},
+}
+"""The keys that only some kinds have."""
+
+
+def check_url(url: str) -> str:
+    """Returns `url` if a source can read it. Raises ValueError."""
+    try:
+        parts = urlsplit(url)
+        usable = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0
+    except ValueError:
+        usable = False
+    if not usable:
+        raise ValueError("a whole URL is needed, such as http://127.0.0.1:8080/metrics")
+    if parts.username is not None:
+        raise ValueError(
+            "a URL with a user or a password is not supported: every reader of the broker would see it"
+        )
+    if not re.fullmatch(r"[!-~]+", url):
+        raise ValueError("write spaces and special characters of a URL with %, such as %20")
+    return url
+
+
+def _check_filter(topic: str) -> str:
+    if not _FILTER.fullmatch(topic):
+        raise ValueError("+ and # must fill a whole level of the topic, and # must be the last")
+    if topic != topic.strip():
+        raise ValueError("the topic begins or ends with a space")
+    if lookup(topic) is not None:
+        raise ValueError("this is one of piriscale's own topics; it needs no source")
+    return topic
+
+
+def _check_metric(name: str) -> str:
+    if not re.fullmatch(METRIC_PATTERN, name):
+        raise ValueError('only the name of a metric is allowed; choose series with labels = { code = "200" }')
+    return name
+
+
+def _check_quantile(share: float) -> float:
+    if not 0 < share <= 1:
+        raise ValueError("a quantile is above 0 and at most 1, such as 0.95")
+    return share
+
+
+Word = Annotated[str, Field(min_length=1, max_length=512)]
+Url = Annotated[Word, AfterValidator(check_url)]
+MetricName = Annotated[Word, AfterValidator(_check_metric)]
 
 
 class SourceSettings(Section):
-    """One metric of one workload."""
+    """One metric of one workload. Exactly one of `prometheus`, `probe`, `topic` and `pullpiri` says where."""
+
+    model_config = ConfigDict(coerce_numbers_to_str=True)
 
     workload: Name
     node: Name | None = None
     """None: the node on which the workload runs."""
+    as_: Name | None = Field(None, alias="as")
+    """The name under which the value is published. None: `latency_ms` for a duration, else its own name."""
+    scale: Annotated[float, Field(gt=0, allow_inf_nan=False)] | None = None
+    """A factor. None: 1000 from a name that ends in `_seconds` to `latency_ms`, else 1."""
+    interval_s: Annotated[float, Field(ge=0.1, le=86_400)] = 1.0
+    prometheus: Url | None = None
+    metric: MetricName | None = None
+    """None: the endpoint's only duration of requests."""
+    labels: dict[str, str] = Field(default_factory=dict)
+    """Only series with these labels count; for a topic, only lines with these tags."""
+    quantile: Annotated[float, AfterValidator(_check_quantile)] = 0.95
+    per: MetricName | None = None
+    """A second counter. The increase of `metric` is divided by its increase."""
+    probe: Url | None = None
+    topic: Annotated[Word, AfterValidator(_check_filter)] | None = None
+    path: Word | None = None
+    """Dotted, into JSON; or the field of a line. None: the payload's only number."""
+    pullpiri: Url | None = None
+    process: Word | None = None
+
+    @property
+    def kind(self) -> SourceKind:
+        """Where the metric comes from."""
+        return next(kind for kind in SourceKind if getattr(self, kind))
+
+    @property
+    def address(self) -> str:
+        """Its URL or topic."""
+        return str(getattr(self, self.kind))
+
+    @model_validator(mode="after")
+    def _is_one_kind(self) -> Self:
+        if sum(getattr(self, kind) is not None for kind in SourceKind) != 1:
+            raise ValueError(f"a source needs exactly one of {', '.join(SourceKind)}")
+        for key in sorted(self.model_fields_set - _KEYS[self.kind]):
+            if kinds := [kind for kind, keys in _KEYS.items() if key in keys]:
+                raise ValueError(f"{key} belongs to {' or '.join(kinds)}, not to {self.kind}")
+        if self.per and not self.metric:
+            raise ValueError("per needs metric, the counter that is divided by it")
+        if self.pullpiri and not self.process:
+            raise ValueError("pullpiri needs process, the process_name of the stress metric")
+        if self.pullpiri and self.as_ not in ("latency_ms", "fps") and (self.as_ or self.scale):
+            raise ValueError('Pullpiri has as = "latency_ms" and as = "fps"; without as and scale, both are read')
+        return self

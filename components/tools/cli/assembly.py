@@ -16,14 +16,16 @@ ROLES: Final = (
     Role.POLICY_MANAGER,
     Role.MONITORING_SERVER,
     Role.NODE_AGENT,
+    Role.METRICS_ADAPTER,
     Role.DEBUG_TAP,
     Role.DASHBOARD,
 )
 """In the order in which `up` starts them: a component starts before those that send it requests."""
 
 WITH_DATABASE: Final = (Role.RESOURCE_MANAGER, Role.ACTION_CONTROLLER, Role.POLICY_MANAGER)
-OPTIONAL: Final = frozenset({Role.DASHBOARD, Role.DEBUG_TAP})
-"""Scaling does not depend on these. If one fails, `up` goes on without it."""
+TOOLS: Final = frozenset({Role.DASHBOARD, Role.DEBUG_TAP})
+OPTIONAL: Final = TOOLS | {Role.METRICS_ADAPTER}
+"""Scaling works without these. If one fails, `up` goes on: older certificates lack the adapter."""
 
 
 def role_of(name: str) -> Role:
@@ -41,7 +43,7 @@ def roles_of(settings: Settings) -> tuple[Role, ...]:
 
 def builder_of(role: Role, settings: Settings) -> Build:
     """What makes this component; its package is imported now."""
-    folder = "components.tools" if role in OPTIONAL else "components"
+    folder = "components.tools" if role in TOOLS else "components"
     package = importlib.import_module(f"{folder}.{role}")
     return partial(package.build, settings)
 
@@ -54,6 +56,8 @@ def place_of(role: Role, settings: Settings) -> str:
             return f"node {agent.node}, simulated containers"
         case Role.NODE_AGENT:
             return f"node {agent.node}, Podman at {agent.podman_url or 'its usual socket'}"
+        case Role.METRICS_ADAPTER:
+            return f"containers' labels, and {len(settings.source)} [[source]]"
         case _ if role in WITH_DATABASE:
             return str(database_of(role, settings))
         case Role.DASHBOARD:

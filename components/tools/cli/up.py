@@ -12,6 +12,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
+from pydantic import ValidationError
 
 from broker.access import component_identity
 from broker.configuration import MosquittoConfiguration
@@ -59,8 +60,13 @@ def up(
     temporary: Annotated[bool, typer.Option("--temporary", help="Remember nothing after Ctrl-C.")] = False,
     log_level: LogLevel = "info",
     log_json: LogJson = False,
+    observe: Annotated[
+        bool, typer.Option("--observe", help="Show what would be scaled, but scale nothing automatically.")
+    ] = False,
 ) -> int:
     """Run all components, and a broker if none is configured."""
+    if observe:  # `reload` keeps the flag: it runs the same command line again
+        settings = _with(settings, "policy_manager", observe=True)
     if temporary and settings.broker.url is not None:
         raise UsageError(f"--temporary: the broker {settings.broker.url} would remember; leave broker.url out")
     _start_logging(log_level, log_json)
@@ -89,11 +95,32 @@ def run(
     ] = None,
     log_level: LogLevel = "info",
     log_json: LogJson = False,
+    *,
+    metrics_host: Annotated[str | None, typer.Option(help="Instead of metrics.host.")] = None,
+    broker_url: Annotated[
+        str | None,
+        typer.Option(envvar="PIRISCALE_BROKER_URL", help="Instead of broker.url, such as in another network."),
+    ] = None,
 ) -> int:
     """Run one component on the configured broker."""
     role = role_of(component)
+    if metrics_host:
+        settings = _with(settings, "metrics", host=metrics_host)
+    if broker_url:
+        settings = _with(settings, "broker", url=broker_url)
     _start_logging(log_level, log_json)
     return _serve(context, settings, [role], metrics_port, None, announce=not log_json)
+
+
+def _with(settings: Settings, section: str, **keys: object) -> Settings:
+    """The settings with keys that a flag replaces. Raises UsageError."""
+    before = getattr(settings, section)
+    given = {name: getattr(before, name) for name in before.model_fields_set}
+    try:
+        return settings.model_copy(update={section: before.model_validate(given | keys)})
+    except ValidationError as error:
+        why = error.errors()[0]["msg"].removeprefix("Value error, ")
+        raise UsageError(f"{section}.{', '.join(keys)} of the command line: {why}") from error
 
 
 def _start_logging(level: str, as_json: bool) -> None:
@@ -250,6 +277,8 @@ def _announce(
     where = f"{options}, log in {managed.log_file}" if managed else str(options)
     rows = [("broker", f"{where}, topics under {options.topic_prefix}/" if options.topic_prefix else where)]
     rows += [(shell.role, place_of(shell.role, settings)) for shell in process.shells]
+    if settings.policy_manager.observe and any(shell.role is Role.POLICY_MANAGER for shell in process.shells):
+        rows.append(("observing", "automatic scalings are only dry runs; see `piriscale recommend`"))
     if process.metrics_port:
         rows.append(("metrics", f"http://{settings.metrics.host}:{process.metrics_port}/metrics, /healthz"))
     width = max(len(name) for name, _ in rows)

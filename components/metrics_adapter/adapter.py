@@ -1,0 +1,228 @@
+"""The component: keeps the node's sources, asks them when they are due, and publishes samples and status."""
+
+import logging
+import math
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from prometheus_client import Metric
+
+from broker.bus import Delivery, Subscription
+from broker.frames import matches
+from components.common.aliases import Aliases
+from components.common.component import Call, Component, Instant, Output
+from components.common.metrics import gauges
+from components.common.settings import Settings
+from components.common.source_settings import SourceKind
+from components.metrics_adapter.discovery import discover
+from components.metrics_adapter.probe import OPEN_MAX, Probe
+from components.metrics_adapter.prometheus import Prometheus
+from components.metrics_adapter.pullpiri import Pullpiri
+from components.metrics_adapter.source import MEASURES, Get, Polled, Reading, Source, SourceError, Spec
+from components.metrics_adapter.topic import Topic
+from schemas.metrics import AppMetrics, ContainerMetrics
+from schemas.node import ContainerReport, NodeSnapshot
+from schemas.sources import NodeSources, SourceStatus
+from schemas.topics import DEBUG_PREFIX, Role, lookup, topic_of
+
+_log = logging.getLogger(__name__)
+
+SOURCES_MAX: Final = 256
+STATUS_S: Final = 5.0
+"""How often new values are published in the status."""
+STATUS_SOON_S: Final = 0.5
+"""How soon a new source, its first value, or a change of its error is published."""
+STATUS_BYTES_MAX: Final = 100_000
+_KINDS: Final[dict[SourceKind, Callable[[Spec], Source]]] = {
+    SourceKind.PROMETHEUS: Prometheus,
+    SourceKind.PROBE: Probe,
+    SourceKind.TOPIC: Topic,
+    SourceKind.PULLPIRI: Pullpiri,
+}
+
+
+@dataclass(frozen=True)
+class Returned:
+    """The result of the request that a source began at `began`."""
+
+    source: Polled | Probe
+    began: float
+    result: Any
+
+
+class MetricsAdapter(Component):
+    """Reads the sources of one node."""
+
+    role = Role.METRICS_ADAPTER
+    calls_at_once = SOURCES_MAX * OPEN_MAX
+    """Every request has a thread, so that one that hangs delays no other."""
+
+    def __init__(self, settings: Settings, get: Get) -> None:
+        self.instance = settings.node_agent.node
+        self.only = {"node": self.instance}
+        self.handlers = {
+            NodeSnapshot: self._on_snapshot,
+            ContainerMetrics: self._on_use,
+            Delivery: self._on_foreign,
+            Returned: self._on_returned,
+        }
+        self._settings = settings
+        self._get = get
+        self._containers: dict[str, ContainerReport] = {}
+        self._aliases = Aliases()
+        self._sources: dict[str, Source] = {}
+        """By the text of their specs."""
+        self._probes: dict[str, list[Probe]] = {}
+        self._topics: list[Topic] = []
+        self._refused: list[SourceStatus] = []
+        self._connected = False
+        self._published: NodeSources | None = None
+        self._published_at = -math.inf
+        self._changed = False
+        self._discover()
+
+    def subscriptions(self) -> Sequence[Subscription]:
+        """Its node's containers and their use, and the topics of all sources that could be on this node."""
+        own = [topic_of(NodeSnapshot), topic_of(ContainerMetrics)]
+        foreign = {one.topic for one in self._settings.source if one.topic and one.node in (None, self.instance)}
+        return [
+            *(Subscription(topic.filter(**self.only), topic.qos) for topic in own),
+            *(Subscription(topic, 0, foreign=True) for topic in sorted(foreign)),
+        ]
+
+    def connected(self, now: Instant) -> list[Output]:
+        """Publish the status, and begin to ask."""
+        self._connected, self._published = True, None
+        return self._status(now)
+
+    def disconnected(self, now: Instant) -> None:
+        """Stop asking: no sample could be sent."""
+        self._connected = False
+
+    def tick(self, now: Instant) -> list[Output]:
+        """Begin the requests that are due, and publish the status."""
+        if not self._connected:
+            return []
+        outputs: list[Output] = []
+        for source in self._sources.values():
+            if isinstance(source, Probe):
+                outputs += self._sample(source, source.overdue, now)
+            if isinstance(source, Topic):
+                source.check_silence(now)
+            elif isinstance(source, Polled | Probe):
+                outputs += self._request(source, now)
+        if now.monotonic >= self._published_at + (STATUS_SOON_S if self._changed else STATUS_S):
+            outputs += self._status(now)
+        return outputs
+
+    def samples(self) -> Iterable[Metric]:
+        """How many sources work, and how many have an error."""
+        failing = len(self._refused) + sum(source.error is not None for source in self._sources.values())
+        counts = {"working": len(self._sources) + len(self._refused) - failing, "failing": failing}
+        values = [((self.instance, state), count) for state, count in counts.items()]
+        return [gauges("piriscale_sources", "Sources of application metrics", ("node", "state"), values)]
+
+    def _on_snapshot(self, snapshot: NodeSnapshot, now: Instant) -> list[Output]:
+        self._aliases.learn(snapshot)
+        known = self._containers if snapshot.truncated else {}
+        known = known | {container.workload_id: container for container in snapshot.containers}
+        self._containers = {name: container for name, container in known.items() if container.running}
+        self._discover()
+        return []
+
+    def _discover(self) -> None:
+        """Keep the sources that are still wanted as they were, and make the others."""
+        before, self._sources, refused = self._sources, {}, []
+        for found in discover(self._settings, self._containers, self._aliases):
+            if isinstance(found, SourceStatus):
+                refused.append(found)
+                continue
+            source = before.get(key := repr(found)) or _KINDS[found.settings.kind](found)
+            if len(self._sources) < SOURCES_MAX:
+                self._sources[key] = source
+            else:
+                source.error = f"not read: a node has at most {SOURCES_MAX} sources"
+                refused.append(source.status())
+        self._changed |= before.keys() != self._sources.keys() or refused != self._refused
+        for status in refused:
+            if status not in self._refused:
+                _log.warning("%s", status.error, extra={"workload_id": status.workload_id})
+        self._refused = refused
+        self._topics = [source for source in self._sources.values() if isinstance(source, Topic)]
+        self._probes = {}
+        for source in self._sources.values():
+            if isinstance(source, Probe):
+                self._probes.setdefault(source.settings.workload, []).append(source)
+
+    def _on_use(self, metrics: ContainerMetrics, now: Instant) -> list[Output]:
+        outputs: list[Output] = []
+        for use in metrics.containers if self._probes else ():
+            for probe in self._probes.get(use.workload_id, ()):
+                probe.see(use, now)
+                outputs += self._request(probe, now)
+        return outputs
+
+    def _on_foreign(self, delivery: Delivery, now: Instant) -> list[Output]:
+        prefix = self._settings.broker.topic_prefix
+        plain = delivery.topic.removeprefix(f"{prefix}/") if prefix else delivery.topic
+        if plain.startswith(DEBUG_PREFIX) or lookup(plain):
+            return []  # a wide filter also matches our own samples, which would go round for ever
+        outputs: list[Output] = []
+        for source in self._topics:
+            if matches(source.settings.address, delivery.topic):
+                outputs += self._sample(source, source.take, delivery, now)
+        return outputs
+
+    def _request(self, source: Polled | Probe, now: Instant) -> list[Output]:
+        if (ask := source.request(self._get, now)) is None:
+            return []
+
+        def run() -> Returned:
+            try:
+                return Returned(source, now.monotonic, ask())
+            except SourceError as error:
+                return Returned(source, now.monotonic, error)
+            except Exception as error:  # noqa: BLE001 - the source must learn that its request has ended
+                _log.exception("a request failed")
+                return Returned(source, now.monotonic, SourceError(f"internal error: {error!r}"))
+
+        return [Call(source.settings.kind, run)]
+
+    def _on_returned(self, returned: Returned, now: Instant) -> list[Output]:
+        source = returned.source
+        if source not in self._sources.values():
+            return []
+        return self._sample(source, source.take, returned.began, returned.result, now)
+
+    def _sample(self, source: Source, take: Callable[..., Reading | None], *given: object) -> list[Output]:
+        """The sample that `take` gives. An error stays with its source, and is logged when it begins."""
+        error, had_value, reading = source.error, source.has_value, None
+        try:
+            reading = take(*given)
+        except SourceError as failure:
+            source.error = str(failure)
+        self._changed |= (error, had_value) != (source.error, source.has_value)
+        workload = source.settings.workload
+        if source.error and source.error != source.logged and error is None:
+            source.logged = source.error
+            _log.warning("%s: %s", source.settings.address, source.error, extra={"workload_id": workload})
+        if reading is None:
+            return []
+        measures = {name: value for name, value in reading.values.items() if name in MEASURES}
+        others = {name: value for name, value in reading.values.items() if name not in MEASURES}
+        body = {"node": self.instance, "workload_id": workload, "ts": reading.stamp_ms, "values": others}
+        return [AppMetrics.model_validate(body | measures)]
+
+    def _status(self, now: Instant) -> list[Output]:
+        """The status, if it changed. Errors come first, so that they are listed if not all sources fit."""
+        every = [*self._refused, *(source.status() for source in self._sources.values())]
+        listed, size = [], 0
+        for status in sorted(every, key=lambda one: (one.error is None, one.workload_id)):
+            size += len(status.model_dump_json().encode())
+            if size <= STATUS_BYTES_MAX:
+                listed.append(status)
+        message = NodeSources(node=self.instance, sources=tuple(listed), unlisted=len(every) - len(listed))
+        before, self._published = self._published, message
+        self._published_at, self._changed = now.monotonic, False
+        return [] if message == before else [message]

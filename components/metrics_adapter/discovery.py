@@ -1,0 +1,112 @@
+"""Which sources a node has: those of the configuration, and those that labels ask for. Pure."""
+
+import ipaddress
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from pydantic import ValidationError
+
+from components.common.aliases import Aliases
+from components.common.labelled import thresholds_for
+from components.common.settings import Settings
+from components.common.source_settings import SourceKind, SourceSettings
+from components.metrics_adapter.source import FPS, LATENCY, THROUGHPUT, Spec, Threshold, ms_per_unit
+from schemas.labels import OwnPolicy
+from schemas.node import ContainerReport
+from schemas.sources import SourceStatus
+
+_PORT_AND_PATH: Final = re.compile(r":\d{1,5}(/[!-~]*)?", re.ASCII)
+_DEFAULT_PATHS: Final = {SourceKind.PROBE: "/", SourceKind.PROMETHEUS: "/metrics"}
+
+
+def discover(
+    settings: Settings, containers: Mapping[str, ContainerReport], aliases: Aliases
+) -> Iterator[Spec | SourceStatus]:
+    """The sources of this node with these running containers. A label that gives none yields its error.
+
+    The configuration comes first: a label adds no second source of a metric.
+    """
+    taken = set()
+    for entry in settings.source:
+        name = aliases.name_of(entry.workload)
+        container = containers.get(name)
+        if entry.node == settings.node_agent.node or (entry.node is None and container):
+            thresholds = _thresholds(settings, name, container.policy if container else None)
+            started_at = container.started_at if container else 0
+            yield Spec(entry.model_copy(update={"workload": name}), thresholds, started_at)
+            taken.add((name, entry.as_ or (LATENCY if _gives_latency(entry) else "")))
+    for name, container in containers.items():
+        for kind in _DEFAULT_PATHS:
+            if (own := container.policy) and getattr(own, kind):
+                thresholds = _thresholds(settings, name, own)
+                metric = LATENCY if kind is SourceKind.PROBE else _purpose(own, thresholds)
+                if (name, metric) not in taken:
+                    yield _labelled(container, own, kind, metric, thresholds)
+
+
+def _gives_latency(entry: SourceSettings) -> bool:
+    name = entry.metric or entry.path
+    return entry.topic is None if name is None else name.endswith(("_seconds", LATENCY))
+
+
+def _labelled(
+    container: ContainerReport, own: OwnPolicy, kind: SourceKind, metric: str, thresholds: Mapping[str, Threshold]
+) -> Spec | SourceStatus:
+    place: str = getattr(own, kind)
+    try:
+        entry = {"workload": container.workload_id, "as": metric, kind: _url(container, place, kind)}
+        if kind is SourceKind.PROMETHEUS:
+            entry["metric"] = own.metric  # type: ignore[assignment]
+        return Spec(SourceSettings.model_validate(entry), thresholds, container.started_at, labelled=True)
+    except ValueError as error:
+        why = (
+            error.errors()[0]["msg"].removeprefix("Value error, ") if isinstance(error, ValidationError) else error
+        )
+        text = f"the label piriscale.{kind} gives no source: {why}"
+        return SourceStatus(workload_id=container.workload_id, kind=kind, address=place, metric=metric, error=text)
+
+
+def _url(container: ContainerReport, place: str, kind: SourceKind) -> str:
+    """The URL of a label. Its host is always the container's own address. Raises ValueError."""
+    if not (parts := _PORT_AND_PATH.fullmatch(place)):
+        raise ValueError("it must be a port and a path, such as :8080/health")
+    if container.address is None:
+        raise ValueError(
+            "the node cannot reach the container; give it the host's or a bridge network, or publish the port "
+            "and name that in a [[source]]"
+        )
+    address = ipaddress.ip_address(container.address)
+    host = f"[{address}]" if address.version == 6 else str(address)
+    return f"http://{host}{place}{'' if parts[1] else _DEFAULT_PATHS[kind]}"
+
+
+def _purpose(own: OwnPolicy, thresholds: Mapping[str, Threshold]) -> str:
+    """The threshold that the metric of a label is for. The metric's name decides among several."""
+    name = own.metric or ""
+    wanted = [metric for metric in (LATENCY, THROUGHPUT, FPS) if metric in thresholds]
+    if own.probe and LATENCY in wanted:
+        wanted.remove(LATENCY)
+    if name in thresholds:
+        return name
+    if ms_per_unit(name):
+        return LATENCY
+    if FPS in wanted and re.search("fps|frame", name):
+        return FPS
+    if THROUGHPUT in wanted and name.endswith(("_total", "_count")):
+        return THROUGHPUT
+    return wanted[0] if wanted else re.sub(r"[^\w.-]", "_", name, flags=re.ASCII)[:128] or LATENCY
+
+
+def _thresholds(settings: Settings, workload: str, own: OwnPolicy | None) -> dict[str, Threshold]:
+    found = thresholds_for(settings, workload, own)
+    if found is None:
+        return {}
+    above = {LATENCY: found.latency_ms, **found.above}
+    below = {THROUGHPUT: found.throughput_min, FPS: found.fps_min, **found.below}
+    return {
+        metric: Threshold(value, below=side is below)
+        for side in (above, below)
+        for metric, value in side.items()
+        if value is not None
+    }

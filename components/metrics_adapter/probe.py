@@ -1,0 +1,101 @@
+"""The HTTP probe: the response time is the latency.
+
+MonitoringServer needs several bad samples. So a probe hurries for a moment when something changes: a sample
+crosses the threshold, or the container reaches its CPU limit or gets another one. Each request gives one sample.
+"""
+
+import math
+from collections.abc import Callable
+from typing import Final
+
+from components.common.component import Instant
+from components.metrics_adapter.source import (
+    TIMEOUT_S,
+    Answer,
+    Get,
+    NoAnswerError,
+    Reading,
+    Source,
+    SourceError,
+    Spec,
+    next_on_grid,
+)
+from schemas.metrics import ContainerUse
+
+HURRY_S: Final = 2.0
+"""How long a probe hurries. It is bounded, because an overloaded application needs no more requests."""
+HURRIED_INTERVAL_S: Final = 0.09
+"""Just below two ticks, and out of step with the kernel's CPU period."""
+OPEN_MAX: Final = 3
+"""Requests overlap while the probe hurries, so that slow answers do not slow it down."""
+OVERDUE_S: Final = 0.25
+"""A request that began while all was well is a bad sample when it is this much beyond the threshold."""
+AT_LIMIT: Final = 0.8
+"""The share of its CPU limit from which a container may be about to slow down."""
+
+
+class Probe(Source):
+    """Measures how long an endpoint takes to answer."""
+
+    def __init__(self, spec: Spec) -> None:
+        super().__init__(spec)
+        self._factor = 1000 * self.factor()
+        """From seconds to the metric's unit."""
+        self._bad_s = self.threshold.value / self._factor if self.threshold else math.inf
+        self._timeout_s = max(TIMEOUT_S, 2 * self._bad_s) if self.threshold else TIMEOUT_S
+        self._due_at = self._asked_at = self._hurry_until = -math.inf
+        self._open: dict[float, bool] = {}
+        """The open requests by their start, each with whether it has given its sample."""
+        self._bad = False
+        """Whether the last request that ended was beyond the threshold."""
+        self._use: tuple[int | None, bool] | None = None
+
+    def request(self, get: Get, now: Instant) -> Callable[[], Answer] | None:
+        """The request that is due now. Its result goes to `take`."""
+        began = now.monotonic
+        if not self._bad and any(began - earlier > self._bad_s for earlier in self._open):
+            self._hurry(now)
+        hurried = began < self._hurry_until and began >= self._asked_at + HURRIED_INTERVAL_S
+        if len(self._open) >= (OPEN_MAX if hurried else 1) or not (hurried or began >= self._due_at):
+            return None
+        self._due_at = next_on_grid(min(self._due_at, began), self.settings.interval_s, began)
+        self._asked_at, self._open[began] = began, False
+        return lambda: get(self.settings.address, self._timeout_s)
+
+    def overdue(self, now: Instant) -> Reading | None:
+        """The time so far of a request that is already too slow. Its answer may be seconds away."""
+        for began, sampled in self._open.items():
+            if not (self._bad or sampled) and now.monotonic - began > self._bad_s + OVERDUE_S:
+                self._open[began] = True
+                return self.reading((now.monotonic - began) * self._factor, now)
+        return None
+
+    def take(self, began: float, outcome: Answer | SourceError, now: Instant) -> Reading | None:
+        """The sample of a request that ended. A time-out is a bad sample; a failed connection is none."""
+        sampled = self._open.pop(began)
+        if isinstance(outcome, NoAnswerError):
+            took_s, self.error = self._timeout_s, f"{outcome}; this counts as a bad sample"
+        elif isinstance(outcome, SourceError):
+            raise outcome
+        else:
+            took_s, self.error = outcome.took_s, None
+            if outcome.status >= 400:
+                self.error = f"HTTP {outcome.status}: a quick error is no good sample; probe a path that works"
+        bad = took_s > self._bad_s
+        if bad != self._bad:
+            self._bad = bad
+            self._hurry(now)
+        if sampled or (self.error and not bad and isinstance(outcome, Answer)):
+            return None
+        return self.reading(took_s * self._factor, now)
+
+    def see(self, use: ContainerUse, now: Instant) -> None:
+        """Hurry when the container reaches its CPU limit, or gets another one."""
+        limit = use.limits.cpu_limit
+        at_limit = limit is not None and use.usage.cpu >= AT_LIMIT * limit
+        before, self._use = self._use, (limit, at_limit)
+        if self.threshold and before is not None and (limit != before[0] or at_limit > before[1]):
+            self._hurry(now)
+
+    def _hurry(self, now: Instant) -> None:
+        self._hurry_until = now.monotonic + HURRY_S

@@ -1,0 +1,97 @@
+"""Reading Prometheus' text format, quickly enough for many endpoints.
+
+prometheus_client takes tens of microseconds for a line. So only the lines of the wanted metric are picked out, and
+it parses the labels of each series only once.
+"""
+
+import re
+from collections.abc import Iterator, Mapping
+from functools import lru_cache
+from typing import Final
+
+from prometheus_client.parser import text_string_to_metric_families
+
+from components.common.source_settings import METRIC_PATTERN
+from components.metrics_adapter.source import SourceError
+
+SERIES_MAX: Final = 10_000
+"""The most lines that one metric may have."""
+LINE_MAX: Final = 2048
+_TYPE: Final = re.compile(rf"\n# TYPE ({METRIC_PATTERN}) (\w+)")
+_NAME: Final = re.compile(rf"\n({METRIC_PATTERN})(?:\{{|[ \t]+[-+\dN])")
+_REST: Final = re.compile(r'(\{(?:[^"}\n]|"(?:[^"\\\n]|\\.)*+")*+\})?[ \t]*(\S+)')
+"""The labels and the value, which follow a name. A time stamp or an exemplar may follow them."""
+_PARTS: Final = ("_bucket", "_sum", "_count")
+
+Labels = tuple[tuple[str, str], ...]
+Series = dict[Labels, float]
+
+
+class Scrape:
+    """One answer of a Prometheus endpoint."""
+
+    def __init__(self, body: bytes) -> None:
+        self._text = "\n" + body.decode("utf-8-sig", errors="replace")
+        if "\n " in self._text:  # the format allows it
+            self._text = re.sub(r"\n +", "\n", self._text)
+
+    def metrics(self) -> dict[str, str]:
+        """The type of each metric that has samples, by name."""
+        declared = dict(_TYPE.findall(self._text))
+        found: dict[str, str] = {}
+        for name in dict.fromkeys(_NAME.findall(self._text)):
+            stem = name.rpartition("_")[0]
+            if name.endswith("_bucket") or (
+                name.endswith(_PARTS) and declared.get(stem) in ("histogram", "summary")
+            ):
+                found[stem] = declared.get(stem, "histogram")
+            elif not name.endswith("_created"):
+                found.setdefault(name, _type_of(name, declared.get(name)))
+        return found | {name: kind for name, kind in declared.items() if name not in found and kind != "gauge"}
+
+    def find(self, name: str) -> tuple[str, str] | None:
+        """The name and type of the metric that a person means by `name`; None: there is none."""
+        stem = name.removesuffix("_bucket")
+        if self._has(f"{stem}_bucket"):
+            return stem, "histogram"
+        if not self._has(name) and self._has(f"{name}_total"):
+            return f"{name}_total", "counter"
+        for declared in (name, f"{name}_total"):
+            if kind := re.search(rf"\n# TYPE {declared} (\w+)", self._text):
+                return declared, _type_of(declared, kind[1])
+        return (name, _type_of(name, None)) if self._has(name) else None
+
+    def series(self, name: str, wanted: Mapping[str, str]) -> Series:
+        """The values of the samples that have this name and these labels. Raises SourceError."""
+        found: Series = {}
+        for number, start in enumerate(self._starts(name)):
+            if number == SERIES_MAX:
+                raise SourceError(f"{name} has more than {SERIES_MAX} series; choose a smaller metric")
+            rest = _REST.match(self._text, start, start + LINE_MAX)
+            try:
+                labels, value = (_labels(rest[1] or ""), float(rest[2])) if rest else ((), float(""))
+            except (ValueError, IndexError):
+                line = self._text[start : start + 80].partition("\n")[0]
+                raise SourceError(f"this line is not in Prometheus' text format: {name + line!r}") from None
+            if not wanted or wanted.items() <= dict(labels).items():
+                found[labels] = value
+        return found
+
+    def _has(self, name: str) -> bool:
+        return next(self._starts(name), None) is not None
+
+    def _starts(self, name: str) -> Iterator[int]:
+        """Where the rest of each line with this name begins."""
+        return (line.end() for line in re.finditer(rf"\n{name}(?=[{{ \t])", self._text))
+
+
+def _type_of(name: str, declared: str | None) -> str:
+    if declared in ("counter", "gauge", "histogram", "summary"):
+        return declared
+    return "counter" if name.endswith(("_total", *_PARTS)) else "gauge"
+
+
+@lru_cache(maxsize=SERIES_MAX)
+def _labels(text: str) -> Labels:
+    (family,) = text_string_to_metric_families(f"series{text} 0")
+    return tuple(sorted(family.samples[0].labels.items()))

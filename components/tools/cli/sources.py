@@ -1,0 +1,132 @@
+"""`sources`: where metrics_adapter reads metrics, and what a URL offers."""
+
+import json
+from collections.abc import Iterator
+from typing import Annotated, Any
+
+import typer
+from rich.text import Text
+
+from components.common.aliases import Aliases
+from components.common.presence import away
+from components.common.settings import Settings
+from components.common.source_settings import check_url
+from components.metrics_adapter.http import get
+from components.metrics_adapter.offers import offers_of
+from components.metrics_adapter.source import TIMEOUT_S, SourceError
+from components.tools.cli.connection import Session, now_ms, subscriptions_to
+from components.tools.cli.errors import CliError, UsageError
+from components.tools.cli.options import Configured, Json, Scope
+from components.tools.cli.screen import ago, console, printable, show_table
+from schemas.node import NodeSnapshot
+from schemas.operations import ComponentStatus
+from schemas.sources import NodeSources, SourceStatus
+from schemas.topics import Role
+
+_NONE = "no sources; give a container the label piriscale.probe=:PORT/PATH, or try `piriscale sources URL`"
+
+
+def sources(
+    settings: Configured,
+    url: Annotated[str | None, typer.Argument(help="List the metrics there, and print a [[source]].")] = None,
+    node: Scope = None,
+    workload: Scope = None,
+    as_json: Json = False,
+) -> None:
+    """Show where metrics are read, or what a URL offers."""
+    if url is not None:
+        _show_offers(url, workload or "CONTAINER", as_json=as_json)
+        return
+    with Session(settings.broker, subscriptions_to(NodeSources, NodeSnapshot, ComponentStatus)) as session:
+        nodes = _Nodes([delivery.decoded for delivery in session.retained()])
+    rows = [
+        (name, source)
+        for name, source in nodes.sources(settings)
+        if node in (None, name) and workload in (None, source.workload_id)
+    ]
+    warnings = list(nodes.warnings(node))
+    if as_json:
+        listed = [{"node": name} | source.model_dump(exclude_none=True) for name, source in rows]
+        print(json.dumps({"sources": listed, "warnings": warnings}))
+        return
+    screen = console()
+    heads = ("NODE", "WORKLOAD", "METRIC", "VALUE", "AGE", "KIND", "ADDRESS", "REMARK")
+    show_table(screen, "", heads, [_row(*row) for row in rows], none=_NONE)
+    for warning in warnings:
+        screen.print(warning, style="yellow")
+
+
+class _Nodes:
+    """What the retained messages say about the nodes' sources."""
+
+    def __init__(self, messages: list[object]) -> None:
+        self._reports = {one.node: one for one in messages if isinstance(one, NodeSources)}
+        self._snapshots = {one.node: one for one in messages if isinstance(one, NodeSnapshot)}
+        statuses = (one for one in messages if isinstance(one, ComponentStatus))
+        adapters = {one.instance: one for one in statuses if one.component == Role.METRICS_ADAPTER}
+        self._running = {node: status for node, status in adapters.items() if not away(status)}
+
+    def sources(self, settings: Settings) -> Iterator[tuple[str, SourceStatus]]:
+        """Each source with its node. A configured source that no node reads has an error."""
+        read = set()
+        for node, report in sorted(self._reports.items()):
+            stopped = {} if node in self._running else {"error": f"metrics_adapter does not run on {node}"}
+            yield from ((node, source.model_copy(update=stopped)) for source in report.sources)
+            read |= {(source.workload_id, source.address) for source in report.sources}
+        for entry in settings.source:
+            names = {entry.workload, *self._containers(entry.workload)}
+            if any((name, entry.address) in read for name in names):
+                continue
+            why = "no metrics_adapter reads it; start one with this configuration, or run `piriscale reload`"
+            if entry.node is None and not any(self._containers(entry.workload)):
+                why = f"no container named {entry.workload} runs; start it, or correct workload"
+            where = {"workload_id": entry.workload, "kind": entry.kind, "address": entry.address}
+            yield entry.node or "", SourceStatus(**where, metric=entry.as_ or "", error=why)
+
+    def warnings(self, only: str | None) -> Iterator[str]:
+        """Why the list may not be whole."""
+        for node in sorted(self._snapshots.keys() | self._reports.keys()):
+            if only not in (None, node):
+                continue
+            if node not in self._running:
+                yield f"{node}: metrics_adapter does not run; start it with `piriscale run metrics-adapter`"
+            elif problem := self._running[node].problem:
+                yield f"{node}: {problem}"
+            if node in self._reports and (more := self._reports[node].unlisted):
+                yield f"{node}: {more} more sources are not listed"
+
+    def _containers(self, workload: str) -> Iterator[str]:
+        for snapshot in self._snapshots.values():
+            aliases = Aliases()
+            aliases.learn(snapshot)
+            name = aliases.name_of(workload)
+            yield from (name for one in snapshot.containers if one.running and one.workload_id == name)
+
+
+def _row(node: str, source: SourceStatus) -> tuple[str | Text, ...]:
+    value = (
+        "" if source.value is None else f"{source.value:.6g}" if source.value >= 1000 else f"{source.value:.3g}"
+    )
+    remark = Text(printable(source.error), "red") if source.error else source.note or ""
+    age = ago(source.at or 0, now_ms())
+    return node, source.workload_id, source.metric, value, age, source.kind, source.address, remark
+
+
+def _show_offers(url: str, workload: str, *, as_json: bool) -> None:
+    if "://" not in url:
+        url = f"http://{'127.0.0.1' if url.startswith(':') else ''}{url}"
+    try:
+        answer = get(check_url(url), TIMEOUT_S)
+        offers, keys = offers_of(url, answer.content())
+    except SourceError as error:
+        raise CliError(printable(f"{url}: {error}")) from error
+    except ValueError as error:
+        raise UsageError(f"URL: {error}") from error
+    entry: dict[str, Any] = {"workload": workload, **keys}
+    if as_json:
+        print(json.dumps({"metrics": [offer._asdict() for offer in offers], "source": entry}))
+        return
+    rows = [(offer.name, offer.type, offer.read_as, ", ".join(offer.labels)) for offer in offers]
+    probed = f"no metrics there, but it can be probed: it answered in {1000 * answer.took_s:.1f} ms"
+    show_table(console(), "", ("METRIC", "TYPE", "READ AS", "LABELS"), rows, none=probed)
+    print("\n[[source]]", *(f"{key} = {json.dumps(value)}" for key, value in entry.items()), sep="\n")

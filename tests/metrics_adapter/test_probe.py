@@ -1,0 +1,86 @@
+"""The probe's samples, and its pace."""
+
+from components.metrics_adapter.source import Answer, NoAnswerError, SourceError
+from schemas.limits import Amount, Limits
+from schemas.metrics import ContainerMetrics, ContainerUse
+from tests.metrics_adapter.driver import NODE, AdapterDriver, container, values
+
+
+def probing():
+    """A probe that has had good answers for a while."""
+    adapter = AdapterDriver(container(latency_ms=60, probe=":8080/health"))
+    adapter.advance(3.5, run=True)
+    adapter.asked.clear()
+    return adapter
+
+
+def use(cpu, limit=200):
+    one = ContainerUse(workload_id="nav", usage=Amount(cpu=cpu), limits=Limits(cpu_limit=limit))
+    return ContainerMetrics(node=NODE, containers=(one,))
+
+
+def test_a_healthy_container_is_asked_once_a_second_at_its_own_address():
+    adapter = probing()
+    assert values(adapter.advance(10, run=True)) == [{"latency_ms": 1}] * 10
+    assert adapter.asked == ["http://10.0.0.2:8080/health"] * 10
+
+
+def test_a_bad_sample_is_soon_followed_by_others_but_not_for_ever():
+    adapter = probing()
+    adapter.answer = Answer(200, b"", 0.08)
+    while not values(adapter.advance(0.05, run=True)):
+        pass
+    assert values(adapter.advance(0.22, run=True)) == [{"latency_ms": 80}] * 2
+    adapter.advance(5, run=True)
+    assert len(values(adapter.advance(10, run=True))) == 10
+
+
+def test_a_container_that_reaches_its_limit_is_asked_at_once_but_not_for_as_long_as_it_stays_there():
+    adapter = probing()
+    adapter.deliver(use(10))
+    assert not adapter.calls
+    adapter.deliver(use(200))
+    assert len(adapter.calls) == 1
+    adapter.advance(5, run=True)
+    adapter.deliver(use(200))
+    assert len(values(adapter.advance(10, run=True))) == 10
+
+
+def test_answers_that_take_seconds_give_three_bad_samples_before_the_first_has_come():
+    adapter = probing()
+    while not adapter.calls:
+        adapter.advance(0.05)
+    early = values(adapter.advance(0.7))
+    assert len(early) == 3 and all(sample["latency_ms"] > 300 for sample in early)
+    assert values(adapter.advance(2)) == [] and len(adapter.calls) == 3
+    adapter.answer = Answer(200, b"", 2.7)
+    assert values(adapter.run()) == [], "each request gives one sample"
+    assert values(adapter.advance(2)) == [], "from now on the whole time counts, so that relief shows"
+    assert values(adapter.run()) == [{"latency_ms": 2700}] * 3
+
+
+def test_one_slow_answer_is_one_bad_sample():
+    adapter = probing()
+    while not adapter.calls:
+        adapter.advance(0.05)
+    stuck = adapter.calls.pop()
+    samples = values(adapter.advance(2, run=True))
+    adapter.answer = Answer(200, b"", 2)
+    samples += values(adapter.handle(stuck.run()))
+    assert len(samples) > 5 and sum(sample["latency_ms"] > 60 for sample in samples) == 1
+
+
+def test_a_time_out_is_a_bad_sample_and_a_refused_connection_none():
+    adapter = AdapterDriver(probe="http://10.0.0.2/")
+    assert adapter.poll(NoAnswerError("no answer")) == [{"latency_ms": 5000}]
+    assert adapter.poll(SourceError("connection refused")) == []
+    assert adapter.status.error == "connection refused"
+    assert adapter.poll(Answer(302, b"", 0.002)) == [{"latency_ms": 2}]
+    assert adapter.status.error is None
+
+
+def test_a_quick_error_does_not_pass_for_health_but_a_slow_one_is_bad():
+    adapter = probing()
+    assert adapter.poll(Answer(503, b"", 0.001)) == []
+    assert "HTTP 503" in adapter.status.error
+    assert adapter.poll(Answer(503, b"", 0.5)) == [{"latency_ms": 500}]

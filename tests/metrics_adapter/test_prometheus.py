@@ -1,0 +1,165 @@
+"""A Prometheus endpoint, written by the real prometheus_client, becomes samples."""
+
+import pytest
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, Summary, generate_latest
+from prometheus_client.openmetrics.exposition import generate_latest as open_metrics
+from pytest import approx  # noqa: PT013
+
+from components.metrics_adapter.source import Answer, SourceError
+from tests.metrics_adapter.driver import URL, AdapterDriver, container
+
+
+@pytest.fixture
+def registry():
+    return CollectorRegistry()
+
+
+def text(registry, write=generate_latest):
+    return write(registry).decode()
+
+
+def observe(histogram, seconds, times):
+    for _ in range(times):
+        histogram.observe(seconds)
+
+
+@pytest.mark.parametrize("write", [generate_latest, open_metrics])
+@pytest.mark.parametrize("metric", ["request_seconds", "request_seconds_bucket"])
+def test_a_histogram_gives_the_quantile_of_the_last_interval_in_ms(registry, write, metric):
+    histogram = Histogram("request_seconds", "", ["route"], buckets=(0.01, 0.1, 0.5), registry=registry)
+    observe(histogram.labels("/a"), 0.001, 10_000)
+    histogram.labels("/b")
+    adapter = AdapterDriver(prometheus=URL, metric=metric)
+    assert adapter.poll(text(registry, write)) == []
+    observe(histogram.labels("/a"), 0.05, 90)
+    observe(histogram.labels("/b"), 0.3, 10)
+    assert adapter.poll(text(registry, write)) == [{"latency_ms": approx(300)}]
+    assert adapter.poll(text(registry, write)) == [], "no requests is no sample"
+    assert adapter.status.error is None
+
+
+@pytest.mark.parametrize(
+    ("threshold", "seconds", "expected", "mean"),
+    [(50, 0.02, 20, True), (5000, 7, 7000, True), (500, 7, 7000, False), (500, 0.02, 95, False)],
+)
+def test_a_threshold_outside_the_buckets_is_judged_by_the_mean(registry, threshold, seconds, expected, mean):
+    histogram = Histogram("request_seconds", "", buckets=(0.1, 1), registry=registry)
+    adapter = AdapterDriver(prometheus=URL, metric="request_seconds", thresholds={"latency_ms": threshold})
+    adapter.poll(text(registry))
+    observe(histogram, seconds, 10)
+    assert adapter.poll(text(registry)) == [{"latency_ms": approx(expected)}]
+    assert ("the mean" in (adapter.status.note or "")) == mean
+
+
+def test_a_summary_gives_its_mean(registry):
+    summary = Summary("work_seconds", "", registry=registry)
+    adapter = AdapterDriver(prometheus=URL, metric="work_seconds")
+    adapter.poll(text(registry))
+    observe(summary, 0.25, 4)
+    assert adapter.poll(text(registry)) == [{"latency_ms": 250}]
+
+
+@pytest.mark.parametrize("write", [generate_latest, open_metrics])
+@pytest.mark.parametrize("metric", ["frames", "frames_total"])
+def test_a_counter_gives_its_rate_and_a_stalled_pipeline_zero(registry, metric, write):
+    counter = Counter("frames", "", registry=registry)
+    counter.inc(1e6)
+    adapter = AdapterDriver(prometheus=URL, metric=metric, as_="fps")
+    adapter.poll(text(registry, write))
+    counter.inc(25)
+    assert adapter.poll(text(registry, write)) == [{"fps": 25}]
+    assert adapter.poll(text(registry, write)) == [{"fps": 0}]
+
+
+def test_a_counter_that_restarts_is_no_spike_and_an_idle_service_no_sample():
+    adapter = AdapterDriver(prometheus=URL, metric="requests_total", as_="throughput")
+    polls = [adapter.poll(f"requests_total {count}\n") for count in (9000, 9010, 3, 13, 13)]
+    assert polls == [[], [{"throughput": 10}], [], [{"throughput": 10}], []]
+
+
+def test_a_series_that_comes_or_goes_is_no_spike():
+    adapter = AdapterDriver(prometheus=URL, metric="jobs_total")
+    adapter.poll('jobs_total{a="1"} 10\njobs_total{a="2"} 500\n')
+    assert adapter.poll('jobs_total{a="1"} 12\njobs_total{a="3"} 9000\n') == [{"jobs_total": 2}]
+
+
+def test_two_counters_give_their_ratio():
+    def triton(us, done):
+        return (
+            f'# TYPE took_us counter\ntook_us{{model="a"}} {us}\ntook_us{{model="b"}} {us * 7}\n'
+            f'# TYPE done counter\ndone{{model="a"}} {done}\ndone{{model="b"}} {done * 2}\n'
+        )
+
+    keys = {"metric": "took_us", "per": "done", "scale": 0.001, "labels": {"model": "a"}}
+    adapter = AdapterDriver(prometheus=URL, as_="latency_ms", **keys)
+    adapter.poll(triton(1000, 1))
+    assert adapter.poll(triton(81_000, 3)) == [{"latency_ms": 40}]
+    assert adapter.poll(triton(81_000, 3)) == []
+
+
+@pytest.mark.parametrize(("labels", "expected"), [({"camera": 'fr"on}t'}, 30), ({}, 12)])
+def test_labels_choose_a_gauge_and_without_them_the_worst_counts(registry, labels, expected):
+    gauge = Gauge("process_fps", "", ["camera"], registry=registry)
+    for camera, value in (('fr"on}t', 30), ("rear", 12), ("off", float("nan"))):
+        gauge.labels(camera).set(value)
+    adapter = AdapterDriver(prometheus=URL, metric="process_fps", labels=labels, as_="fps")
+    assert adapter.poll(text(registry)) == [{"fps": expected}]
+
+
+@pytest.mark.parametrize(
+    "body", ["\ufeffdepth 7", "depth 7 1798268879000\r\n", 'depth{a="b",} 7.0e0\n', "depth_max 9\n  depth\t7\n"]
+)
+def test_the_text_format_is_read_as_programs_write_it(body):
+    assert AdapterDriver(prometheus=URL, metric="depth").poll(body) == [{"depth": 7}]
+
+
+@pytest.mark.parametrize(
+    ("answer", "keys", "said"),
+    [
+        ("queue_depth 1\n", {"metric": "queue_dept"}, "but queue_depth"),
+        ('depth{a="b"} 1\n', {"labels": {"a": "c"}}, "there are a=b"),
+        ("<html>\nHello</html>", {}, "no Prometheus metrics"),
+        ("depth 1,5\n", {}, "depth 1,5"),
+        ("depth{a=b} 1\n", {}, "text format"),
+        ("depth -1\n", {"as": "fps"}, "-1 cannot be"),
+        (Answer(302, b"", 0), {}, "redirects are not followed"),
+        (Answer(401, b"depth 1", 0), {}, "HTTP 401"),
+        (SourceError("connection refused"), {}, "refused"),
+    ],
+)
+def test_what_gives_no_value_is_shown_with_its_cause(answer, keys, said):
+    adapter = AdapterDriver(prometheus=URL, **{"metric": "depth", **keys})
+    assert adapter.poll(answer) == []
+    assert said in adapter.status.error
+
+
+def test_two_labels_find_the_duration_of_requests_by_themselves(registry):
+    served = Histogram("http_request_duration_seconds", "", buckets=(0.01, 0.1), registry=registry)
+    Histogram("db_query_seconds", "", registry=registry)
+    Summary("go_gc_duration_seconds", "", registry=registry)
+    adapter = AdapterDriver(container(latency_ms=60, prometheus=":9100"))
+    adapter.poll(text(registry))
+    observe(served, 0.05, 5)
+    assert adapter.poll(text(registry)) == [{"latency_ms": approx(95.5)}]
+    assert set(adapter.asked) == {URL}
+
+
+def test_a_choice_between_equals_is_left_to_a_person(registry):
+    Histogram("decode_seconds", "", registry=registry)
+    Histogram("render_seconds", "", registry=registry)
+    adapter = AdapterDriver(container(latency_ms=60, prometheus=":9100/metrics"))
+    adapter.poll(text(registry))
+    assert "piriscale.metric: decode_seconds, render_seconds" in adapter.status.error
+
+
+@pytest.mark.parametrize(
+    ("labels", "expected"),
+    [
+        ({"fps_min": 20}, {"fps": 24}),
+        ({"latency_ms": 5, "metric": "lag_us"}, {"latency_ms": 3}),
+        ({"latency_ms": 5, "fps_min": 20, "metric": "camera_fps"}, {"fps": 24}),
+    ],
+)
+def test_the_labels_threshold_says_what_their_metric_is(labels, expected):
+    adapter = AdapterDriver(container(prometheus=":9100/metrics", **labels))
+    assert adapter.poll("camera_fps 24\nskipped_fps 1\nlag_us 3000\n") == [expected]
