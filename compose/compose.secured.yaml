@@ -3,7 +3,7 @@
 #   piriscale certs /etc/piriscale/certs broker node_agent/node-1 cli/me --host broker --host localhost
 #   piriscale broker-config /etc/piriscale/certs --into /etc/piriscale/broker --bind 0.0.0.0
 #   chown -R 10002 /etc/piriscale/broker                                # the broker's user in its container
-#   chown -R 10001 /etc/piriscale/certs/{resource_manager,action_controller,policy_manager,monitoring_server,debug_tap,dashboard}
+#   chown -R 10001 /etc/piriscale/certs/{resource_manager,action_controller,policy_manager,monitoring_server,metrics_adapter,debug_tap,dashboard}
 #   PIRISCALE_CONFIG=./secured.toml podman-compose --podman-run-args=--cgroupns=host \
 #       -f $PWD/compose/compose.yaml -f $PWD/compose/compose.secured.yaml up --detach
 #
@@ -45,3 +45,8 @@ services:
   node-agent:
     volumes:
       - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/node_agent/node-1:/etc/piriscale/certs/node_agent/node-1:ro
+  metrics-adapter:
+    environment:
+      PIRISCALE_BROKER_URL: mqtts://localhost:${PIRISCALE_SECURED_PORT:-8883}
+    volumes:
+      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/metrics_adapter/node-1:/etc/piriscale/certs/metrics_adapter/node-1:ro

@@ -1,4 +1,4 @@
-# piriscale on one node: broker, its agent, the control plane, the web page, Prometheus and Grafana.
+# piriscale on one node: broker, its agent and adapter, the control plane, the page, Prometheus and Grafana.
 #
 #   sudo systemctl enable --now podman.socket     # the agent scales the containers of this Podman
 #   sudo podman-compose --podman-run-args=--cgroupns=host -f $PWD/compose/compose.yaml up --build --detach
@@ -7,20 +7,23 @@
 # broker takes everybody in this network at his word; compose.secured.yaml locks it.
 name: piriscale
 
-x-piriscale: &piriscale
-  image: localhost/piriscale:0.1.0
+x-confined: &confined
+  image: localhost/piriscale:0.2.0
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges"]
   mem_limit: 512m
   ulimits: {nofile: 4096}
-  networks: [piriscale]
   depends_on: [broker]
+
+x-piriscale: &piriscale
+  <<: *confined
+  networks: [piriscale]
 
 services:
   broker:
-    image: localhost/piriscale-broker:0.1.0
+    image: localhost/piriscale-broker:0.2.0
     build:
       context: ..
       dockerfile: compose/Containerfile
@@ -75,7 +78,7 @@ services:
     volumes:
       - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro
 
-  # The web page. It has no login, so through this one nobody scales; see [dashboard] in components/configuration.md.
+  # The web page. It has no login, so through this one nobody scales; see [dashboard] in the manual.
   dashboard:
     <<: *piriscale
     command: [run, dashboard, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]
@@ -97,6 +100,20 @@ services:
       - /sys/fs/cgroup:/sys/fs/cgroup
       - /etc/machine-id:/etc/machine-id:ro   # tells this machine from another one of the same node name
       - node-agent:/var/lib/node-agent
+
+  # In the host's network, because only the host reaches all containers. So it finds the broker at the published port,
+  # and its own metrics stay on the host's loopback.
+  metrics-adapter:
+    <<: *confined
+    network_mode: host
+    mem_limit: 256m
+    command: [run, metrics_adapter, --config, /etc/piriscale/piriscale.toml, --metrics-host, 127.0.0.1,
+              --metrics-port, "${PIRISCALE_ADAPTER_PORT:-9478}"]
+    environment:
+      PIRISCALE_BROKER_URL: mqtt://127.0.0.1:${PIRISCALE_BROKER_PORT:-1883}
+      METRICS_PORT: ${PIRISCALE_ADAPTER_PORT:-9478}
+    volumes:
+      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro
 
   prometheus:
     image: docker.io/prom/prometheus:v3.5.0

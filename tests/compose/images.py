@@ -14,6 +14,7 @@ import tomllib
 from pathlib import Path
 from typing import Final
 
+from components import __version__
 from components.node_agent.podman.private import PrivatePodman, missing
 from tests.requirements import require
 
@@ -24,8 +25,8 @@ BASE: Final = re.findall(r"^ARG BASE=(\S+)$", CONTAINERFILE.read_text(encoding="
 SUITE: Final = re.findall(r"debian:([a-z]+)-", BASE)[0]
 PYTHON_OF: Final = {"bookworm": "3.11", "trixie": "3.13"}
 MANYLINUX: Final = ("2_17", "2_28", "2_34")
-PIRISCALE: Final = "localhost/piriscale:0.1.0"
-BROKER: Final = "localhost/piriscale-broker:0.1.0"
+PIRISCALE: Final = f"localhost/piriscale:{__version__}"
+BROKER: Final = f"localhost/piriscale-broker:{__version__}"
 BUILD_WITHIN_S: Final = 900.0
 
 

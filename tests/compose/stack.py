@@ -31,6 +31,7 @@ class Stack:
     """Its name is the project's."""
     broker_port: int
     dashboard_port: int
+    adapter_port: int
     services: tuple[str, ...]
     files: tuple[str, ...] = ("compose.yaml",)
     more: Mapping[str, str] = field(default_factory=dict)
@@ -61,6 +62,7 @@ class Stack:
         return {
             "PIRISCALE_BROKER_PORT": str(self.broker_port),
             "PIRISCALE_DASHBOARD_PORT": str(self.dashboard_port),
+            "PIRISCALE_ADAPTER_PORT": str(self.adapter_port),
             "PIRISCALE_PODMAN_SOCKET": str(self.podman.socket),
             **self.more,
         }
@@ -119,7 +121,7 @@ def stack_of(podman: PrivatePodman, name: str, services: Iterable[str]) -> Stack
     folder = podman.directory / name
     folder.mkdir()
     wanted = tuple(each for each in services if each not in NOT_HERE)
-    return Stack(podman, folder, free_port(), free_port(), wanted)
+    return Stack(podman, folder, free_port(), free_port(), free_port(), wanted)
 
 
 def eventually(holds: Callable[[], object], otherwise: Callable[[], object]) -> None:

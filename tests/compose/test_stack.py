@@ -20,6 +20,7 @@ from components.node_agent.podman.private import PrivatePodman
 from tests.compose import images
 from tests.compose.podman import ImagePodman
 from tests.compose.stack import COMPOSE, Stack, eventually, stack_of
+from tests.fixtures import programs
 from tests.fixtures.broker import free_port
 from tests.fixtures.podman import Box
 from tests.system.foreign import ForeignClient
@@ -117,7 +118,7 @@ def test_prometheus_would_reach_every_target_by_its_name(stack: Stack) -> None:
     configuration = yaml.safe_load((COMPOSE / "prometheus" / "prometheus.yml").read_text(encoding="utf-8"))
     (job,) = [job for job in configuration["scrape_configs"] if job["job_name"] == "piriscale"]
     targets = job["static_configs"][0]["targets"]
-    assert {target.partition(":")[0] for target in targets} == set(stack.services) - {"broker"}
+    assert {target.partition(":")[0] for target in targets} == set(stack.services) - {"broker", "metrics-adapter"}
     for target in targets:
         component = target.partition(":")[0].replace("-", "_")
         page = stack.get("monitoring-server", f"http://{target}/metrics")
@@ -144,6 +145,16 @@ def test_a_container_beside_the_stack_is_scaled(stack: Stack, podman: PrivatePod
         assert box.memory == 96 * MIB
     finally:
         podman.command("rm", "--force", "--time", "0", name)
+
+
+def test_a_container_beside_the_stack_is_probed(stack: Stack, podman: PrivatePodman) -> None:
+    port = free_port()
+    programs.nginx(podman, "ps-probed", port, labels={"piriscale.probe": f":{port}/health"})
+    try:
+        with ForeignClient(stack.broker_port) as client:
+            client.await_message(f"metrics/{NODE}/app/ps-probed", lambda b: b["latency_ms"] > 0, timeout_s=60)
+    finally:
+        podman.command("rm", "--force", "--time", "0", "ps-probed")
 
 
 def test_what_is_desired_survives_a_restart_of_everything(stack: Stack, podman: PrivatePodman) -> None:
@@ -203,7 +214,7 @@ def secured(podman: PrivatePodman, folder: Path) -> Stack:
     components = [
         path for path in certificates.iterdir() if path.name not in ("ca", "broker", "node_agent", "cli")
     ]
-    for path in (each for component in components for each in (component, *component.iterdir())):
+    for path in (each for component in components for each in (component, *component.rglob("*"))):
         os.chown(path, 10001, 10001)
     return replace(
         stack_of(podman, "ps-secured", SERVICES),

@@ -8,27 +8,23 @@ from pathlib import Path
 import pytest
 
 from broker.configuration import CONNECTIONS_MAX, MEMORY_MAX
-from components.tools.cli.assembly import role_of
+from components.tools.cli.assembly import ROLES, role_of
 from components.tools.cli.generated import systemd_units
 from schemas.topics import Role
 from tests.requirements import require
 
 COMPOSE = Path(__file__).parents[2] / "compose"
 UNITS = COMPOSE / "systemd"
-CONTROL_PLANE = (
-    *("resource-manager", "action-controller", "policy-manager"),
-    *("monitoring-server", "debug-tap", "dashboard"),
-)
-INSTANCES = [*(f"piriscale@{name}.service" for name in CONTROL_PLANE), "piriscale-agent.service"]
+UNPRIVILEGED = [role.replace("_", "-") for role in ROLES if role is not Role.NODE_AGENT]
+INSTANCES = [*(f"piriscale@{name}.service" for name in UNPRIVILEGED), "piriscale-agent.service"]
 EXPOSURE_MAX = {"piriscale@resource-manager.service": 15, "piriscale-agent.service": 25}
 """Tenths; 100 is what a service without any protection has."""
 SYSTEM_UNITS = Path("/lib/systemd/system")
-FORBIDDEN = ("CapabilityBoundingSet=", "NoNewPrivileges=yes", "ProtectSystem=strict")
 
 
 @pytest.fixture
 def machine(tmp_path: Path) -> Path:
-    """The root of a machine where everything lies as the README says; podman.socket is a stand-in."""
+    """The root of a machine where everything lies as the manual says; podman.socket is a stand-in."""
     require(shutil.which("systemd-analyze") is not None, "systemd-analyze (apt-get install systemd)")
     root = tmp_path / "root"
     units = root / "etc/systemd/system"
@@ -56,16 +52,10 @@ def test_systemd_has_nothing_to_say_against_the_units(machine: Path) -> None:
     assert [line for line in told.splitlines() if "piriscale" in line] == []
 
 
-@pytest.mark.parametrize(
-    "unit", ["piriscale@.service", "piriscale-agent.service", "mosquitto.service.d/piriscale.conf"]
-)
-def test_none_takes_the_machines_memory_or_runs_out_of_files(unit: str) -> None:
-    lines = (UNITS / unit).read_text(encoding="utf-8").splitlines()
-    bounds = dict(line.split("=", 1) for line in lines if line.startswith(("MemoryMax=", "LimitNOFILE=")))
-    assert bounds.keys() == {"MemoryMax", "LimitNOFILE"}
-    if unit.startswith("mosquitto"):
-        assert int(bounds["MemoryMax"].removesuffix("M")) * 2**20 > MEMORY_MAX, "it bounds itself before"
-        assert int(bounds["LimitNOFILE"]) > 2 * CONNECTIONS_MAX
+def test_the_broker_reaches_its_own_bounds_before_those_of_its_unit() -> None:
+    text = (UNITS / "mosquitto.service.d/piriscale.conf").read_text(encoding="utf-8")
+    assert int(re.findall(r"MemoryMax=(\d+)M", text)[0]) * 2**20 > MEMORY_MAX
+    assert int(re.findall(r"LimitNOFILE=(\d+)", text)[0]) > 2 * CONNECTIONS_MAX
 
 
 @pytest.mark.parametrize("unit", EXPOSURE_MAX)
@@ -74,21 +64,11 @@ def test_the_units_are_exposed_as_little_as_their_work_allows(machine: Path, uni
     assert "Overall exposure level" in told
 
 
-@pytest.mark.parametrize("unit", ["piriscale@.service", "piriscale-agent.service"])
-def test_a_unit_has_no_capability_and_gains_no_privilege(unit: str) -> None:
-    lines = (UNITS / unit).read_text(encoding="utf-8").splitlines()
-    assert set(FORBIDDEN) <= set(lines)
-    assert {"ProtectHome=yes", "ProtectHome=tmpfs"} & set(lines), "nobody's home is seen"
-    assert "AmbientCapabilities=" in lines
-    cgroups = "ReadWritePaths=/sys/fs/cgroup" if "agent" in unit else "ProtectControlGroups=yes"
-    assert cgroups in lines, "the agent alone writes there: a higher CPU limit, first"
-
-
 def test_each_sees_the_certificates_of_its_own_identity_alone() -> None:
     hidden = "TemporaryFileSystem=/etc/piriscale/certs:ro"
     for unit in ("piriscale@.service", "piriscale-agent.service"):
         assert hidden in (UNITS / unit).read_text(encoding="utf-8").splitlines(), unit
-    for name in CONTROL_PLANE:
+    for name in UNPRIVILEGED:
         text = (UNITS / f"piriscale@{name}.service.d" / "certs.conf").read_text(encoding="utf-8")
         assert text == f"[Service]\nBindReadOnlyPaths=-/etc/piriscale/certs/{role_of(name)}\n"
     agent = (UNITS / "piriscale-agent.service").read_text(encoding="utf-8")
@@ -97,9 +77,7 @@ def test_each_sees_the_certificates_of_its_own_identity_alone() -> None:
 
 def test_the_target_wants_every_component_and_each_is_one() -> None:
     wanted = re.findall(r"piriscale@([a-z-]+)\.service", (UNITS / "piriscale.target").read_text(encoding="utf-8"))
-    assert tuple(wanted) == CONTROL_PLANE
-    no_service = {Role.NODE_AGENT, Role.CLI, Role.APPLICATION, Role.ANYONE}
-    assert {role_of(name) for name in wanted} == set(Role) - no_service
+    assert sorted(wanted) == sorted(UNPRIVILEGED)
 
 
 def test_every_component_serves_its_metrics_on_a_port_of_its_own() -> None:

@@ -17,6 +17,9 @@ from tests.system.foreign import Body, ForeignClient
 
 NODE = "fleet-1"
 COMPONENTS = ("resource_manager", "action_controller", "policy_manager", "monitoring_server", "node_agent")
+ON_THE_NODE = ("node_agent", "metrics_adapter")
+EVERY = (*COMPONENTS, "metrics_adapter")
+"""The chain, and the adapter beside it."""
 START_WITHIN_S = 60.0
 STOP_WITHIN_S = 15
 REST_WITHIN_S = 90.0
@@ -41,7 +44,7 @@ class Fleet:
     def __enter__(self) -> Self:
         self._configure("control.toml", self.url)
         self._configure("agent.toml", self.agent_url or self.url)
-        for component in ("up",) if self.together else COMPONENTS:
+        for component in ("up",) if self.together else EVERY:
             self.start(component)
         return self
 
@@ -70,7 +73,7 @@ class Fleet:
 
     def start(self, component: str) -> None:
         """Start a component; its log goes on where it ended."""
-        agent = component in ("node_agent", "up")
+        agent = component in (*ON_THE_NODE, "up")
         configuration = self.folder / ("agent.toml" if agent else "control.toml")
         what = ["up"] if component == "up" else ["run", component]
         command = [str(Path(sys.executable).with_name("piriscale")), *what, "-c", str(configuration)]
@@ -99,8 +102,8 @@ class Fleet:
     def await_ready(self, client: ForeignClient) -> None:
         """Wait until every component said that it is ready."""
         try:
-            for component in COMPONENTS:
-                instance = NODE if component == "node_agent" else "main"
+            for component in EVERY:
+                instance = NODE if component in ON_THE_NODE else "main"
                 client.await_message(
                     f"component/{component}/{instance}", lambda b: b["state"] == "ready", timeout_s=START_WITHIN_S
                 )
