@@ -13,6 +13,8 @@ import sys
 import textwrap
 from pathlib import Path
 
+from pydantic_core import to_jsonable_python
+
 PACKAGES = ("schemas", "broker", "components")
 
 
@@ -119,14 +121,23 @@ def topics():
     }
 
 
-def settings(file):
-    """What a configuration file means."""
+def settings(file, shape=None):
+    """What a configuration file means; with `shape`, as a program reads it that knows only those attributes."""
     try:
         from components.common.settings import load_settings
     except ModuleNotFoundError:  # the first release
         from components.settings import load_settings
 
-    return load_settings(Path(file)).model_dump(mode="json")
+    loaded = load_settings(Path(file))
+    return _read(loaded, shape or loaded.model_dump(mode="json"))
+
+
+def _read(value, shape):
+    if isinstance(shape, dict):
+        return {name: _read(getattr(value, name), inner) for name, inner in shape.items() if hasattr(value, name)}
+    if isinstance(shape, list):
+        return [_read(*pair) for pair in zip(value, shape, strict=True)]
+    return to_jsonable_python(value)
 
 
 def labels(written):
@@ -145,7 +156,7 @@ def main():
         "described": lambda: described(argument),
         "commands": lambda: commands(entry),
         "topics": topics,
-        "settings": lambda: settings(argument),
+        "settings": lambda: settings(*argument),
         "labels": lambda: labels(argument),
     }
     json.dump(questions[sys.argv[1]](), sys.stdout)

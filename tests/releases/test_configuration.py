@@ -38,14 +38,15 @@ def test_the_example_with_every_key_means_the_same(second, tmp_path):
     example = subprocess.check_output(show, text=True).split("```toml")[1].split("```")[0]
     optional = r"(?m)^# (?=(mode|data_dir|podman_url|state_dir|node|database|restore_after_s|max_factor|names) = )"
     (file := tmp_path / "piriscale.toml").write_text(re.sub(optional, "", example))
-    before = second.probe("settings", str(file))
+    before = second.probe("settings", [str(file)])
     assert before["policy"][0]["restore_after_s"] == 600
-    assert differences(before, OURS.probe("settings", str(file))) == []
+    assert differences(before, OURS.probe("settings", [str(file), before])) == []
 
 
 def test_each_changed_default_is_on_the_upgrade_page(release, tmp_path):
     (file := tmp_path / "piriscale.toml").write_text('[[policy]]\n[[monitoring.thresholds]]\nworkload = "*"\n')
-    changed = differences(release.probe("settings", str(file)), OURS.probe("settings", str(file)))
+    before = release.probe("settings", [str(file)])
+    changed = differences(before, OURS.probe("settings", [str(file), before]))
     page = (ROOT / "components/docs/upgrading.md").read_text()
     assert ".policy.restore_after_s" in changed
     assert [key for key in changed if f"{key.rpartition('.')[2]} = " not in page] == []

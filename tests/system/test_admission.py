@@ -1,12 +1,12 @@
-"""Room is never given twice, whoever asks at the same moment."""
+"""Capacity is never given twice, whoever asks at the same moment."""
 
 import time
 from functools import partial
 
 import pytest
 
-from tests.fixtures.podman import MakeBox
-from tests.system.bench import NODE, Bench
+from tests.fixtures.podman import Box, MakeBox
+from tests.system.bench import NODE, Bench, running
 from tests.system.foreign import Body
 
 RACES = (pytest.param(20), pytest.param(200, marks=[pytest.mark.slow, pytest.mark.timeout(400)]))
@@ -131,3 +131,20 @@ def test_a_container_in_a_crash_loop_for_want_of_memory_gets_it_and_lives(bench:
     time.sleep(1.0)
     assert (container.pid, container.memory) == (pid, 256 * 1024 * 1024), "it lives"
     assert pid > 0
+
+
+@pytest.mark.slow
+def test_a_job_that_was_killed_and_removed_is_granted_more_for_its_next_run(own_podman):
+    with running({"podman_url": own_podman.url}) as system:
+        client, how = system.client, {"cpus": 0.2, "memory_mib": 16, "options": ["--rm"]}
+        own_podman.run("job", "tail", "/dev/zero", **how)
+        killed = client.state(NODE, "job", lambda state: state.get("oom_killed"))
+        assert "exit code 137 (SIGKILL), killed by the kernel for lack of memory" in killed["message"]
+        client.state(NODE, "job", lambda state: state.get("reason") == "UNKNOWN_WORKLOAD")
+
+        final = client.final(client.scale(NODE, "job", target={"memory_limit": 96}))
+        assert (final["outcome"], final.get("actual")) == ("COMPLETED", None)
+
+        again = Box(own_podman, "job", own_podman.run("job", **how))
+        client.state(NODE, "job", lambda state: state["sync_state"] == "SYNCHRONIZED")
+        assert again.memory == 96 * 2**20
