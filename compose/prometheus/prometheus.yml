@@ -21,7 +21,7 @@ scrape_configs:
           - debug-tap:9464
           - dashboard:9464
           - node-agent:9464
-          - metrics-adapter:9464
+          # The adapter is in the host's network, on 127.0.0.1:9478: only a Prometheus on the host reaches it.
   - job_name: prometheus
     static_configs:
       - targets:

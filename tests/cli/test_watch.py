@@ -66,6 +66,7 @@ def test_one_workload_is_opened_scaled_and_paused_by_keys(system: Configuration)
         pane.press("Enter")
         pane.wait("● live sim-2 · hpc-1")
         pane.wait("memory ")
+        pane.wait("extra    none")
 
         pane.press("s")
         pane.wait("Limits of sim-2 on hpc-1")

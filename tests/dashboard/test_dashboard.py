@@ -338,3 +338,10 @@ def test_where_names_are_proved_nobody_changes_on_the_page_what_another_asked() 
         desk.hear(forged, signed(forged, "cli/mallory"))
 
     assert [desk.ask(Query("timeline", (key,))) | {"repeats": 0} for key in ("e-1", "cli-1")] == before
+
+
+def test_the_form_says_at_once_that_512m_is_not_podman_s() -> None:
+    answer, (action,) = Desk().submit(memory="512M")
+
+    assert action.target.memory_limit == 488
+    assert "512M is 488 MiB" in answer["warnings"][0]

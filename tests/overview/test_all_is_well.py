@@ -7,6 +7,7 @@ from components.tools.overview.attention import attention
 from components.tools.overview.rows import workload_row
 from schemas.codec import Cleared
 from schemas.enums import Reason, SnapshotTrigger, SyncState
+from schemas.labels import OwnPolicy
 from schemas.limits import Limits
 from schemas.metrics import AppMetrics
 from schemas.node import ContainerReport, NodeSnapshot
@@ -17,7 +18,7 @@ from schemas.sources import NodeSources, SourceStatus
 from schemas.topics import Role
 from tests.cli.fleet import NOW_MS, component, picture
 from tests.cli.test_status import printed
-from tests.overview.shared_node import NODE, about, demand, health, shared
+from tests.overview.shared_node import NODE, about, demand, health, holds, shared
 
 KILLS = WorkloadHealth(oom_kills=9, **about("logger"))
 MISREAD = "metrics/hpc-1/app/nav: not JSON; send an object"
@@ -25,7 +26,11 @@ MISREAD = "metrics/hpc-1/app/nav: not JSON; send an object"
 
 def source(name, error):
     one = SourceStatus(workload_id=name, kind="probe", address="http://a/", metric="latency_ms", error=error)
-    return NodeSources(node=NODE, sources=(one,))
+    return [NodeSources(node=NODE, sources=(one,)), component(Role.METRICS_ADAPTER, NODE)]
+
+
+def labelled(**own):
+    return holds("logger", 500).model_copy(update={"policy": OwnPolicy(**own)})
 
 
 def ended(name, code, message=None):
@@ -47,11 +52,14 @@ TROUBLES = {
     "3 OOM kills": [WorkloadHealth(oom_kills=3, **about("job-that-is-gone"))],
     "no latency_ms arrives": [health("camera", attention="no latency_ms arrives")],
     "likely leak, 50 MiB a second": [demand("logger", 500, 0, 500, attention="likely leak, 50Mi a second")],
-    "gives no latency_ms: refused": [source("camera", "refused")],
-    "gives no latency_ms: no such container": [source("typo", "no such container")],
+    "gives no latency_ms: refused": source("camera", "refused"),
+    "gives no latency_ms: no such container": source("typo", "no such container"),
     "stopped with exit code 134": ended("node", 134),
     "exit code 134; not the kernel's limit": ended("node", 134, "exit code 134; not the kernel's limit"),
     "stopped with exit code 1": [*ended("service", 1), health("service")],
+    "metrics_adapter of hpc-1 is lost": source("camera", None)[:1],
+    "piriscale.memory-max: 512M is 488 MiB": [labelled(warnings={"piriscale.memory-max": "512M is 488 MiB"})],
+    "read: why; its memory limit is not changed": [labelled(unreadable={"piriscale.memory-max": "why"})],
     MISREAD: [component(Role.MONITORING_SERVER).model_copy(update={"misread": MISREAD})],
 }
 

@@ -10,7 +10,7 @@ from prometheus_client import Metric
 from prometheus_client.core import GaugeMetricFamily
 
 from broker.bus import Delivery, Subscription
-from components.common.by_hand import action_of
+from components.common.by_hand import action_of, warnings_about
 from components.common.component import Component, Instant, Output
 from components.common.http_settings import FormUse
 from components.common.metrics import counter, from_zero
@@ -200,8 +200,10 @@ class Dashboard(Component):
             return []
         try:
             if query.kind == "scale":
-                action = self._scale(now, *query.arguments)
-                query.answer.set_result({"action_id": action.action_id})
+                action, warnings = self._scale(now, *query.arguments), warnings_about(*query.arguments)
+                query.answer.set_result(
+                    {"action_id": action.action_id} | ({"warnings": warnings} if warnings else {})
+                )
                 return [action]
             read = self._series if query.kind == "series" else self._timeline
             query.answer.set_result({"now": now.epoch_ms, **read(*query.arguments)})

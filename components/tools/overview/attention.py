@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from components.common.presence import CONTROL_PLANE, at_odds
+from components.common.presence import CONTROL_PLANE, at_odds, away
 from components.tools.overview.conditions import condition_of, presence_of, remarks_on
 from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
 from components.tools.overview.overview import Overview
@@ -25,6 +25,7 @@ LETTERS_FRESH_MS: Final = 600_000
 ALONE_MAX: Final = 6
 """Up to this many needs with the same cause get a line each."""
 
+_ON_EACH_NODE: Final[dict[str, str]] = {Role.NODE_AGENT: "agent", Role.METRICS_ADAPTER: "metrics_adapter"}
 _PART: Final = re.compile(r"([1-9][0-9]?)-of-([1-9][0-9]?)")
 """Instances of MonitoringServer that watch a part of the nodes each: "2-of-3"."""
 
@@ -54,6 +55,7 @@ def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
         *_gaps(overview),
         *_components(overview),
         *_agents(overview),
+        *_adapters(overview),
         *_unhealthy(overview),
         *_workloads(overview, now_ms),
         *_nodes(overview),
@@ -130,12 +132,21 @@ def _agents(overview: Overview) -> Iterable[Need]:
         yield Need(text, Level.BAD, "agent")
 
 
+def _adapters(overview: Overview) -> Iterable[Need]:
+    """A node needs an adapter only if it has sources."""
+    adapters = overview.instances(Role.METRICS_ADAPTER)
+    for node in sorted(overview.sources, key=natural):
+        if overview.sources[node].sources and (node not in adapters or away(adapters[node])):
+            text = f"the metrics_adapter of {node} is {presence_of(adapters.get(node)).word}: nobody reads its sources"
+            yield Need(text, Level.BAD, f"adapter {node}", node, why="no metrics_adapter")
+
+
 def _unhealthy(overview: Overview) -> Iterable[Need]:
     """Components that run, and report a problem or a flood."""
     for (component, instance), status in sorted(overview.components.items()):
         if trouble := presence_of(status).trouble:
-            who = f"the agent of {instance}" if component == Role.NODE_AGENT else component
-            node = instance if component == Role.NODE_AGENT else None
+            node = instance if component in _ON_EACH_NODE else None
+            who = f"the {_ON_EACH_NODE[component]} of {node}" if node else component
             yield Need(f"{who} is not well: {trouble}", Level.BAD, f"unwell {component} {instance}", node)
         if status.noisy is not None:
             yield Need(f"{component}: {status.noisy}", Level.WARN, f"flood {component} {instance}")

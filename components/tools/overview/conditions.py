@@ -13,7 +13,8 @@ from components.tools.overview.overview import Overview
 from components.tools.overview.relief import Relief
 from components.tools.overview.words import describe_indicators, dotted, joined, lasting
 from schemas.enums import ActionOutcome, ConnectionState, Reason, SyncState
-from schemas.limits import mismatches
+from schemas.labels import OwnPolicy
+from schemas.limits import KINDS, mismatches
 from schemas.operations import ComponentStatus
 from schemas.resources import ResourceState
 from schemas.topics import Role
@@ -109,8 +110,17 @@ def remarks_on(overview: Overview, key: Key) -> Iterator[Remark]:
         if source.error and source.workload_id == key[1]:
             text = f"its {source.kind} source {source.address} gives no {source.metric}: {source.error}"
             yield Remark(f"source {source.metric} {source.address}", text, "a source gives no value")
-    for label, why in ((state and state.policy and state.policy.unreadable) or {}).items():
-        yield Remark(f"label {label}", f"its label {label} cannot be read: {why}", "a label cannot be read")
+    if state is not None and state.policy is not None:
+        yield from _on_labels(state.policy)
+
+
+def _on_labels(own: OwnPolicy) -> Iterator[Remark]:
+    held = " and ".join(KINDS[name].noun for name in sorted(own.held))
+    so = "; nobody scales it" if own.untouchable else f"; its {held} limit is not changed" if held else ""
+    for label, why in (own.unreadable or {}).items():
+        yield Remark(f"label {label}", f"its label {label} cannot be read: {why}{so}", "a label cannot be read")
+    for label, why in (own.warnings or {}).items():
+        yield Remark(f"label {label}", f"its label {label}: {why}", "a label may be a mistake")
 
 
 def _absent(overview: Overview, key: Key, absence: str) -> Condition:

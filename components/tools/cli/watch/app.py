@@ -17,7 +17,7 @@ from textual.geometry import Size
 from textual.screen import ModalScreen, Screen
 from textual.widgets import DataTable, Footer, Input, Label, Sparkline, Static
 
-from components.common.by_hand import action_of
+from components.common.by_hand import action_of, warnings_about
 from components.tools.cli.connection import now_ms
 from components.tools.cli.errors import CliError
 from components.tools.cli.screen import STYLE_OF_LEVEL, ago, printable
@@ -48,6 +48,7 @@ REST: Final = 4
 ROWS_MAX: Final = 500
 """Those in need come first; the filter finds the others."""
 EVENTS_SHOWN: Final = 30
+WARNING_S: Final = 15.0
 PATIENCE_S: Final = 60.0
 """How long an action is repeated beyond the wait that it allows."""
 GRAVEST_FIRST: Final = tuple(SIGN_OF_LEVEL)
@@ -293,6 +294,8 @@ class ScaleForm(ModalScreen[None]):
             return
         self._live.session.submit(action, action.wait_s + PATIENCE_S)
         self.notify(f"{workload} on {node}: scaling requested")
+        for warning in warnings_about(written):
+            self.notify(printable(warning), severity="warning", timeout=WARNING_S, markup=False)
         self.app.pop_screen()
 
 

@@ -11,6 +11,7 @@ const NOTES = {
 
 let workload = null; // {node, workload}
 let current = null; // action id, or null
+let warnings = []; // about limits that probably mean something else than was meant
 let problem = '';
 
 export function startForm() {
@@ -45,6 +46,7 @@ function fields() {
 function forget() {
   current = null;
   problem = '';
+  warnings = [];
 }
 
 async function send(dryRun) {
@@ -73,6 +75,7 @@ async function send(dryRun) {
   if (!isAbout(requested.node, requested.workload)) return; // another one was chosen meanwhile
   current = reply.action_id ?? null;
   problem = reply.error ?? '';
+  warnings = reply.warnings ?? [];
   drawForm();
 }
 
@@ -98,5 +101,5 @@ export function drawForm() {
 function result() {
   if (problem) return ['bad', 'Not sent:', problem];
   const { level, title, text } = sections.requested[current] ?? { level: 'quiet', title: '', text: '' };
-  return [level, title, text];
+  return [level, title, [text, ...warnings.map((warning) => `Note: ${warning}.`)].join(' ')];
 }
