@@ -12,7 +12,8 @@ info:
     - On input only the fields listed as required are needed; those that the topic carries may be left out. On output
       absent values are left out, never null. Unknown fields are ignored, but an unknown *limit* is refused
       (`UNSUPPORTED`), so that the sender knows that it is not set.
-    - At most 131072 bytes; no NaN, no infinities, no binary values.
+    - At most 131072 bytes; no NaN, no infinities, no binary values. An application's metrics are read more
+      leniently: as an array, with a BOM or padding, and an unusable field costs only that field.
     - CPU is millicores, memory MiB, both integers. In a target or a desired state an absent limit is not asked for;
       in an actual state it is unlimited.
     - MQTT 3.1.1 is enough: nothing depends on properties of MQTT 5. Metrics may be published with QoS 0 or 1.
@@ -80,6 +81,19 @@ channels:
         $ref: '#/components/parameters/node'
       workload:
         $ref: '#/components/parameters/workload'
+  appValue:
+    address: metrics/{node}/app/{workload}/{metric}
+    description: QoS 0, not retained.
+    messages:
+      AppValue:
+        $ref: '#/components/messages/AppValue'
+    parameters:
+      node:
+        $ref: '#/components/parameters/node'
+      workload:
+        $ref: '#/components/parameters/workload'
+      metric:
+        $ref: '#/components/parameters/metric'
   perfDegraded:
     address: perf/degraded
     description: QoS 1, not retained.
@@ -370,6 +384,19 @@ operations:
       $ref: '#/channels/appMetrics'
     messages:
     - $ref: '#/channels/appMetrics/messages/AppMetrics'
+    tags:
+    - name: monitoring_server
+    bindings:
+      mqtt:
+        qos: 0
+        retain: false
+        bindingVersion: 0.2.0
+  monitoring_server.receive.AppValue:
+    action: receive
+    channel:
+      $ref: '#/channels/appValue'
+    messages:
+    - $ref: '#/channels/appValue/messages/AppValue'
     tags:
     - name: monitoring_server
     bindings:
@@ -2010,6 +2037,19 @@ operations:
         qos: 0
         retain: false
         bindingVersion: 0.2.0
+  application.send.AppValue:
+    action: send
+    channel:
+      $ref: '#/channels/appValue'
+    messages:
+    - $ref: '#/channels/appValue/messages/AppValue'
+    tags:
+    - name: application
+    bindings:
+      mqtt:
+        qos: 0
+        retain: false
+        bindingVersion: 0.2.0
   anyone.receive.PerfEffect:
     action: receive
     channel:
@@ -2264,6 +2304,10 @@ components:
       description: The container's name, or its full id. Letters, digits, '.', '_' and '-', at most 128.
       examples:
       - navigation
+    metric:
+      description: latency_ms, throughput, fps, or any other name. Letters, digits, '.', '_' and '-', at most 128.
+      examples:
+      - latency_ms
     component:
       description: The kind of component. Letters, digits, '.', '_' and '-', at most 128.
       examples:
@@ -2342,8 +2386,23 @@ components:
           values:
             queue_length: 12.0
       x-messagepack-hex: 88a17601a26964a0a46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6eaa6c6174656e63795f6d73cb407c200000000000aa7468726f756768707574cb4032800000000000a3667073cb4038000000000000a676616c75657381ac71756575655f6c656e677468cb4028000000000000
-      description: Pullpiri's stress metric is accepted too. Its `latency` is in ms. Its `cpu_loads` become numbers in
-        `values`.
+      description: An array of such maps is accepted. A field that cannot be used costs only that field. Pullpiri's stress
+        metric is accepted too. Its `latency` is in ms. Its `cpu_loads` become numbers in `values`.
+    AppValue:
+      name: AppValue
+      summary: One measurement of an application. The payload may be the bare number, as text.
+      payload:
+        $ref: '#/components/schemas/AppValue'
+      examples:
+      - summary: metrics/hpc-1/app/navigation/latency_ms
+        payload:
+          v: 1
+          id: ''
+          node: hpc-1
+          workload_id: navigation
+          metric: latency_ms
+          value: 450.0
+      x-messagepack-hex: 86a17601a26964a0a46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6ea66d6574726963aa6c6174656e63795f6d73a576616c7565cb407c200000000000
     PerfDegraded:
       name: PerfDegraded
       summary: A workload performs worse than its thresholds allow.
@@ -3349,8 +3408,9 @@ components:
           type: integer
       type: object
     AppMetrics:
-      description: The performance of an application, measured by itself or by an ECU that watches it. Pullpiri's stress
-        metric is accepted too. Its `latency` is in ms. Its `cpu_loads` become numbers in `values`.
+      description: The performance of an application, measured by itself or by an ECU that watches it. An array of such
+        maps is accepted. A field that cannot be used costs only that field. Pullpiri's stress metric is accepted too.
+        Its `latency` is in ms. Its `cpu_loads` become numbers in `values`.
       properties:
         v:
           const: 1
@@ -3398,6 +3458,46 @@ components:
           maxProperties: 64
           type: object
       type: object
+    AppValue:
+      description: One measurement of an application. The payload may be the bare number, as text.
+      properties:
+        v:
+          const: 1
+          default: 1
+          description: version of the message format
+          type: integer
+        id:
+          default: ''
+          description: unique id, chosen by the sender
+          maxLength: 256
+          type: string
+        ts:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
+        source:
+          maxLength: 300
+          type: string
+          description: who sent it
+        node:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the node's name, as configured for its agent
+        workload_id:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the container's name; on input also its full id
+        metric:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: latency_ms, throughput, fps, or any other name
+        value:
+          description: the measurement
+          type: number
+      type: object
+      required:
+      - value
     Capability:
       description: Whether a limit can be changed on this node, and if not, why.
       properties:

@@ -8,7 +8,7 @@ import gc
 import json
 import math
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final, NoReturn
@@ -19,7 +19,9 @@ from pydantic import ValidationError
 from schemas.enums import Reason
 from schemas.limits import Limits
 from schemas.message import ID_LENGTH_MAX, Message, Wire, is_name
+from schemas.metrics import AppMetrics, AppValue
 from schemas.operations import RejectReason
+from schemas.samples import UnusableError, read_samples, read_value
 from schemas.topics import Topic, address_of, lookup, topic_of
 
 MESSAGE_BYTES_MAX: Final = 128 * 1024
@@ -30,6 +32,10 @@ TEXT_LENGTH_MAX: Final = 1024
 
 _KINDS: Final = {str, int, float, bool, type(None), dict, list}
 """The types that JSON has too. MessagePack also has binary values, and timestamps, which bypass `ext_hook`."""
+_OF_APPLICATIONS: Final[Mapping[type[Message], Callable[[bytes, Mapping[str, str]], Message]]] = {
+    AppMetrics: read_samples,
+    AppValue: read_value,
+}
 _JSON_STARTS: Final = b"{ \t\r\n"
 _SURROGATE_ESCAPE: Final = re.compile(r"\\u[dD][89a-fA-F]")
 
@@ -147,7 +153,8 @@ def decode(address: str, payload: bytes) -> Decoded:
     """Decode a payload received on a topic (without the configured prefix). Never raises."""
     found = lookup(address)
     if found is None:
-        return _malformed(address, payload, RejectReason.UNKNOWN_TOPIC, "no component uses this topic")
+        text = "no component uses this topic; a name in it has only letters, digits, '.', '_' and '-', at most 128"
+        return _malformed(address, payload, RejectReason.UNKNOWN_TOPIC, text)
     topic, values = found
     if not payload and topic.retained:
         return Cleared(topic.message, values)
@@ -155,7 +162,11 @@ def decode(address: str, payload: bytes) -> Decoded:
         text = f"{len(payload)} bytes; a message has at most {MESSAGE_BYTES_MAX}"
         return _malformed(address, payload, RejectReason.TOO_LARGE, text)
     try:
+        if topic.message in _OF_APPLICATIONS:
+            return _OF_APPLICATIONS[topic.message](payload, values)
         body, wire = unpack(payload)
+    except UnusableError as error:
+        return _malformed(address, payload, error.reason, str(error))
     except ValueError as error:
         return _malformed(address, payload, RejectReason.UNDECODABLE, str(error))
     for field, value in values.items():

@@ -14,7 +14,8 @@ info:
     - On input only the fields listed as required are needed; those that the topic carries may be left out. On output
       absent values are left out, never null. Unknown fields are ignored, but an unknown *limit* is refused
       (`UNSUPPORTED`), so that the sender knows that it is not set.
-    - At most 131072 bytes; no NaN, no infinities, no binary values.
+    - At most 131072 bytes; no NaN, no infinities, no binary values. An application's metrics are read more
+      leniently: as an array, with a BOM or padding, and an unusable field costs only that field.
     - CPU is millicores, memory MiB, both integers. In a target or a desired state an absent limit is not asked for;
       in an actual state it is unlimited.
     - MQTT 3.1.1 is enough: nothing depends on properties of MQTT 5. Metrics may be published with QoS 0 or 1.
@@ -55,6 +56,7 @@ servers:
 parameters:
   node: {"description": "The node's name, as configured for its agent. Letters, digits, '.', '_' and '-', at most 128.", "examples": ["hpc-1"]}
   workload: {"description": "The container's name, or its full id. Letters, digits, '.', '_' and '-', at most 128.", "examples": ["navigation"]}
+  metric: {"description": "latency_ms, throughput, fps, or any other name. Letters, digits, '.', '_' and '-', at most 128.", "examples": ["latency_ms"]}
   component: {"description": "The kind of component. Letters, digits, '.', '_' and '-', at most 128.", "examples": ["node_agent"]}
   instance: {"description": "The node's name for an agent, else main. Letters, digits, '.', '_' and '-', at most 128.", "examples": ["main"]}
 
@@ -125,6 +127,7 @@ meanings:
   workload_id: the container's name; on input also its full id
   written: 'false: nothing of this generation was or will be written; absent: not known'
   Capability.reason: why it cannot be changed
+  AppValue.metric: latency_ms, throughput, fps, or any other name
   Watched.metric: latency_ms, throughput, fps, or a name in `values`
   Cause.type: who or what asked for the action
   ComponentStatus.component: the kind of component
@@ -162,6 +165,8 @@ examples:
   metrics/hpc-1/app/navigation:
     {v: 1, id: '', node: hpc-1, workload_id: navigation, latency_ms: 450.0, throughput: 18.5, fps: 24.0, values: {
     queue_length: 12.0}}
+  metrics/hpc-1/app/navigation/latency_ms:
+    {v: 1, id: '', node: hpc-1, workload_id: navigation, metric: latency_ms, value: 450.0}
   perf/degraded:
     {v: 1, id: msg-4, ts: 1780000000004, source: monitoring_server/main, event_id: e-7f3a, episode_id: ep-51c0, node: hpc-1,
     workload_id: navigation, indicators: [{metric: latency_ms, value: 450.0, threshold: 300.0}], usage: {cpu: 990,

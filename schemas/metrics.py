@@ -2,16 +2,18 @@
 
 from typing import Annotated, Any, Final, Self
 
-from pydantic import Field, ModelWrapValidatorHandler, model_validator
+from pydantic import Field, model_validator
 
 from schemas.limits import Amount, Limits, RepeatedLimits
 from schemas.message import Count, Frozen, Message, Name
 
 VALUES_MAX: Final = 64
-MEASURES: Final = ("latency_ms", "throughput", "fps", "values")
+NAMED: Final = ("latency_ms", "throughput", "fps")
+MEASURES: Final = (*NAMED, "values")
 """The fields that hold an application's own measurements."""
 UNREAD_MAX: Final = 8
-_COMMON: Final = frozenset(("v", "id", "ts", "source", "wire", "node", "workload_id"))
+"""The most unknown fields, and the most dropped ones, that are told of one message."""
+_OF_PULLPIRI: Final = frozenset(("process_name", "pid", "core_masking", "core_count", "latency", "cpu_loads"))
 
 Measure = Annotated[float, Field(allow_inf_nan=False, ge=0)]
 
@@ -68,6 +70,7 @@ class ContainerMetrics(Message):
 class AppMetrics(Message):
     """The performance of an application, measured by itself or by an ECU that watches it.
 
+    An array of such maps is accepted. A field that cannot be used costs only that field.
     Pullpiri's stress metric is accepted too. Its `latency` is in ms. Its `cpu_loads` become numbers in `values`.
     """
 
@@ -79,7 +82,27 @@ class AppMetrics(Message):
     values: dict[str, Annotated[float, Field(allow_inf_nan=False)]] = Field(
         default_factory=dict, max_length=VALUES_MAX, description="any other numbers, by name"
     )
+    _earlier: tuple["AppMetrics", ...] = ()
+    _dropped: tuple[str, ...] = ()
     _unread: tuple[str, ...] = ()
+
+    def read_with(
+        self, earlier: tuple["AppMetrics", ...], dropped: tuple[str, ...], unread: tuple[str, ...]
+    ) -> Self:
+        """Note what else its payload held. Only the codec calls this."""
+        if earlier or dropped or unread:
+            self._earlier, self._dropped, self._unread = earlier, dropped, () if self.measured else unread
+        return self
+
+    @property
+    def samples(self) -> tuple["AppMetrics", ...]:
+        """All samples of its payload, the oldest first. The message itself is the newest."""
+        return (*self._earlier, self)
+
+    @property
+    def dropped(self) -> tuple[str, ...]:
+        """What could not be used of its payload, each with cause and remedy."""
+        return self._dropped
 
     @property
     def unread(self) -> tuple[str, ...]:
@@ -89,7 +112,7 @@ class AppMetrics(Message):
     @property
     def measured(self) -> bool:
         """Whether the message has any measurement."""
-        return bool(self.values) or any(getattr(self, name) is not None for name in MEASURES[:-1])
+        return bool(self.values) or any(getattr(self, name) is not None for name in NAMED)
 
     @property
     def measures(self) -> dict[str, float]:
@@ -102,20 +125,37 @@ class AppMetrics(Message):
         """Its stamp in seconds of the sender's clock. Compare it only with other stamps of the same sender."""
         return None if self.ts is None else stamp_ms(self.ts) / 1000
 
-    @model_validator(mode="wrap")
+    @model_validator(mode="before")
     @classmethod
-    def _read(cls, body: Any, read: ModelWrapValidatorHandler[Self]) -> Self:
-        """Map Pullpiri's fields to ours if `process_name` is present. Only its `latency` is known to be in ms."""
-        if not isinstance(body, dict):
-            return read(body)
-        if isinstance(body.get("process_name"), str):
-            theirs = {"latency_ms": body.get("latency"), "values": _loads_by_core(body.get("cpu_loads"))}
-            body = {**theirs, **body}
-        message = read(body)
-        if body.keys().isdisjoint(MEASURES):
-            strange = [str(name)[:64] for name in body if name not in _COMMON]
-            message._unread = tuple(strange[:UNREAD_MAX])  # noqa: SLF001 - same class
-        return message
+    def _read(cls, body: Any) -> Any:
+        return from_pullpiri(body) if isinstance(body, dict) else body
+
+
+class AppValue(Message):
+    """One measurement of an application. The payload may be the bare number, as text."""
+
+    node: Name
+    workload_id: Name
+    metric: Name
+    value: Annotated[float, Field(allow_inf_nan=False)] = Field(description="the measurement")
+
+    @property
+    def metrics(self) -> AppMetrics:
+        """The same as a sample."""
+        measure = (
+            {self.metric: max(0.0, self.value)} if self.metric in NAMED else {"values": {self.metric: self.value}}
+        )
+        return AppMetrics.model_validate(
+            {"node": self.node, "workload_id": self.workload_id, "ts": self.ts, **measure}
+        )
+
+
+def from_pullpiri(body: dict[Any, Any]) -> dict[Any, Any]:
+    """Map Pullpiri's fields to ours if `process_name` is present. Only its `latency` is known to be in ms."""
+    if not isinstance(body.get("process_name"), str):
+        return body
+    theirs = {"latency_ms": body.get("latency"), "values": _loads_by_core(body.get("cpu_loads"))}
+    return theirs | {name: value for name, value in body.items() if name not in _OF_PULLPIRI}
 
 
 def stamp_ms(stamp: float) -> float:

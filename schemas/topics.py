@@ -1,6 +1,6 @@
 """The one registry of topics: template, message type, QoS, retain flag, writers and readers.
 
-Subscriptions, the ACL, the AsyncAPI document and the README's table come from here or are tested against it.
+Subscriptions, the ACL, the AsyncAPI document and the page of messages come from here.
 Each message type has one topic, so the message determines its address.
 """
 
@@ -14,7 +14,7 @@ from typing import Final, Literal
 
 from schemas.allocation import WorkloadDemand
 from schemas.message import Message, is_name
-from schemas.metrics import AppMetrics, ContainerMetrics, NodeMetrics
+from schemas.metrics import AppMetrics, AppValue, ContainerMetrics, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply, StatusRequest, UpdateReply, UpdateRequest
 from schemas.operations import ComponentStatus, DeadLetter
 from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState, WorkloadHealth
@@ -97,6 +97,7 @@ FIELD_OF_PLACEHOLDER: Final[Mapping[str, str]] = MappingProxyType(
     {
         "{node}": "node",
         "{workload}": "workload_id",
+        "{metric}": "metric",
         "{component}": "component",
         "{instance}": "instance",
     }
@@ -116,6 +117,7 @@ TOPICS: Final[tuple[Topic, ...]] = (
     Topic("metrics/{node}/node", NodeMetrics, {_NA}, {_MS}, qos=0, deleters={_CLI}),
     Topic("metrics/{node}/containers", ContainerMetrics, {_NA}, {_MS, _PM, _MA}, qos=0, deleters={_CLI}),
     Topic("metrics/{node}/app/{workload}", AppMetrics, {Role.APPLICATION, _MA}, {_MS}, qos=0, deleters={_CLI}),
+    Topic("metrics/{node}/app/{workload}/{metric}", AppValue, {Role.APPLICATION}, {_MS}, qos=0, deleters={_CLI}),
     Topic("perf/degraded", PerfDegraded, {_MS}, {_PM}),
     Topic("perf/recovered", PerfRecovered, {_MS}, {_PM}),
     Topic("perf/outcome", PerfOutcome, {_PM}, {_MS}),

@@ -12,7 +12,7 @@ NEVER: Final = float("-inf")
 STALE_INTERVALS: Final = 3
 FIRST_SAMPLE_S: Final = 30.0
 """How long a sample is awaited while the interval is not known."""
-INTERVAL_MAX_S: Final = 600.0
+INTERVAL_MAX_S: Final = 300.0
 TOGETHER_S: Final = 0.03
 """Three samples in a row with this mean distance, or less, are a burst."""
 QUIET_S: Final = 0.5
@@ -30,10 +30,10 @@ class Pace:
         self.at = self._before = NEVER
         """When the newest sample came, and the one before it."""
         self.interval_s: float | None = None
-        """The median of the last three gaps: one silence does not change it, two gaps of a new length do."""
+        """The median of the last five gaps, so that a silence does not change it. Two long gaps in a row do."""
         self.burst_at: float | None = None
         """When the burst began that the newest sample is part of; None: it came by itself."""
-        self._gaps: deque[float] = deque(maxlen=3)
+        self._gaps: deque[float] = deque(maxlen=5)
         self._sent_s: float | None = None
         self._run_at = self._together_at = NEVER
         self._in_run = False
@@ -53,7 +53,7 @@ class Pace:
         self.burst_at = self._run_at if self._in_run and young else None
         if self.at != NEVER and self.burst_at is None and (together or gap > 2 * TOGETHER_S):
             self._gaps.append(min(gap, INTERVAL_MAX_S))
-            self.interval_s = median_low(self._gaps)
+            self.interval_s = max(median_low(self._gaps), min(list(self._gaps)[-2:]))
         self._before, self.at, self._sent_s = self.at, now, sent_s
 
     def stale_s(self, least_s: float) -> float:

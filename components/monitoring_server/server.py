@@ -15,15 +15,16 @@ from components.common.settings import Settings
 from components.monitoring_server.episodes import OpenEpisodes
 from components.monitoring_server.exposition import EventCounters, families
 from components.monitoring_server.fleet import NODES_MAX, Changes, Fleet, Node
+from components.monitoring_server.health import Health
 from components.monitoring_server.partition import Partition
 from components.monitoring_server.unmatched import Unmatched
 from components.monitoring_server.workload import Episode, Workload
-from schemas.codec import Cleared
+from schemas.codec import Cleared, Malformed
 from schemas.enums import EventOutcome, PerfStatus, Reason
-from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
+from schemas.metrics import AppMetrics, AppValue, ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus
-from schemas.performance import PerfDegraded, PerfEvent, PerfOutcome, PerfRecovered, PerfState
+from schemas.performance import PerfDegraded, PerfEvent, PerfOutcome, PerfRecovered, PerfState, WorkloadHealth
 from schemas.scaling import NodeLoans, VehicleMode
 from schemas.topics import Role
 
@@ -61,6 +62,7 @@ class MonitoringServer(Component):
         self._events: dict[str, Workload] = {}
         """The workload of each event that has no outcome yet, by event id."""
         self._open = OpenEpisodes()
+        self._health = Health(self.fleet)
         self._follow_ups: list[tuple[float, int, Workload, Episode]] = []
         self._order = itertools.count()
         self._sweep_at = 0.0
@@ -68,6 +70,8 @@ class MonitoringServer(Component):
         self.handlers = {
             ContainerMetrics: self._containers,
             AppMetrics: self._app,
+            AppValue: lambda message, now: self._app(message.metrics, now, f"/{message.metric}"),
+            Malformed: self._malformed,
             NodeMetrics: self._node,
             NodeInfo: self._info,
             NodeSnapshot: self._snapshot,
@@ -75,6 +79,7 @@ class MonitoringServer(Component):
             VehicleMode: lambda message, now: self._apply(self.fleet.in_mode(message.mode), now),
             PerfOutcome: self._outcome,
             PerfState: self._open.on_retained,
+            WorkloadHealth: self._health.on_retained,
             ComponentStatus: self._agent,
             Cleared: self._cleared,
         }
@@ -101,6 +106,7 @@ class MonitoringServer(Component):
 
     def connected(self, now: Instant) -> list[Output]:
         """Republish open episodes and events without outcome: they may have been lost with the connection."""
+        self._health.publish_again()
         return [*self._repeater.repeat_all(now.monotonic), *self._open.all()]
 
     def tick(self, now: Instant) -> list[Output]:
@@ -116,7 +122,7 @@ class MonitoringServer(Component):
             self._sweep_at = at + SWEEP_S
             self.fleet.forget_silent(at)
             out += self._open.sweep(self.fleet, at)
-        return out
+        return out + self._health.tick(at)
 
     def samples(self) -> Iterable[Metric]:
         """Counts of events and outcomes, and the newest measures of nodes and workloads."""
@@ -137,6 +143,8 @@ class MonitoringServer(Component):
         workloads = node.workloads
         out: list[Output] = []
         for use in message.containers:
+            if use.oom_kills:
+                self._health.killed(node.name, use, now)
             workload = workloads.get(use.workload_id) or self.fleet.admit(node, use.workload_id, at)
             if workload is None:
                 continue
@@ -159,9 +167,9 @@ class MonitoringServer(Component):
             out += self._end(stray, now)
         return out + self._judge(workload, now) if workload.add_use(use, now.monotonic) else out
 
-    def _app(self, message: AppMetrics, now: Instant) -> list[Output]:
+    def _app(self, message: AppMetrics, now: Instant, below: str = "") -> list[Output]:
         settled = now.monotonic >= self._settled_at
-        self._unmatched.check(message, now.monotonic, self._agents if settled else None)
+        self._unmatched.check(message, now.monotonic, self._agents if settled else None, below)
         node = self.fleet.node(message.node)
         if node is None:
             return []
@@ -169,11 +177,16 @@ class MonitoringServer(Component):
         workload = node.workloads.get(name) or self.fleet.admit(node, name, now.monotonic)
         if workload is None:
             return []
-        workload.add_app(message, now.monotonic)
+        for sample in message.samples:
+            workload.add_app(sample, now.monotonic)
         if workload.just_became_ready(now.monotonic):
             workload.episode = workload.episode or Episode(self._new_id(), now.monotonic)
             return self._end(workload, now)  # the recovery ends its start-up boost
         return self._judge(workload, now)
+
+    def _malformed(self, item: Malformed, now: Instant) -> list[Output]:
+        self._unmatched.refused(item, now.monotonic)
+        return []
 
     def _node(self, message: NodeMetrics, now: Instant) -> list[Output]:
         if (node := self.fleet.node(message.node)) is not None:
@@ -330,9 +343,12 @@ class MonitoringServer(Component):
             return self._apply(self.fleet.in_mode(None), now)
         if item.message is PerfState:
             self._open.forget((item.values["node"], item.values["workload_id"]))
+        elif item.message is WorkloadHealth:
+            self._health.forget((item.values["node"], item.values["workload_id"]))
         elif item.message is NodeLoans:
             return self._apply(self.fleet.lend(item.values["node"], set()), now)
         elif item.message is NodeInfo:
+            self._health.forget_node(item.values["node"])
             return self._forget_node(item.values["node"], now)
         elif item.message is ComponentStatus and item.values["component"] == Role.NODE_AGENT:
             self._agents.pop(item.values["instance"], None)

@@ -1,63 +1,100 @@
-"""Finds metric senders and settings that have no effect. Otherwise a mistyped name would go unnoticed."""
+"""Tells what is dropped of applications' metrics, and which settings have no effect.
+
+Otherwise a mistyped name would go unnoticed.
+"""
 
 import logging
+import re
 from collections.abc import Collection, Iterable, Mapping
 from difflib import get_close_matches
 from fnmatch import fnmatchcase
-from typing import Final
+from typing import Final, NamedTuple
 
 from components.common.metrics import counter
 from components.common.settings import Settings
 from components.monitoring_server.workload import Workload
+from schemas.codec import Malformed
 from schemas.metrics import MEASURES, AppMetrics
 from schemas.node import NodeSnapshot
 
 _log = logging.getLogger(__name__)
+_OF_APPLICATION: Final = re.compile(r"metrics/[^/]*/app/")
 
 SENDERS_MAX: Final = 32
 """The most senders remembered. Further ones are only counted."""
-SILENT_S: Final = 60.0
+SILENT_S: Final = 300.0
 """A sender that is silent for this long is forgotten."""
-LISTED_MAX: Final = 3
+MENDED_S: Final = 10.0
+"""A clean message this long after the last faulty one ends the report. Some senders fail only now and then."""
+LOGGED_MAX: Final = 1024
+LISTED_MAX: Final = 8
+TEXT_LENGTH_MAX: Final = 480
 COMPARED_MAX: Final = 100
 """At most this many names on each side are compared for similarity."""
 UNMATCHED_S: Final = 60.0
 """How long a setting may wait for its first container."""
 
 
+class _Fault(NamedTuple):
+    text: str
+    worded_at: float
+    seen_at: float
+
+
 class Unmatched:
     """Senders whose metrics match nothing known, and settings that match no container."""
 
     def __init__(self, settings: Settings) -> None:
-        text = "Messages of applications that measure nothing, or of unknown nodes"
+        text = "Messages of applications that were not understood whole, or of unknown nodes"
         self.total = counter("piriscale_samples_unread", text)
-        self._senders: dict[tuple[str, str], tuple[str, float]] = {}
+        self._senders: dict[str, _Fault] = {}
+        self._logged: dict[tuple[str, str], None] = {}
+        self._compared: dict[str, set[str]] = {}
         self._misnamed: dict[str, list[str]] = {}
         self._unused = [("monitoring.thresholds", one.workload) for one in settings.monitoring.thresholds]
         self._unused += [("policy", one.workload) for one in settings.policy]
         self._unused_logged = False
 
-    def check(self, message: AppMetrics, now: float, agents: Collection[str] | None = None) -> None:
-        """Check a message. `now` is in monotonic seconds. `agents` lists all nodes; None: not known yet."""
-        key = (message.node, message.workload_id)
+    def check(self, message: AppMetrics, now: float, agents: Collection[str] | None, below: str = "") -> None:
+        """Check a message. `agents` lists all nodes; None: not known yet. `below` is the rest of its topic."""
+        topic = f"metrics/{message.node}/app/{message.workload_id}{below}"
         if not message.measured:
-            why = f"measures nothing: {_fields(message.unread)}"
+            self._tell(topic, f" measures nothing: {_fields(message.unread)}", now)
         elif agents is not None and message.node not in agents:
-            why = f"names a node that has no agent: {_near(message.node, agents)}"
-        else:
-            self._senders.pop(key, None)
-            return
+            self._tell(topic, f" names a node that has no agent: {_near(message.node, agents)}", now)
+        elif dropped := message.dropped:
+            self._tell(topic, f": {'; '.join(dropped)}", now)
+        elif topic in self._senders and now - self._senders[topic].seen_at >= MENDED_S:
+            del self._senders[topic]
+
+    def refused(self, item: Malformed, now: float) -> None:
+        """Note a dead letter, if it is an application's."""
+        if _OF_APPLICATION.match(item.topic):
+            topic = item.topic if item.topic.isprintable() else ascii(item.topic)
+            self._tell(topic[: TEXT_LENGTH_MAX // 2], f" is dropped: {item.text}", now)
+
+    def _tell(self, topic: str, why: str, now: float) -> None:
+        """A report keeps its words for a while, since each change is published. Each cause is logged once."""
         self.total.inc()
-        if key in self._senders or len(self._senders) < SENDERS_MAX:
-            text = f"metrics/{key[0]}/app/{key[1]} {why}"
-            if key not in self._senders:
+        known = self._senders.get(topic)
+        if known is not None and now - known.worded_at < MENDED_S:
+            self._senders[topic] = known._replace(seen_at=now)
+        elif known is not None or len(self._senders) < SENDERS_MAX:
+            text = f"{topic}{why}"[:TEXT_LENGTH_MAX]
+            self._senders[topic] = _Fault(text, now, now)
+            cause = (topic, re.sub(r"\d+", "", why[:TEXT_LENGTH_MAX]))
+            if cause not in self._logged:
                 _log.warning("%s", text)
-            self._senders[key] = (text, now)
+                self._logged[cause] = None
+                if len(self._logged) > LOGGED_MAX:
+                    del self._logged[next(iter(self._logged))]
 
     def compare(self, snapshot: NodeSnapshot, measured: Mapping[str, Workload]) -> None:
         """Compare the names of a node's containers, stopped ones too, with the names measured there."""
         containers = {container.workload_id for container in snapshot.containers}
-        self._unused = [one for one in self._unused if not any(fnmatchcase(name, one[1]) for name in containers)]
+        if self._unused and (new := containers - self._compared.get(snapshot.node, set())):
+            self._unused = [one for one in self._unused if not any(fnmatchcase(name, one[1]) for name in new)]
+            self._compared[snapshot.node] = containers
         unknown = [name for name, one in measured.items() if one.app and name not in containers]
         silent = [name for name in containers if name not in measured or not measured[name].app]
         texts = [
@@ -72,26 +109,27 @@ class Unmatched:
     def forget(self, node: str) -> None:
         """Forget a node that went away."""
         self._misnamed.pop(node, None)
+        self._compared.pop(node, None)
 
     def describe(self, now: float, watching_s: float = 0.0) -> str | None:
         """Describe the current problems; None: there are none. `watching_s`: how long containers were known."""
-        self._senders = {key: last for key, last in self._senders.items() if now - last[1] < SILENT_S}
-        texts = [text for text, _ in self._senders.values()]
-        texts += [text for of_node in self._misnamed.values() for text in of_node]
-        if watching_s >= UNMATCHED_S and self._misnamed:
-            unmatched = [f"[[{part}]] workload = {name!r} matches no container" for part, name in self._unused]
-            if unmatched and not self._unused_logged:
-                self._unused_logged = True
-                _log.warning("%s", "; ".join(unmatched))
-            texts += unmatched
-        more = [f"and {len(texts) - LISTED_MAX} more like these"] if len(texts) > LISTED_MAX else []
-        return "; ".join([*texts[:LISTED_MAX], *more]) or None
+        self._senders = {topic: one for topic, one in self._senders.items() if now - one.seen_at < SILENT_S}
+        texts = [one.text for one in self._senders.values()]
+        texts += [text for of_node in filter(None, self._misnamed.values()) for text in of_node]
+        unused = self._unused if watching_s >= UNMATCHED_S and self._misnamed else []
+        unmatched = [f"[[{part}]] workload = {name!r} matches no container" for part, name in unused[:LISTED_MAX]]
+        if unmatched and not self._unused_logged:
+            self._unused_logged = True
+            _log.warning("%s", "; ".join(unmatched))
+        rest = len(texts) + len(unused) - LISTED_MAX
+        more = [f"and {rest} more like these"] if rest > 0 else []
+        return "; ".join([*[*texts, *unmatched][:LISTED_MAX], *more]) or None
 
 
 def _near(node: str, agents: Collection[str]) -> str:
     """Suggest the node that the sender may mean."""
     near = get_close_matches(node, agents, 1, 0.5)
-    return f"is it {near[0]}?" if near else f"there are {', '.join(sorted(agents)[:LISTED_MAX]) or 'none yet'}"
+    return f"is it {near[0]}?" if near else f"there are {', '.join(sorted(agents)[:3]) or 'none yet'}"
 
 
 def _fields(names: Iterable[str]) -> str:

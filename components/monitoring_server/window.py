@@ -20,7 +20,7 @@ class Window:
 
     def __init__(self, threshold: Threshold, settings: MonitoringSettings, pace: Pace | None = None) -> None:
         self.threshold = threshold
-        self.pace = pace
+        self._pace = pace
         self.at = NEVER
         """When the newest sample came, monotonic seconds."""
         self.over = False
@@ -33,8 +33,9 @@ class Window:
         self._sign = -1.0 if threshold.lower_is_worse else 1.0
         self._bad = threshold.value * self._sign
         self._good = self._bad - abs(threshold.value) * margin
-        self._needed = settings.needed
-        self._stale_s = self._least_s = settings.stale_s
+        self.needed = settings.needed
+        self._least_s = settings.stale_s
+        self._stale_s = pace.stale_s(self._least_s) if pace else self._least_s
         self._full = (1 << settings.window) - 1
         self._samples: deque[tuple[float, float]] = deque(maxlen=settings.window)
         self.reset()
@@ -51,8 +52,8 @@ class Window:
 
         A `spent` one is the rest of a burst that has had its event. It can show recovery, but not degradation.
         """
-        if self.pace is not None:
-            self._stale_s = self.pace.stale_s(self._least_s)
+        if self._pace is not None:
+            self._stale_s = self._pace.stale_s(self._least_s)
         if now - self.at > self._stale_s:
             self.reset()
         signed = value * self._sign
@@ -67,11 +68,11 @@ class Window:
         self._samples.append((now, value))
         self._over_bits = ((self._over_bits << 1) | bad) & self._full
         self._unclear_bits = ((self._unclear_bits << 1) | unclear) & self._full
-        self.over = self._over_bits.bit_count() >= self._needed
+        self.over = self._over_bits.bit_count() >= self.needed
 
     def prove(self, value: float, now: float) -> None:
         """Add a sample that is proof by itself: it counts `needed` times."""
-        for _ in range(self._needed):
+        for _ in range(self.needed):
             self.add(value, now)
 
     def fresh(self, now: float) -> bool:
@@ -81,7 +82,17 @@ class Window:
     @property
     def stale_at(self) -> float:
         """When the metric goes stale if no sample comes. Unlike `fresh`, it is not changed by a reset."""
-        return self.pace.at + self.pace.stale_s(self._least_s) if self.pace else self.at + self._stale_s
+        return self.arrived_at + self._stale_s
+
+    @property
+    def arrived_at(self) -> float:
+        """When its last sample came, also before a reset."""
+        return self._pace.at if self._pace else self.at
+
+    @property
+    def interval_s(self) -> float | None:
+        """The time between two samples of an application; None: not known."""
+        return self._pace.interval_s if self._pace else None
 
     def arrives(self, now: float) -> bool:
         """Whether the metric's sender is not silent."""
@@ -105,7 +116,7 @@ class Window:
     @property
     def enough(self) -> bool:
         """Whether there are enough samples to judge by."""
-        return self._taken >= self._needed
+        return self._taken >= self.needed
 
     @property
     def full(self) -> bool:

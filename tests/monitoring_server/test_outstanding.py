@@ -9,6 +9,7 @@ from schemas.limits import Amount
 from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.node import NodeInfo
 from schemas.performance import PerfDegraded, PerfOutcome, PerfRecovered
+from schemas.topics import TOPICS
 from tests.fixtures.driver import of_type
 from tests.fixtures.samples import counted
 from tests.monitoring_server.driver import MonitorDriver, refused
@@ -186,18 +187,9 @@ def test_prometheus_sees_events_outcomes_and_measures_in_base_units() -> None:
 
 def test_it_listens_to_all_metrics_its_outcomes_and_its_agents_and_is_always_well() -> None:
     built = build(Settings(), lambda item: None)
-    assert {(s.filter, s.qos) for s in built.subscriptions()} == {
-        ("metrics/+/node", 0),
-        ("metrics/+/containers", 0),
-        ("metrics/+/app/+", 0),
-        ("perf/outcome", 1),
-        ("perf/state/+/+", 1),
-        ("component/node_agent/+", 1),
-        ("node/+/info", 1),
-        ("node/+/actual", 1),
-        ("scaling/loans/+", 1),
-        ("control/mode", 1),
-    }
+    read = [topic for topic in TOPICS if built.role in topic.readers]
+    filters = {(topic.filter(component="node_agent"), topic.qos) for topic in read}
+    assert {(one.filter, one.qos) for one in built.subscriptions()} == filters
     assert (built.role, built.instance, built.persistent, built.problem) == (
         "monitoring_server",
         "main",

@@ -8,7 +8,7 @@ import pytest
 from components.common.component import Instant
 from components.common.settings import Settings
 from components.monitoring_server.server import SETTLED_S, MonitoringServer
-from components.monitoring_server.unmatched import SENDERS_MAX, SILENT_S, UNMATCHED_S
+from components.monitoring_server.unmatched import LISTED_MAX, MENDED_S, SENDERS_MAX, SILENT_S, UNMATCHED_S
 from schemas.codec import decode, pack
 from schemas.enums import ConnectionState, SnapshotTrigger
 from schemas.message import Message, Wire
@@ -76,16 +76,42 @@ def test_an_unknown_field_beside_a_measure_is_fine(server: MonitoringServer) -> 
 
 def test_what_is_mended_or_falls_silent_is_told_no_more(server: MonitoringServer) -> None:
     assert say(server, 1, latency=450)
-    assert say(server, 2, latency_ms=450) is None
-    assert say(server, 3, latency=450)
-    assert say(server, 3 + SILENT_S, "map", latency_ms=1) is None
+    assert say(server, 2, latency_ms=450), "it may fail only now and then"
+    assert say(server, 1 + MENDED_S, latency_ms=450) is None
+    assert say(server, 20, latency=450)
+    assert say(server, 20 + SILENT_S, "map", latency_ms=1) is None
+
+
+def test_a_dropped_field_is_told_with_topic_cause_and_remedy_and_logged_once(server, caplog):
+    for second in range(0, 200, 20):
+        told = say(server, second, latencyMs=second, fps=30, values={"gear": "D"})
+        say(server, second + 15, fps=30)
+    assert told == (
+        "metrics/hpc-1/app/nav: latencyMs is not read: name it latency_ms; "
+        "values.gear is text: send a finite number without a unit, or nothing"
+    )
+    assert [record.message for record in caplog.records] == [told]
+
+
+@pytest.mark.parametrize(
+    ("topic", "payload", "words"),
+    [
+        ("metrics/hpc-1/app/nav", b"450", "it is a bare number: send a map"),
+        ("metrics/hpc-1/app/nav/fps", b"29,5", "with a point"),
+        ("metrics/hpc-1/app/my nav", b"{}", "letters, digits"),
+    ],
+)
+def test_a_dead_letter_of_an_application_is_told(server, topic, payload, words):
+    server.handle(decode(topic, payload), Instant(1, 1))
+    told = server.misread(Instant(1, 1))
+    assert told.startswith(f"{topic} is dropped: ") and words in told
 
 
 def test_many_senders_and_many_fields_stay_bounded(server: MonitoringServer) -> None:
     for number in range(SENDERS_MAX + 10):
         told = say(server, 1, f"w{number}", "hpc-1", **{f"field-{field}" * 20: 1 for field in range(50)})
     assert told is not None
-    assert "and 29 more like these" in told
+    assert f"and {SENDERS_MAX - LISTED_MAX} more like these" in told
     assert len(told) < 4096
     assert unread(server) == SENDERS_MAX + 10
 

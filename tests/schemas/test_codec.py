@@ -218,7 +218,7 @@ def test_another_version_of_the_format_is_not_guessed_at(version: object) -> Non
     ],
 )
 def test_what_is_no_clean_map_is_undecodable(expectation: str, payload: bytes) -> None:
-    found = dead("metrics/hpc-1/app/nav", payload)
+    found = dead("scaling/action", payload)
     assert found.reason is RejectReason.UNDECODABLE, expectation
     assert found.text
 
@@ -226,10 +226,10 @@ def test_what_is_no_clean_map_is_undecodable(expectation: str, payload: bytes) -
 @pytest.mark.parametrize(("depth", "readable"), [(NESTING_MAX, True), (NESTING_MAX + 1, False), (60_000, False)])
 def test_nesting_is_bounded(depth: int, readable: bool) -> None:
     inner = "[" * (depth - 1) + "]" * (depth - 1)
-    found = decode("metrics/hpc-1/app/nav", f'{{"deep": {inner}}}'.encode())
-    assert isinstance(found, AppMetrics) == readable
-    deep: Any = {"deep": [] if depth > 1000 else json.loads(inner)}
-    assert isinstance(read("metrics/hpc-1/app/nav", deep, Wire.MSGPACK), AppMetrics) == (readable or depth > 1000)
+    found = decode("control/scaling", f'{{"paused": true, "deep": {inner}}}'.encode())
+    assert isinstance(found, Malformed) != readable
+    deep: Any = {"paused": True, "deep": [] if depth > 1000 else json.loads(inner)}
+    assert isinstance(read("control/scaling", deep, Wire.MSGPACK), Malformed) != (readable or depth > 1000)
 
 
 def test_a_message_above_128_kib_is_refused_before_it_is_parsed() -> None:

@@ -1,0 +1,200 @@
+"""The retained WorkloadHealth: how each own metric arrives, and the OOM kills of any container."""
+
+import logging
+import math
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from components.common.component import Instant, Output
+from components.monitoring_server.episodes import TAKE_OVER_S, Key
+from components.monitoring_server.fleet import WORKLOADS_MAX, Fleet
+from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER
+from components.monitoring_server.window import Window
+from components.monitoring_server.workload import Workload
+from schemas.codec import Cleared
+from schemas.metrics import ContainerUse
+from schemas.performance import Watched, WorkloadHealth
+
+_log = logging.getLogger(__name__)
+
+KILLS_SHOWN_S: Final = 600.0
+"""Kills need attention for this long after the last one, also if the container is gone."""
+ROUND_S: Final = 1.0
+"""All workloads are looked at in rounds, at most one in this time."""
+STEP_S: Final = 0.2
+LOOKS_PER_STEP: Final = 200
+MESSAGES_PER_STEP: Final = 50
+"""So that the health of a large fleet never delays an event."""
+PACE_CHANGE: Final = 1.5
+PACE_KEPT_S: Final = 30.0
+"""Another interval is published if it differs by `PACE_CHANGE`, and at most once in this time."""
+
+
+@dataclass(frozen=True)
+class _Kills:
+    number: int
+    at: float
+    epoch_ms: int
+    limit: int | None = None
+
+
+class _Facts(NamedTuple):
+    """What a message is made of. Comparing it is much cheaper than making the message."""
+
+    watched: tuple[tuple[str, float, bool, bool, bool], ...]
+    """Metric, threshold, direction, whether samples arrive, whether the interval is known."""
+    silent: tuple[str, ...]
+    kills: _Kills | None
+
+
+class _Published(NamedTuple):
+    facts: _Facts | None
+    """None: the broker may hold anything."""
+    intervals: tuple[float, ...]
+    at: float
+
+
+class Health:
+    """Publishes a workload's health when it changes, which is seldom."""
+
+    def __init__(self, fleet: Fleet) -> None:
+        self._fleet = fleet
+        self._kills: dict[Key, _Kills] = {}
+        self._published: dict[Key, _Published] = {}
+        self._round: list[Key] = []
+        self._round_at = self._step_at = NEVER
+
+    def killed(self, node: str, use: ContainerUse, now: Instant) -> None:
+        """Count the kills of a sample."""
+        key = (node, use.workload_id)
+        earlier = self._kills.get(key)
+        if earlier is None:
+            _log.warning("a process of %s on %s was killed for lack of memory", use.workload_id, node)
+        if earlier is not None or len(self._kills) < WORKLOADS_MAX:
+            number = min((earlier.number if earlier else 0) + (use.oom_kills or 0), 2**32)
+            self._kills[key] = _Kills(number, now.monotonic, now.epoch_ms, use.limits.memory_limit)
+
+    def on_retained(self, health: WorkloadHealth, now: Instant) -> list[Output]:
+        """Take over what an earlier process run left: its kills still count, the rest is replaced or cleared."""
+        key = (health.node, health.workload_id)
+        if key not in self._published and len(self._published) < WORKLOADS_MAX:
+            self._published[key] = _Published(None, (), now.monotonic)
+            age_s = max(0, now.epoch_ms - (health.killed_at or 0)) / 1000
+            if health.oom_kills and health.killed_at:
+                self._kills.setdefault(key, _Kills(health.oom_kills, now.monotonic - age_s, health.killed_at))
+        return []
+
+    def forget(self, key: Key) -> None:
+        """Somebody deleted the topic. That dismisses the kills; a threshold is published again."""
+        if self._published.pop(key, None) is not None:
+            self._kills.pop(key, None)
+
+    def forget_node(self, node: str) -> None:
+        """A node was decommissioned."""
+        self._kills = {key: kills for key, kills in self._kills.items() if key[0] != node}
+
+    def publish_again(self) -> None:
+        """The broker may have lost what was retained."""
+        self._published = {key: _Published(None, (), NEVER) for key in self._published}
+
+    def tick(self, now: float) -> list[Output]:
+        """Look at the next workloads of the round."""
+        if now - self._step_at < STEP_S:
+            return []
+        self._step_at = now
+        if not self._round and now - self._round_at >= ROUND_S:
+            watched = ((one.node, one.name) for one in self._fleet if one.own)
+            self._round, self._round_at = list(dict.fromkeys((*self._published, *watched, *self._kills))), now
+        out: list[Output] = []
+        for _ in range(min(LOOKS_PER_STEP, len(self._round))):
+            out += self._look(self._round.pop(), now)
+            if len(out) >= MESSAGES_PER_STEP:
+                break
+        return out
+
+    def _look(self, key: Key, now: float) -> list[Output]:
+        if key in self._kills and now - self._kills[key].at > KILLS_SHOWN_S:
+            del self._kills[key]
+        workload, last = self._fleet.find(*key), self._published.get(key)
+        own = workload.own if workload is not None and workload.runs else ()
+        if not own and key not in self._kills:
+            if last is None or (last.facts is None and now - last.at < TAKE_OVER_S):
+                return []
+            del self._published[key]
+            return [Cleared(WorkloadHealth, {"node": key[0], "workload_id": key[1]})]
+        silent = _silent(workload, now) if workload and own else ()
+        facts = _Facts(tuple(_state(window, now) for window in own), silent, self._kills.get(key))
+        intervals = tuple(window.interval_s or 0.0 for window in own)
+        if last is not None and last.facts == facts and not _pace_changed(last, intervals, now):
+            return []
+        self._published[key] = _Published(facts, intervals, now)
+        return [_message(key, workload, own, facts, now)]
+
+
+def _state(window: Window, now: float) -> tuple[str, float, bool, bool, bool]:
+    one = window.threshold
+    return one.metric, one.value, one.lower_is_worse, window.arrives(now), window.interval_s is not None
+
+
+def _silent(workload: Workload, now: float) -> tuple[str, ...]:
+    """The own metrics that have had no sample for longer than their pace explains."""
+    if now - workload.began_at < FIRST_SAMPLE_S:
+        return ()
+    late = (one for one in workload.own if not one.arrives(now) and now - one.arrived_at >= FIRST_SAMPLE_S)
+    return tuple(dict.fromkeys(window.threshold.metric for window in late))
+
+
+def _pace_changed(last: _Published, intervals: tuple[float, ...], now: float) -> bool:
+    return now - last.at >= PACE_KEPT_S and not all(
+        math.isclose(old, new, rel_tol=1 - 1 / PACE_CHANGE, abs_tol=0.1)
+        for old, new in zip(last.intervals, intervals, strict=True)
+    )
+
+
+def _message(
+    key: Key, workload: Workload | None, own: tuple[Window, ...], facts: _Facts, now: float
+) -> WorkloadHealth:
+    kills = facts.kills
+    needs = [_of_kills(kills, workload)] if kills else []
+    needs += [_of_silence(workload, facts.silent)] if workload and facts.silent else []
+    return WorkloadHealth(
+        node=key[0],
+        workload_id=key[1],
+        watched=tuple(_watched(window, now) for window in own),
+        oom_kills=kills.number if kills else 0,
+        killed_at=kills.epoch_ms if kills else None,
+        attention="; ".join(needs)[:2048] or None,
+    )
+
+
+def _watched(window: Window, now: float) -> Watched:
+    interval_s = None if window.interval_s is None else round(window.interval_s, 3)
+    return Watched(
+        metric=window.threshold.metric,
+        threshold=window.threshold.value,
+        below=window.threshold.lower_is_worse,
+        fresh=window.arrives(now),
+        interval_s=interval_s,
+        reaction_s=None if interval_s is None else round(window.needed * interval_s, 3),
+    )
+
+
+def _of_kills(kills: _Kills, workload: Workload | None) -> str:
+    count = "1 process was" if kills.number == 1 else f"{kills.number} processes were"
+    limit = f" at a limit of {kills.limit} MiB" if kills.limit else ""
+    unwatched = workload is not None and not workload.windows
+    remedy = "create it with more memory" + (", or give it a threshold so that it is scaled" if unwatched else "")
+    return f"{count} killed for lack of memory (OOM){limit}: {remedy}"
+
+
+def _of_silence(workload: Workload, metrics: tuple[str, ...]) -> str:
+    topic = f"metrics/{workload.node}/app/{workload.name}"
+    names = ", ".join(metrics)
+    if any(window.threshold.metric in metrics and window.arrived_at != NEVER for window in workload.own):
+        return f"its samples of {names} have stopped: unless it is idle, check what publishes on {topic}"
+    others = ", ".join(ascii(name[:48])[1:-1] for name in workload.app if name not in metrics)
+    if others:
+        return (
+            f"its threshold on {names} gets no samples; {topic} has only {others}: correct the name in one of them"
+        )
+    return f"its threshold on {names} gets no samples: publish them on {topic}, or add a source (piriscale.probe)"

@@ -1,0 +1,250 @@
+"""Reads an application's samples as ECUs really send them. A field that cannot be used costs only that field.
+
+Every other message is read strictly, by the codec. Each text here names a cause and a remedy.
+"""
+
+import codecs
+import json
+import math
+import re
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from functools import lru_cache
+from typing import Any, Final
+
+import msgpack
+
+from schemas.message import ID_LENGTH_MAX, LARGEST_INTEGER, Wire, nearest
+from schemas.metrics import MEASURES, NAMED, UNREAD_MAX, VALUES_MAX, AppMetrics, AppValue, from_pullpiri, stamp_ms
+from schemas.operations import RejectReason
+
+SAMPLES_MAX: Final = 1000
+STAMPS: Final = ("ts", "timestamp", "time")
+
+_KNOWN: Final = frozenset((*AppMetrics.model_fields, *STAMPS))
+_NUMBER: Final = re.compile(r"\s*[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?\s*", re.ASCII)
+_OF_PRINTF: Final = re.compile(r"(?<=[:,\[])\s*[+-]?(nan|inf)(?=\s*[,}\]])", re.IGNORECASE)
+_PADDING: Final = b"\x00\xff \t\r\n"
+_PACKED_MAPS_AND_ARRAYS: Final = frozenset((*range(0x80, 0xA0), *range(0xDC, 0xE0)))
+_PACKED_NUMBERS: Final = range(0xCA, 0xD4)
+"""Without the integers of one byte, which cannot be told from a character."""
+_A_SAMPLE: Final = 'send a map such as {"latency_ms": 450}, or a bare number on this topic + /latency_ms'
+_A_NUMBER: Final = "send a number as text, such as 450 or 0.45, with a point and without a unit"
+
+
+class UnusableError(ValueError):
+    """Nothing in a payload can be used."""
+
+    def __init__(self, reason: RejectReason, text: str) -> None:
+        super().__init__(text)
+        self.reason = reason
+
+
+def read_samples(payload: bytes, named: Mapping[str, str]) -> AppMetrics:
+    """The newest sample of a map or an array, with the earlier ones. `named`: the fields of the topic."""
+    loaded, wire = _load(payload, _A_SAMPLE)
+    bodies = loaded if isinstance(loaded, list) else [loaded]
+    if not any(isinstance(body, dict) for body in bodies):
+        raise UnusableError(RejectReason.UNDECODABLE, f"it is {_kind(loaded)}: {_A_SAMPLE}")
+    notes: dict[str, None] = {}
+    if len(bodies) > SAMPLES_MAX:
+        notes[f"an array has more than {SAMPLES_MAX} samples, and only its last ones are read: send fewer"] = None
+    reader = _Reader(named, wire, notes)
+    samples = [sample for body in bodies[-SAMPLES_MAX:] if (sample := reader.sample(body)) is not None]
+    measured = [sample for sample in samples if sample.measured]
+    if not measured and reader.refusal is not None:
+        raise UnusableError(reader.refusal, "; ".join(notes))
+    if len(measured) > 1 and all(sample.ts is not None for sample in measured):
+        measured.sort(key=lambda sample: sample.ts or 0)
+    *earlier, newest = measured or samples[-1:]
+    return newest.read_with(tuple(earlier), tuple(notes), tuple(reader.unknown))
+
+
+def read_value(payload: bytes, named: Mapping[str, str]) -> AppValue:
+    """A bare number, or a map with `value`."""
+    loaded, wire = _load(payload, _A_NUMBER)
+    reader = _Reader(named, wire, {})
+    body = loaded if isinstance(loaded, dict) else {"value": loaded}
+    common = reader.common(body)
+    value = reader.number(named["metric"], body.get("value", body), signed=named["metric"] not in NAMED)
+    if common is None or value is None:
+        reason = reader.refusal or RejectReason.INVALID
+        raise UnusableError(reason, "; ".join(reader.notes) or f"it is null: {_A_NUMBER}")
+    return AppValue.model_validate({**common, "value": value})
+
+
+class _Reader:
+    """Reads the fields of one payload, and notes those that it drops."""
+
+    def __init__(self, named: Mapping[str, str], wire: Wire, notes: dict[str, None]) -> None:
+        self.notes = notes
+        self.unknown: dict[str, None] = {}
+        self.refusal: RejectReason | None = None
+        """Why the payload is a dead letter if no measurement is left of it."""
+        self._named = named
+        self._wire = wire
+
+    def sample(self, body: Any) -> AppMetrics | None:
+        if not isinstance(body, dict):
+            return self._drop(f"an entry of the array is {_kind(body)}: {_A_SAMPLE}")
+        body = from_pullpiri(body)
+        common = self.common(body)
+        if common is None:
+            return None
+        for name in [name for name in body if name not in _KNOWN][: 2 * UNREAD_MAX]:
+            self._unknown(_shown(name), body[name])
+        measures = {name: self.number(name, body[name]) for name in NAMED if name in body}
+        return AppMetrics.model_validate({**common, **measures, "values": self._values(body.get("values"))})
+
+    def common(self, body: dict[Any, Any]) -> dict[str, Any] | None:
+        """The fields that every message has; None: the sample is not for this topic or this version."""
+        for field, value in self._named.items():
+            if body.get(field, value) != value:
+                text = f"{field} is {value!r} in the topic and {_shown(body[field])!r} in the body: leave it out"
+                return self._drop(text, RejectReason.CONTRADICTION)
+        if body.get("v", 1) != 1:
+            return self._drop("v is the version of the format: send 1, or leave it out")
+        texts = {name: self._text(name, body[name]) for name in ("id", "source") if body.get(name) is not None}
+        stamp = next((self._stamp(name, body[name]) for name in STAMPS if body.get(name) is not None), None)
+        return {**self._named, **texts, "ts": stamp, "wire": self._wire}
+
+    def number(self, name: str, value: Any, *, signed: bool = False) -> float | None:
+        if value is None:
+            return None
+        number = _finite(value)
+        if number is None or (isinstance(value, bool) and not signed):
+            return self._drop(f"{name} is {_kind(value)}: send a finite number without a unit, or nothing")
+        if number < 0 and not signed:
+            return self._drop(f"{name} is negative: send nothing if nothing was measured")
+        return number
+
+    def _values(self, given: Any) -> dict[str, float]:
+        if not isinstance(given, dict):
+            if given is not None:
+                self._drop(f'values is {_kind(given)}: send a map such as {{"queue": 12}}')
+            return {}
+        values: dict[str, float] = {}
+        for name, value in given.items():
+            if len(values) == VALUES_MAX:
+                self._drop(f"values has more than {VALUES_MAX} numbers, and only the first are read: send fewer")
+                break
+            if (number := self.number(f"values.{_shown(name)}", value, signed=True)) is not None:
+                values[_encodable(name)] = number
+        return values
+
+    def _text(self, name: str, value: Any) -> str:
+        if not isinstance(value, str | int | float):
+            self._note(f"{name} is {_kind(value)}: send text, or leave it out")
+            return ""
+        return _encodable(value)[:ID_LENGTH_MAX]
+
+    def _stamp(self, name: str, value: Any) -> int | None:
+        if type(value) is int and 0 <= value <= LARGEST_INTEGER:
+            return value
+        number = _finite(value)
+        stamp = _iso_ms(value) if number is None else stamp_ms(number)
+        if stamp is None or not 0 <= stamp <= LARGEST_INTEGER:
+            self._note(f"{name} is no time: send epoch time or ISO 8601, or leave it out")
+            return None
+        return round(stamp)
+
+    def _unknown(self, name: str, value: Any) -> None:
+        """Other text is ignored, as everywhere. A number may be a measurement that somebody relies on."""
+        if len(self.unknown) < UNREAD_MAX:
+            self.unknown[name] = None
+        if near := _meant(name):
+            self._note(f"{name} is not read: name it {near}")
+        elif type(value) in (int, float):
+            self._note(f'{name} is not read: put it into "values"')
+
+    def _note(self, text: str) -> None:
+        if len(self.notes) < UNREAD_MAX:
+            self.notes[text] = None
+
+    def _drop(self, text: str, reason: RejectReason = RejectReason.INVALID) -> Any:
+        self._note(text)
+        self.refusal = self.refusal or reason
+
+
+def _load(payload: bytes, remedy: str) -> tuple[Any, Wire]:
+    """Parse MessagePack, or else text. Raises UnusableError."""
+    try:
+        if payload and (payload[0] in _PACKED_MAPS_AND_ARRAYS or payload[0] in _PACKED_NUMBERS):
+            return _unpack(payload), Wire.MSGPACK
+        return _parse(_text_of(payload)), Wire.JSON
+    except (ValueError, TypeError, RecursionError, msgpack.UnpackException) as error:
+        cause = "it is nested too deeply" if isinstance(error, RecursionError) else str(error) or "it is broken"
+        text = f"neither JSON nor MessagePack ({cause}): {remedy}"
+        raise UnusableError(RejectReason.UNDECODABLE, text) from error
+
+
+def _unpack(payload: bytes) -> Any:
+    try:
+        return msgpack.unpackb(payload, strict_map_key=False, unicode_errors="replace", timestamp=1)
+    except msgpack.ExtraData as error:
+        if error.extra.strip(_PADDING):
+            raise
+        return error.unpacked
+
+
+def _text_of(payload: bytes) -> str:
+    """The text without a BOM. As in C, it ends at the first NUL: the rest of a buffer is padding."""
+    if payload.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return payload.decode("utf-16", "replace").partition("\0")[0]
+    if payload[1:2] == b"\0" and payload[2:].strip(_PADDING):
+        raise ValueError("it is binary, or UTF-16 without a BOM")
+    return payload.partition(b"\0")[0].rstrip(_PADDING).decode("utf-8-sig", "replace")
+
+
+def _parse(text: str) -> Any:
+    if _NUMBER.fullmatch(text) or text.strip(" +-").lower() in ("nan", "inf"):
+        return float(text)
+    if not text:
+        raise ValueError("it is empty")
+    try:
+        return json.loads(text, strict=False)
+    except ValueError:
+        return json.loads(_OF_PRINTF.sub("NaN", text), strict=False)
+
+
+def _finite(value: Any) -> float | None:
+    """A number, also from text; None: it is none, or not finite."""
+    if not (_NUMBER.fullmatch(value[:400]) if isinstance(value, str) else isinstance(value, int | float)):
+        return None
+    try:
+        number = float(value)
+    except (OverflowError, ValueError):
+        return None
+    return number if math.isfinite(number) else None
+
+
+def _iso_ms(value: Any) -> float | None:
+    try:
+        moment = datetime.fromisoformat(value)
+    except (TypeError, ValueError):
+        return None
+    return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp() * 1000
+
+
+@lru_cache(maxsize=1024)
+def _meant(name: str) -> str | None:
+    """The field that a name probably means."""
+    return nearest(name, MEASURES)
+
+
+def _kind(value: Any) -> str:
+    """What a value is, in words that stay the same from sample to sample."""
+    if type(value) in (int, float):
+        return "a bare number" if _finite(value) is not None else "NaN or infinite"
+    kinds = {str: "text", bool: "true or false", dict: "a map", list: "an array", type(None): "null"}
+    return kinds.get(type(value), "binary")
+
+
+def _encodable(value: Any) -> str:
+    return str(value).encode(errors="replace").decode()
+
+
+def _shown(value: Any) -> str:
+    """A sender's text, short and fit for one line of a log."""
+    text = str(value)[:48] if isinstance(value, str | int | float) else _kind(value)
+    return text if text.isprintable() else ascii(text)[1:-1]
