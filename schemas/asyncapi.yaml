@@ -4466,6 +4466,12 @@ components:
             $ref: '#/components/schemas/SourceStatus'
           type: array
           description: one entry for each source
+        unlisted:
+          default: 0
+          description: further sources that did not fit into this message
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
       type: object
     OnShortage:
       description: What happens to an action if there is no room now.
@@ -5415,7 +5421,7 @@ components:
           type: string
           description: an explanation for people, with numbers and units
         target:
-          description: what it asks for; only while it waits, and of a dry run
+          description: what the action asks for
           allOf:
           - $ref: '#/components/schemas/Limits'
         desired:
@@ -5596,6 +5602,10 @@ components:
           maxLength: 4096
           type: string
           description: 'why it gives no value, and the remedy; absent: it works'
+        note:
+          maxLength: 4096
+          type: string
+          description: how the value is computed, if that is not what one would expect
       required:
       - workload_id
       - kind
