@@ -2,6 +2,7 @@
 
 import signal
 
+import pytest
 from hypothesis import HealthCheck, settings
 
 # Tests run side by side, so how long an example takes says nothing.
@@ -14,3 +15,22 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     # A shell without job control starts what runs in the background like this, and children would inherit it: no
     # Ctrl-C would reach them.
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+ALONE = {
+    "test_demo.py",
+    "test_ecu.py",
+    "test_recommend.py",
+    "test_relief.py",
+    "test_sharing.py",
+    "test_sources.py",
+}
+"""The files of tests/system in which busy containers must get the CPU that their limits allow."""
+
+
+@pytest.hookimpl(tryfirst=True)  # before `-m` selects
+def pytest_collection_modifyitems(items):
+    for item in items:
+        if item.path.parent.name == "system" and item.path.name in ALONE:
+            item.add_marker("alone")
+        if item.get_closest_marker("alone"):
+            item.add_marker("slow")

@@ -35,7 +35,17 @@ _READ = {"cpu_limit", "memory_limit"}
 
 _OF_ALL = {CONNECTION, f"component {Role.RESOURCE_MANAGER}", f"unwell {Role.RESOURCE_MANAGER} main"}
 """Needs without which nobody knows what is desired, or whether it is in force."""
-_OF_OTHER_THINGS = {"degraded", "paused", "label", "overcommitted"}
+_OF_OTHER_THINGS = {
+    "degraded",
+    "paused",
+    "label",
+    "overcommitted",
+    "kills",
+    "samples",
+    "demand",
+    "source",
+    "adapter",
+}
 """Needs that do not say that a limit may be wrong, even of the workload that they name."""
 
 Verdict = Callable[[Overview, int], Sequence[Need]]

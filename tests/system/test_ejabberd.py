@@ -24,7 +24,7 @@ from tests.system.test_kills import AGENT, SECTIONS, Place, kill_and_check
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 PERSON = "cli/alice"
-IDENTITIES = (*COMPONENTS, f"node_agent/{NODE}", PERSON)
+IDENTITIES = (*COMPONENTS, f"node_agent/{NODE}", f"metrics_adapter/{NODE}", PERSON)
 KILLS = (
     ("resources/validate", "resource_manager"),
     ("resources/desired/reply", "action_controller"),
