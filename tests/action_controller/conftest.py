@@ -13,7 +13,7 @@ def bench() -> Iterator[Bench]:
     """3 retries, 5 s apart; an agent has 10 s."""
     bench = Bench()
     yield bench
-    bench.controller.close()
+    bench.component.close()
 
 
 @pytest.fixture
@@ -21,4 +21,4 @@ def kept(tmp_path: Path) -> Iterator[Bench]:
     """The same, with a journal that survives."""
     bench = Bench(tmp_path / "journal.sqlite3")
     yield bench
-    bench.controller.close()
+    bench.component.close()

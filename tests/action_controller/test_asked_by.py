@@ -18,8 +18,8 @@ ACTION = {"action_id": "a-1", "node": NODE, "workload_id": "cam", "target": {"cp
 
 
 def asked_by(bench: Bench, topic: str, **body: Any) -> str | None:
-    bench.hear_bytes(topic, pack(ACTION | body, Wire.JSON))
-    return bench.heard(ScalingStatus)[-1].asked_by
+    bench.deliver_bytes(topic, pack(ACTION | body, Wire.JSON))
+    return bench.all(ScalingStatus)[-1].asked_by
 
 
 @pytest.fixture
@@ -38,7 +38,7 @@ def test_it_is_known_after_a_restart_and_at_the_end(proved: Bench) -> None:
     proved.recorded()
     proved.updated()
     proved.judged(Verdict.SYNCHRONIZED)
-    (final,) = [status for status in proved.heard(ScalingStatus) if status.final]
+    (final,) = [status for status in proved.all(ScalingStatus) if status.final]
     assert final.asked_by == "cli/alice"
 
 
@@ -63,7 +63,7 @@ def test_only_policy_manager_has_a_performance_event_for_a_cause(
     proved: Bench, topic: str, cause: CauseType
 ) -> None:
     asked_by(proved, topic, cause={"type": "PERF", "event_id": "e-1"})
-    assert proved.heard(ScalingStatus)[-1].cause.type is cause
+    assert proved.all(ScalingStatus)[-1].cause.type is cause
 
 
 @pytest.mark.parametrize("action_id", ["act-e-1", "reconcile:hpc-1:cam:7:1.1"])
@@ -71,10 +71,10 @@ def test_nobody_uses_up_an_id_that_a_component_will_use(proved: Bench, action_id
     """Its action would be answered with the ending of another, or wait for it."""
     said = {"action_id": action_id, "target": {"cpu_limit": "no number"}}
     for body in (said, said | {"target": {"cpu_limit": 500}}):
-        proved.hear_bytes("scaling/action/cli/alice", pack(ACTION | body, Wire.JSON))
-    assert proved.heard(ScalingStatus) == []
-    proved.hear_bytes("scaling/action/policy_manager/main", pack(ACTION | {"action_id": "act-e-1"}, Wire.JSON))
-    assert proved.heard(ScalingStatus)
+        proved.deliver_bytes("scaling/action/cli/alice", pack(ACTION | body, Wire.JSON))
+    assert proved.all(ScalingStatus) == []
+    proved.deliver_bytes("scaling/action/policy_manager/main", pack(ACTION | {"action_id": "act-e-1"}, Wire.JSON))
+    assert proved.all(ScalingStatus)
 
 
 def test_where_everybody_may_say_everything_nobody_is_known() -> None:
@@ -82,8 +82,8 @@ def test_where_everybody_may_say_everything_nobody_is_known() -> None:
 
 
 def test_a_bad_value_below_a_name_is_refused_as_anywhere(proved: Bench) -> None:
-    proved.hear_bytes("scaling/action/cli/alice", pack(ACTION | {"target": {"cpu_limit": -5}}, Wire.JSON))
-    (refused,) = proved.heard(ScalingStatus)
+    proved.deliver_bytes("scaling/action/cli/alice", pack(ACTION | {"target": {"cpu_limit": -5}}, Wire.JSON))
+    (refused,) = proved.all(ScalingStatus)
     assert refused.final
 
 
@@ -91,7 +91,7 @@ def flood(bench: Bench, topic: str, number: int = OPEN_EACH + 1) -> ScalingStatu
     """So many actions on invented workloads; the last status."""
     for one in range(number):
         asked_by(bench, topic, action_id=f"{topic}-{one}", workload_id=f"w-{one}")
-    return bench.heard(ScalingStatus)[-1]
+    return bench.all(ScalingStatus)[-1]
 
 
 @pytest.mark.parametrize(

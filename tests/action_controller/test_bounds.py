@@ -40,15 +40,15 @@ def test_ten_thousand_actions_may_be_open_and_the_next_is_refused_for_good() -> 
             target=Limits(cpu_limit=4000),
             on_shortage=OnShortage.WAIT,
         )
-        bench.controller.handle(action, bench.now)
+        bench.component.handle(action, bench.now)
     assert OPEN_MAX == 10_000
 
     bench.act("late")
-    (status,) = bench.heard(ScalingStatus)
-    assert bench.said == [status]
+    (status,) = bench.all(ScalingStatus)
+    assert bench.last == [status]
     assert (status.outcome, status.reason) == (ActionOutcome.REJECTED, Reason.OVERLOADED)
     assert bench.reconcile() == [], "ResourceManager repeats it"
-    ended = next(f for f in bench.controller.samples() if f.name == "piriscale_scaling_actions")
+    ended = next(f for f in bench.component.samples() if f.name == "piriscale_scaling_actions")
     assert [
         one.value for one in ended.samples if one.labels == {"outcome": "REJECTED", "reason": "OVERLOADED"}
     ] == [1]
@@ -77,10 +77,10 @@ def test_an_action_with_a_bad_value_is_refused_in_words(
     bench: Bench, case: str, body: dict[str, Any], reason: Reason, wire: Wire
 ) -> None:
     sound = {"action_id": "a-1", "node": NODE, "workload_id": "cam"}
-    bench.hear_bytes("scaling/action", pack({**sound, **body}, wire))
+    bench.deliver_bytes("scaling/action", pack({**sound, **body}, wire))
 
     status = bench.only(ScalingStatus)
-    assert bench.said == [status], case
+    assert bench.last == [status], case
     assert (status.outcome, status.reason, status.wire) == (ActionOutcome.REJECTED, reason, wire)
     assert (status.action_id, status.node, status.workload_id) == ("a-1", NODE, "cam")
     assert status.message
@@ -92,7 +92,7 @@ def test_an_action_for_what_is_no_name_ends_too_so_that_its_sender_does_not_repe
     bench: Bench, field: str, value: object
 ) -> None:
     names = {"node": NODE, "workload_id": "cam"}
-    bench.hear_json("scaling/action", action_id="a-1", target={"cpu_limit": 4000}, **{**names, field: value})
+    bench.deliver_json("scaling/action", action_id="a-1", target={"cpu_limit": 4000}, **{**names, field: value})
 
     status = bench.only(ScalingStatus)
     assert (status.outcome, status.reason) == (ActionOutcome.REJECTED, Reason.INVALID_TARGET)
@@ -103,10 +103,10 @@ def test_an_action_for_what_is_no_name_ends_too_so_that_its_sender_does_not_repe
 def test_a_bad_copy_of_an_action_changes_nothing_of_the_good_one(bench: Bench) -> None:
     bad = {"action_id": "a-1", "node": NODE, "workload_id": "cam", "target": {"cpu_limit": "much"}}
     bench.act()
-    assert bench.hear_json("scaling/action", **bad) == []
+    assert bench.deliver_json("scaling/action", **bad) == []
     bench.refused()
     ended = bench.only(ScalingStatus)
-    assert bench.hear_json("scaling/action", **bad) == [ended.model_copy(update={"wire": Wire.JSON})]
+    assert bench.deliver_json("scaling/action", **bad) == [ended.model_copy(update={"wire": Wire.JSON})]
 
 
 def test_the_longest_id_goes_all_the_way(bench: Bench) -> None:
@@ -125,7 +125,7 @@ def test_the_longest_id_goes_all_the_way(bench: Bench) -> None:
 
 
 def test_it_hears_what_the_registry_says_it_reads(bench: Bench) -> None:
-    component: Component = bench.controller
+    component: Component = bench.component
     expected = {topic.filter() for topic in TOPICS if Role.ACTION_CONTROLLER in topic.readers}
     expected.discard("component/+/+")
 
@@ -136,7 +136,7 @@ def test_it_hears_what_the_registry_says_it_reads(bench: Bench) -> None:
 
 def test_a_deleted_capacity_is_no_news(bench: Bench) -> None:
     bench.waits()
-    assert bench.hear(Cleared(NodeCapacity, {"node": NODE})) == []
+    assert bench.deliver(Cleared(NodeCapacity, {"node": NODE})) == []
 
 
 def test_the_journal_lies_where_it_is_configured_and_is_written_through(tmp_path: Path) -> None:
@@ -160,13 +160,13 @@ def test_without_a_place_configured_it_lies_in_the_state_directory(
 
 def test_an_action_that_could_not_be_read_has_its_one_ending_whatever_comes_under_its_id() -> None:
     bench = Bench()
-    bench.hear_json("scaling/action", action_id="a-1", node=NODE, workload_id="cam", target={"cpu_limit": -5})
+    bench.deliver_json("scaling/action", action_id="a-1", node=NODE, workload_id="cam", target={"cpu_limit": -5})
     first = bench.only(ScalingStatus)
     assert first.reason is Reason.INVALID_TARGET
 
     for limit in (-7, 700):
-        bench.hear_json(
+        bench.deliver_json(
             "scaling/action", action_id="a-1", node=NODE, workload_id="cam", target={"cpu_limit": limit}
         )
         assert bench.only(ScalingStatus).message == first.message
-    assert list(bench.controller.tasks) == []
+    assert list(bench.component.tasks) == []

@@ -18,7 +18,7 @@ def tells(bench: Bench, cpuset: Capability, *, node: str = NODE, boot_id: int = 
     """An agent says what can be changed on its node."""
     capabilities = {"cpu_limit": CAN, "cpuset_cpus": cpuset}
     told = NodeInfo(id="i", node=node, boot_id=boot_id, total=amount(8000, 8192), capabilities=capabilities)
-    bench.hear(told)
+    bench.deliver(told)
 
 
 @pytest.mark.parametrize("dry_run", [True, False])
@@ -29,19 +29,19 @@ def test_what_the_node_cannot_change_is_refused_with_the_remedy(bench: Bench, *,
     end = bench.finals["a-1"]
     assert (end.outcome, end.reason) == (ActionOutcome.REJECTED, Reason.UNSUPPORTED)
     assert end.message == f"cpuset_cpus on {NODE}: {CANNOT.reason}"
-    assert bench.heard(ValidateRequest) == []
+    assert bench.all(ValidateRequest) == []
 
 
 def test_what_is_not_asked_for_need_not_be_supported(bench: Bench) -> None:
     tells(bench, CANNOT)
     bench.act(target=Limits(cpu_limit=4000))
-    assert bench.heard(ValidateRequest)
+    assert bench.all(ValidateRequest)
 
 
 def test_each_node_can_do_what_it_says_itself(bench: Bench) -> None:
     tells(bench, CANNOT, node="hpc-2")
     bench.act(target=PINNED)
-    assert bench.heard(ValidateRequest)
+    assert bench.all(ValidateRequest)
 
 
 def test_a_node_that_learned_it_is_asked_again(bench: Bench) -> None:
@@ -50,14 +50,14 @@ def test_a_node_that_learned_it_is_asked_again(bench: Bench) -> None:
     tells(bench, CANNOT, boot_id=100)  # late
 
     bench.act(target=PINNED)
-    assert bench.heard(ValidateRequest)
+    assert bench.all(ValidateRequest)
 
 
 def test_of_a_node_that_was_forgotten_nothing_is_known(bench: Bench) -> None:
     tells(bench, CANNOT)
-    bench.hear(Cleared(NodeInfo, {"node": NODE}))
+    bench.deliver(Cleared(NodeInfo, {"node": NODE}))
     bench.act(target=PINNED)
-    assert bench.heard(ValidateRequest)
+    assert bench.all(ValidateRequest)
 
 
 def test_what_was_sent_before_a_new_agent_listened_is_said_again_when_it_tells_of_itself(bench: Bench) -> None:
@@ -66,6 +66,6 @@ def test_what_was_sent_before_a_new_agent_listened_is_said_again_when_it_tells_o
     sent = bench.only(UpdateRequest)
     tells(bench, CAN)
     tells(bench, CAN, node="hpc-2", boot_id=200)
-    assert bench.heard(UpdateRequest) == []
+    assert bench.all(UpdateRequest) == []
     tells(bench, CAN, boot_id=101)
     assert bench.only(UpdateRequest) == sent

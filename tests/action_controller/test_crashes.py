@@ -30,7 +30,7 @@ def test_after_a_crash_an_action_begins_again_and_comes_to_its_end(bench: Bench,
     bench.up_to(phase)
     bench.restart()
 
-    assert bench.heard(ScalingStatus)[0].phase is Phase.VALIDATING
+    assert bench.all(ScalingStatus)[0].phase is Phase.VALIDATING
     asked = bench.question(ValidateRequest)
     assert (asked.action_id, asked.attempt, asked.requested_cpu) == ("a-1", 1, 4000)
     bench.granted()
@@ -44,7 +44,7 @@ def test_a_late_refusal_from_before_a_crash_is_not_believed_since_it_was_granted
     """Simulation, seed 111896: it waited again, a newer action took its place, and its limits were in force."""
     bench.waits()
     refused = bench.question(ValidateRequest)
-    bench.after(5)
+    bench.advance(5)
     bench.granted()
     bench.recorded()
     bench.restart()
@@ -61,7 +61,7 @@ def test_a_late_refusal_from_before_a_crash_is_not_believed_since_it_was_granted
 def test_it_goes_on_at_the_attempt_that_the_agent_had_come_to(bench: Bench) -> None:
     bench.up_to(Phase.CONFIRMING)
     bench.judged(Verdict.RETRY, reason=Reason.RUNTIME_ERROR)
-    bench.after(5)
+    bench.advance(5)
     bench.recorded()
     bench.restart()
     bench.granted()
@@ -85,7 +85,7 @@ def test_who_runs_and_who_waits_is_the_same_after_a_crash(bench: Bench) -> None:
     bench.act("b-1", workload="nav")
     bench.restart()
 
-    assert [asked.action_id for asked in bench.heard(ValidateRequest)] == ["a-1", "b-1"] * 2
+    assert [asked.action_id for asked in bench.all(ValidateRequest)] == ["a-1", "b-1"] * 2
     bench.refused("a-1")
     assert bench.phases() == [("a-1", "done"), ("a-2", "validating")]
 
@@ -100,24 +100,24 @@ def test_a_dry_run_is_carried_over_too(bench: Bench) -> None:
 
 def test_the_time_an_action_may_wait_for_room_goes_on_over_a_crash(bench: Bench) -> None:
     bench.waits(wait_s=60)
-    bench.seconds += 50
+    bench.clock.seconds += 50
     bench.restart()
     bench.refused()
     assert bench.phases() == [("a-1", "waiting")]
-    bench.after(5)
+    bench.advance(5)
     bench.refused()
-    bench.after(5)
+    bench.advance(5)
     assert bench.finals["a-1"].reason is Reason.EXPIRED
 
 
 def test_a_clock_that_was_set_back_does_not_prolong_the_wait(bench: Bench) -> None:
     bench.waits(wait_s=6)
-    bench.seconds -= 1000.0
+    bench.clock.seconds -= 1000.0
     bench.restart()
     bench.refused()
-    bench.after(5)
+    bench.advance(5)
     bench.refused()
-    bench.after(1)
+    bench.advance(1)
 
     assert bench.finals["a-1"].reason is Reason.EXPIRED
 
@@ -126,11 +126,11 @@ def test_an_ending_that_may_not_have_been_heard_is_said_at_the_next_start(bench:
     bench.act()
     bench.refused()
     ended = bench.only(ScalingStatus)
-    bench.after(4.75)
+    bench.advance(4.75)
 
     assert bench.restart() == [ended]
-    bench.after(5)
-    assert bench.said == []
+    bench.advance(5)
+    assert bench.last == []
     assert bench.restart() == []
 
 
@@ -138,21 +138,21 @@ def test_a_lost_connection_makes_it_doubtful_again(bench: Bench) -> None:
     bench.act()
     bench.refused()
     ended = bench.only(ScalingStatus)
-    bench.after(4)
-    bench.controller.connected(bench.now)
-    bench.after(4)
+    bench.advance(4)
+    bench.component.connected(bench.now)
+    bench.advance(4)
 
     assert bench.restart() == [ended]
 
 
 def test_an_ending_without_a_connection_stays_doubtful_however_long_it_takes(bench: Bench) -> None:
     bench.up_to(Phase.CONFIRMING)
-    bench.controller.disconnected(bench.now)
+    bench.component.disconnected(bench.now)
     bench.judged(Verdict.SYNCHRONIZED)
-    bench.after(600)
+    bench.advance(600)
 
     assert [final.action_id for final in bench.restart() if isinstance(final, ScalingStatus)] == ["a-1"]
-    bench.after(6)
+    bench.advance(6)
     assert bench.restart() == []
 
 
@@ -160,13 +160,13 @@ def test_endings_are_known_for_a_day(bench: Bench) -> None:
     bench.act()
     bench.refused()
     ended = bench.only(ScalingStatus)
-    bench.after(5)
-    bench.seconds += KEEP_FINAL_MS / 1000 - 1000
-    bench.after(601)
+    bench.advance(5)
+    bench.clock.seconds += KEEP_FINAL_MS / 1000 - 1000
+    bench.advance(601)
     assert bench.act() == [ended]
 
-    bench.seconds += 1000
-    bench.after(601)
+    bench.clock.seconds += 1000
+    bench.advance(601)
     bench.finals.clear()
     bench.act()
     assert bench.phases() == [("a-1", "accepted"), ("a-1", "validating")]
@@ -194,7 +194,7 @@ def test_an_ending_is_never_overwritten(bench: Bench) -> None:
     ended = bench.only(ScalingStatus)
     action = ScalingAction(id="m", action_id="a-1", node=NODE, workload_id="cam", target=Limits(cpu_limit=4000))
 
-    bench.controller._journal.end(action, ended.model_copy(update={"message": "another"}), 1, 2)
+    bench.component._journal.end(action, ended.model_copy(update={"message": "another"}), 1, 2)
 
     assert bench.act() == [ended]
 
@@ -202,7 +202,7 @@ def test_an_ending_is_never_overwritten(bench: Bench) -> None:
 def test_history_shows_the_latest_endings_first(bench: Bench) -> None:
     for number in range(3):
         bench.act(f"a-{number}", workload=f"w{number}")
-        bench.seconds += 1
+        bench.clock.seconds += 1
         bench.refused(f"a-{number}")
 
     assert bench.path is not None
@@ -218,7 +218,7 @@ def test_history_shows_the_latest_endings_first_when_the_clock_was_set_back(benc
     for number in range(3):
         bench.act(f"a-{number}", workload=f"w{number}")
     bench.refused("a-1")
-    bench.epoch_s -= 3600
+    bench.clock.epoch_s -= 3600
     bench.refused("a-2")
     bench.refused("a-0")
 
@@ -241,7 +241,7 @@ def test_an_action_is_on_disk_before_anything_is_said_of_it(bench: Bench) -> Non
 
 
 def test_a_second_instance_started_by_mistake_does_not_take_an_action_twice(bench: Bench) -> None:
-    journal = bench.controller._journal
+    journal = bench.component._journal
     action = ScalingAction(id="m", action_id="a-1", node=NODE, workload_id="cam", target=Limits(cpu_limit=4000))
     journal.accept(action, 1)
 
@@ -254,4 +254,4 @@ def test_a_second_instance_started_by_mistake_does_not_take_an_action_twice(benc
 def test_a_record_is_not_asked_twice_at_once(bench: Bench) -> None:
     bench.up_to(Phase.RECORDING)
     bench.restart()
-    assert bench.heard(DesiredRequest) == [], "first it is asked whether it is still reserved"
+    assert bench.all(DesiredRequest) == [], "first it is asked whether it is still reserved"

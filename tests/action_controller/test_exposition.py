@@ -55,7 +55,9 @@ def test_dry_runs_and_reconciles_are_no_scalings() -> None:
 
 def test_an_action_that_cannot_be_read_is_counted_as_refused() -> None:
     bench = Bench()
-    bench.hear_json("scaling/action", action_id="a-1", node=NODE, workload_id="cam", target={"cpu_limit": "much"})
+    bench.deliver_json(
+        "scaling/action", action_id="a-1", node=NODE, workload_id="cam", target={"cpu_limit": "much"}
+    )
 
-    counted = {(s.name, *s.labels.values()): s.value for f in bench.controller.samples() for s in f.samples}
+    counted = {(s.name, *s.labels.values()): s.value for f in bench.component.samples() for s in f.samples}
     assert counted[ENDED, "REJECTED", "INVALID_TARGET"] == 1

@@ -30,10 +30,10 @@ def offer(bench: Bench, action_id: str = "a-1") -> ScalingStatus:
         id="m", action_id=action_id, node=NODE, workload_id="cam", target=Limits(cpu_limit=4000), wire=Wire.JSON
     )
     with pytest.raises(StorageError) as caught:
-        bench.controller.handle(action, bench.now)
-    answered = bench.controller.failed(action, caught.value, bench.now)
+        bench.component.handle(action, bench.now)
+    answered = bench.component.failed(action, caught.value, bench.now)
     assert answered is not None
-    (status,) = bench._carried(answered)
+    (status,) = bench.take(answered)
     assert isinstance(status, ScalingStatus)
     return status
 
@@ -48,25 +48,25 @@ def test_an_action_that_cannot_be_written_down_is_refused_and_not_begun(bench: B
         )
         assert status.wire is Wire.JSON
         assert "free space" in status.message
-        assert bench.controller.problem is not None
-        assert list(bench.controller.tasks) == []
+        assert bench.component.problem is not None
+        assert list(bench.component.tasks) == []
 
     bench.act()
-    assert [one.reason for one in bench.heard(ScalingStatus)] == [Reason.STORAGE_ERROR], "its end was told"
+    assert [one.reason for one in bench.all(ScalingStatus)] == [Reason.STORAGE_ERROR], "its end was told"
     bench.act("a-2")
     assert bench.phases() == [("a-2", "accepted"), ("a-2", "validating")]
-    assert bench.controller.problem is None
+    assert bench.component.problem is None
 
 
 def test_a_disk_that_can_be_written_again_is_noticed_without_an_action(bench: Bench) -> None:
     with full_disk(bench.path):
         offer(bench)
-        bench.after(10)
-        assert bench.controller.problem is not None
+        bench.advance(10)
+        assert bench.component.problem is not None
         bench.capacity(100)
-        assert bench.controller.problem is not None, "a message that needs no write proves nothing"
-    bench.after(1.25)
-    assert bench.controller.problem is None
+        assert bench.component.problem is not None, "a message that needs no write proves nothing"
+    bench.advance(1.25)
+    assert bench.component.problem is None
 
 
 ENDINGS: dict[str, Callable[[Bench], object]] = {
@@ -81,23 +81,23 @@ def test_an_ending_is_said_only_when_it_is_written_down(bench: Bench, ending: st
     bench.act("a-2")
     with full_disk(bench.path):
         ENDINGS[ending](bench)
-        assert bench.said == []
-        assert bench.controller.problem is not None
-        bench.after(30)
-        assert bench.said == [], "and nothing is asked any more"
-    bench.after(1)
+        assert bench.last == []
+        assert bench.component.problem is not None
+        bench.advance(30)
+        assert bench.last == [], "and nothing is asked any more"
+    bench.advance(1)
 
     assert bench.phases() == [("a-1", "done"), ("a-2", "validating")]
-    assert bench.controller.problem is None
+    assert bench.component.problem is None
 
 
 def test_the_end_of_a_wait_that_cannot_be_written_is_written_later(bench: Bench) -> None:
     bench.waits(wait_s=4)
     with full_disk(bench.path):
-        bench.after(10)
-        assert bench.said == []
+        bench.advance(10)
+        assert bench.last == []
         assert bench.capacity(7000) == [], "it is over"
-    bench.after(1)
+    bench.advance(1)
     assert bench.finals["a-1"].reason is Reason.EXPIRED
 
 
@@ -111,7 +111,7 @@ def test_one_that_was_superseded_while_nothing_can_be_written_ends_later(bench: 
             bench.act("a-4")
         bench.updated("a-1")
         assert bench.phases() == [("a-1", "confirming")], "what needs no write goes on"
-        size = len(list(bench.controller.tasks))
+        size = len(list(bench.component.tasks))
     assert size == 3
     bench.judged(Verdict.SYNCHRONIZED, "a-1")
     assert bench.phases() == [("a-1", "done"), ("a-2", "validating")]
@@ -123,8 +123,8 @@ def test_a_reconcile_whose_end_cannot_be_written_does_not_give_way_twice(bench: 
     with full_disk(bench.path):
         assert bench.judged(Verdict.SYNCHRONIZED, "r-1") == []
     bench.act("a-1")
-    assert bench.heard(ActualReport) == []
-    bench.after(1)
+    assert bench.all(ActualReport) == []
+    bench.advance(1)
     assert bench.phases() == [("r-1", "done"), ("a-1", "validating")]
 
 
@@ -141,7 +141,7 @@ def test_an_empty_action_whose_refusal_cannot_be_written_ends_later(
     bench.act(target=Limits())
     assert bench.phases() == [("a-1", "accepted")]
     monkeypatch.setattr(Journal, "end", good)
-    bench.after(1)
+    bench.advance(1)
     assert bench.finals["a-1"].reason is Reason.INVALID_TARGET
 
 
@@ -158,13 +158,13 @@ def test_what_cannot_be_written_at_a_start_does_not_prevent_it(
     bench.restart()
     bench.refused()
     monkeypatch.setattr(Journal, "end", good)
-    bench.after(1)
+    bench.advance(1)
     assert bench.finals["a-1"].outcome is ActionOutcome.REJECTED
 
 
 def test_no_trouble_of_the_disk_is_nobodys_answer(bench: Bench) -> None:
     action = ScalingAction(id="m", action_id="x", node=NODE, workload_id="cam", target=Limits(cpu_limit=1))
-    assert bench.controller.failed(action, ZeroDivisionError(), bench.now) is None
+    assert bench.component.failed(action, ZeroDivisionError(), bench.now) is None
 
 
 def test_the_memory_for_refusals_is_bounded(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -172,4 +172,4 @@ def test_the_memory_for_refusals_is_bounded(bench: Bench, monkeypatch: pytest.Mo
     with full_disk(bench.path):
         for number in range(5):
             offer(bench, f"a-{number}")
-    assert list(bench.controller._refused) == ["a-2", "a-3", "a-4"]
+    assert list(bench.component._refused) == ["a-2", "a-3", "a-4"]

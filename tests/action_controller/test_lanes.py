@@ -24,9 +24,9 @@ def test_a_second_action_waits_until_the_first_has_ended(bench: Bench, phase: Ph
     bench.up_to(phase, "a-1")
     bench.act("a-2")
     assert bench.phases() == [("a-2", "accepted")]
-    assert bench.heard(ValidateRequest) == []
+    assert bench.all(ValidateRequest) == []
 
-    bench.after(0.25)
+    bench.advance(0.25)
     while "a-1" not in bench.finals:
         step: Any = {
             Phase.VALIDATING: bench.granted,
@@ -76,7 +76,9 @@ ID = "c0ffee" * 10
 def told(bench: Bench) -> None:
     """The node tells what runs there."""
     cam = ContainerReport(workload_id="cam", runtime_id=ID, labels={MODEL_LABEL: "vision"})
-    bench.hear(NodeSnapshot(node=NODE, boot_id=BOOT, seq=1, trigger=SnapshotTrigger.PERIODIC, containers=(cam,)))
+    bench.deliver(
+        NodeSnapshot(node=NODE, boot_id=BOOT, seq=1, trigger=SnapshotTrigger.PERIODIC, containers=(cam,))
+    )
 
 
 @pytest.mark.parametrize("alias", [ID, "vision"])
@@ -108,14 +110,14 @@ def test_an_ending_tells_the_name_of_a_container_that_was_not_told_yet(bench: Be
 def test_a_container_that_was_not_told_yet_has_one_action_at_a_time_too(bench: Bench) -> None:
     """Simulation, seed 148: two were at work on it."""
     bench.act("a-1", workload=ID)
-    bench.after(0.25)
+    bench.advance(0.25)
     bench.up_to(Phase.CONFIRMING, "a-2")
     bench.granted("a-1", workload_id="cam")
     assert ended(bench, "a-1") == SUPERSEDED
 
     bench.act("a-3", workload=ID)
     bench.granted("a-3", workload_id="cam")
-    assert bench.heard(DesiredRequest) == []
+    assert bench.all(DesiredRequest) == []
     bench.judged(Verdict.SYNCHRONIZED, "a-2")
     assert bench.only(ValidateRequest).action_id == "a-3"
 
@@ -145,6 +147,6 @@ def test_who_waits_for_room_tries_again_by_priority_and_then_by_age(bench: Bench
 
 def test_nobody_waits_for_ever_behind_more_important_ones(bench: Bench) -> None:
     bench.waits("low", "low", priority=40, wait_s=600)
-    bench.seconds += 10 * AGEING_S + 1
+    bench.clock.seconds += 10 * AGEING_S + 1
     bench.waits("plain", "plain")
     assert asked_again(bench) == ["low", "plain"]

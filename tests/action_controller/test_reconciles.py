@@ -29,7 +29,7 @@ def test_a_reconcile_begins_with_the_update_and_never_records(bench: Bench) -> N
     bench.judged(Verdict.SYNCHRONIZED, "r-1")
     status = bench.only(ScalingStatus)
     assert (status.outcome, status.cause.type.value) == (ActionOutcome.COMPLETED, "RECONCILE")
-    assert len(bench.said) == 1
+    assert len(bench.last) == 1
 
 
 def test_a_repeated_reconcile_changes_nothing(bench: Bench) -> None:
@@ -42,7 +42,7 @@ def test_a_retry_of_a_reconcile_updates_again_for_the_same_boot(bench: Bench) ->
     bench.reconcile()
     bench.not_updated("r-1")
     bench.judged(Verdict.RETRY, "r-1", reason=Reason.RUNTIME_ERROR)
-    bench.after(5)
+    bench.advance(5)
 
     update = bench.only(UpdateRequest)
     assert (update.attempt, update.boot_id, update.generation) == (4, BOOT, 7)
@@ -56,8 +56,8 @@ def test_a_reconcile_whose_agent_has_restarted_is_reported_expired_not_renewed(b
     assert (report.reason, report.boot_id) == (Reason.EXPIRED, 101)
     bench.judged(Verdict.FAILED, "r-1", reason=Reason.EXPIRED)
     assert bench.finals["r-1"].outcome is ActionOutcome.FAILED
-    bench.after(30)
-    assert bench.said == []
+    bench.advance(30)
+    assert bench.last == []
 
 
 def test_a_fence_above_a_reconcile_does_not_raise_its_attempt(bench: Bench) -> None:
@@ -67,7 +67,7 @@ def test_a_fence_above_a_reconcile_does_not_raise_its_attempt(bench: Bench) -> N
     bench.not_updated("r-1", reason=Reason.SUPERSEDED, fence=Fence(generation=7, attempt=9))
 
     assert bench.only(ActualReport).reason is Reason.SUPERSEDED
-    assert bench.heard(UpdateRequest) == []
+    assert bench.all(UpdateRequest) == []
 
 
 def test_an_action_under_way_sends_a_reconcile_back(bench: Bench) -> None:
@@ -75,7 +75,7 @@ def test_an_action_under_way_sends_a_reconcile_back(bench: Bench) -> None:
     bench.reconcile()
 
     report = bench.only(ActualReport)
-    assert bench.said == [report]
+    assert bench.last == [report]
     assert (report.action_id, report.attempt, report.generation) == ("r-1", 3, 7)
     assert (report.result, report.reason) == (UpdateResult.FAILED, Reason.SUPERSEDED)
 
@@ -155,7 +155,7 @@ def test_a_reconcile_that_has_ended_here_is_sent_back(bench: Bench) -> None:
     bench.reconcile()
 
     assert bench.only(ActualReport).reason is Reason.SUPERSEDED
-    assert len(bench.said) == 1
+    assert len(bench.last) == 1
 
 
 def test_an_action_that_arrives_ends_the_reconcile_and_then_begins(bench: Bench) -> None:
@@ -163,7 +163,7 @@ def test_an_action_that_arrives_ends_the_reconcile_and_then_begins(bench: Bench)
     bench.act("a-1")
     report = bench.only(ActualReport)
     assert (report.action_id, report.result, report.reason) == ("r-1", UpdateResult.FAILED, Reason.SUPERSEDED)
-    assert bench.heard(ValidateRequest) == []
+    assert bench.all(ValidateRequest) == []
     assert bench.updated("r-1") == [], "what the agent says of it now counts no more"
 
     bench.judged(Verdict.FAILED, "r-1", reason=Reason.SUPERSEDED)
@@ -186,7 +186,7 @@ def test_it_ends_one_whose_report_is_out_and_then_to_be_tried_again(bench: Bench
     bench.reconcile()
     bench.not_updated("r-1")
     bench.act("a-1")
-    assert bench.heard(ActualReport) == [], "its report is out already"
+    assert bench.all(ActualReport) == [], "its report is out already"
 
     bench.judged(Verdict.RETRY, "r-1", reason=Reason.RUNTIME_ERROR)
     report = bench.only(ActualReport)
@@ -208,13 +208,13 @@ def test_a_dry_run_does_not_end_a_reconcile(bench: Bench) -> None:
     bench.reconcile()
     bench.act("dry", dry_run=True)
 
-    assert bench.heard(ActualReport) == []
+    assert bench.all(ActualReport) == []
 
 
 def test_a_second_reconcile_waits_for_the_first_though_the_action_beside_it_has_ended(bench: Bench) -> None:
     bench.waits(wait_s=1.0)
     bench.reconcile("r-1")
-    bench.after(1.0)
+    bench.advance(1.0)
     assert "a-1" in bench.finals
 
     assert bench.reconcile("r-2", boot_id=BOOT + 1) == []

@@ -15,11 +15,11 @@ from tests.action_controller.bench import NODE, Bench
 def room(bench: Bench) -> None:
     bench.capacity(4000, term="t1")
     cam = ContainerReport(workload_id="cam", runtime_id="cam-id-1", running=True)
-    bench.hear(NodeSnapshot(node=NODE, boot_id=1, seq=1, trigger=SnapshotTrigger.START, containers=(cam,)))
+    bench.deliver(NodeSnapshot(node=NODE, boot_id=1, seq=1, trigger=SnapshotTrigger.START, containers=(cam,)))
 
 
 def requests(bench: Bench) -> list[type]:
-    return [type(said) for said in bench.said if not isinstance(said, ScalingStatus)]
+    return [type(said) for said in bench.last if not isinstance(said, ScalingStatus)]
 
 
 def test_record_follows_validate_at_once_and_each_phase_is_still_told(bench: Bench) -> None:
@@ -56,6 +56,6 @@ def test_a_record_that_came_too_early_is_sent_again_after_the_grant(bench: Bench
 
 def test_after_a_late_grant_its_answer_is_not_waited_for(bench: Bench) -> None:
     bench.act()
-    bench.after(1)
+    bench.advance(1)
     bench.granted()
     assert bench.only(DesiredRequest).term is None

@@ -17,11 +17,11 @@ def test_a_retry_records_anew_with_the_next_attempt_and_updates_for_the_present_
     bench.judged(Verdict.RETRY, reason=Reason.RUNTIME_ERROR, message="crun: busy")
     status = bench.only(ScalingStatus)
     assert (status.phase, status.reason, status.message) == (Phase.CONFIRMING, Reason.RUNTIME_ERROR, "crun: busy")
-    assert bench.said == [status]
+    assert bench.last == [status]
 
-    bench.after(4.75)
-    assert bench.said == []
-    bench.after(0.25)
+    bench.advance(4.75)
+    assert bench.last == []
+    bench.advance(0.25)
     assert bench.phases() == [("a-1", "recording")]
     record = bench.only(DesiredRequest)
     assert (record.attempt, record.operation) == (2, DesiredOperation.RECORD)
@@ -41,7 +41,7 @@ def test_it_retries_as_often_as_resource_manager_says(bench: Bench) -> None:
         bench.not_updated()
         assert bench.only(ActualReport).attempt == attempt
         bench.judged(Verdict.RETRY, reason=Reason.RUNTIME_ERROR)
-        bench.after(5)
+        bench.advance(5)
         bench.recorded()
     bench.not_updated()
     bench.judged(Verdict.FAILED, reason=Reason.RUNTIME_ERROR, message="4 times")
@@ -54,7 +54,7 @@ def test_how_far_apart_retries_are_is_configured() -> None:
     bench = Bench(retry_interval_s=0.5)
     bench.up_to(Phase.CONFIRMING)
     bench.judged(Verdict.RETRY, reason=Reason.RUNTIME_ERROR)
-    bench.after(0.5)
+    bench.advance(0.5)
     assert bench.only(DesiredRequest).attempt == 2
 
 
@@ -67,21 +67,21 @@ def test_a_restarted_agent_is_asked_again_when_it_has_announced_itself_once_a_bo
     bench.up_to(Phase.UPDATING)
     bench.not_updated(reason=Reason.EXPIRED, boot_id=101)
     if before_the_verdict:
-        bench.hear(announcement)
+        bench.deliver(announcement)
     bench.judged(Verdict.RETRY, reason=Reason.EXPIRED)
     if not before_the_verdict:
-        bench.after(1)
-        assert bench.heard(DesiredRequest) == []
-        bench.hear(announcement)
-    bench.after(0.05)
+        bench.advance(1)
+        assert bench.all(DesiredRequest) == []
+        bench.deliver(announcement)
+    bench.advance(0.05)
     assert bench.only(DesiredRequest).attempt == 2
 
     bench.recorded()  # with the old boot
     bench.not_updated(reason=Reason.EXPIRED, boot_id=101)
     bench.judged(Verdict.RETRY, reason=Reason.EXPIRED)
-    bench.after(4.75)
-    assert bench.heard(DesiredRequest) == []
-    bench.after(0.25)
+    bench.advance(4.75)
+    assert bench.all(DesiredRequest) == []
+    bench.advance(0.25)
     assert bench.only(DesiredRequest).attempt == 3
 
 
@@ -89,18 +89,18 @@ def test_an_agent_that_stays_silent_is_reported_as_unavailable(bench: Bench) -> 
     bench.up_to(Phase.UPDATING)
     update = bench.only(UpdateRequest)
 
-    bench.after(10.75)
-    assert bench.heard(ActualReport) == []
-    assert set(map(repr, bench.heard(UpdateRequest))) == {repr(update)}, "repeated, with the same id"
-    bench.after(0.25)
+    bench.advance(10.75)
+    assert bench.all(ActualReport) == []
+    assert set(map(repr, bench.all(UpdateRequest))) == {repr(update)}, "repeated, with the same id"
+    bench.advance(0.25)
     report = bench.only(ActualReport)
     assert (report.result, report.reason, report.actual) == (UpdateResult.FAILED, Reason.NODE_UNAVAILABLE, None)
     assert (report.boot_id, report.seq) == (0, 0)
     assert "did not answer within 11 s" in report.message
 
     assert bench.updated() == [], "too late: it was reported"
-    bench.after(30)
-    assert bench.heard(UpdateRequest) == []
+    bench.advance(30)
+    assert bench.all(UpdateRequest) == []
 
 
 def test_a_fence_of_a_failed_update_travels_with_the_report(bench: Bench) -> None:
@@ -114,9 +114,9 @@ def test_a_fence_of_a_failed_update_travels_with_the_report(bench: Bench) -> Non
 @pytest.mark.parametrize("phase", [Phase.VALIDATING, Phase.RECORDING, Phase.UPDATING, Phase.CONFIRMING])
 def test_every_request_is_repeated_with_the_same_id_until_it_is_answered(bench: Bench, phase: Phase) -> None:
     bench.up_to(phase)
-    request: Message = bench.said[-1]
+    request: Message = bench.last[-1]
 
-    repeats = [message for message in bench.after(7.25) if not isinstance(message, ScalingStatus)]
+    repeats = [message for message in bench.advance(7.25) if not isinstance(message, ScalingStatus)]
 
     assert repeats == [request] * 3, "after 1, 3 and 7 s"
 
@@ -125,7 +125,7 @@ def test_on_a_new_connection_everything_unanswered_is_said_at_once(bench: Bench)
     bench.up_to(Phase.RECORDING, "a-1")
     bench.act("a-2", workload="nav")
 
-    said = bench.controller.connected(bench.now)
+    said = bench.component.connected(bench.now)
 
     assert [type(message) for message in said] == [DesiredRequest, ValidateRequest]
 
@@ -136,10 +136,10 @@ def test_what_resource_manager_cannot_say_now_is_asked_three_times_more(bench: B
     attempts = [1]
     for _ in range(3):
         bench.refused(reason=reason)
-        assert bench.said == []
-        bench.after(4.75)
-        assert bench.said == []
-        bench.after(0.25)
+        assert bench.last == []
+        bench.advance(4.75)
+        assert bench.last == []
+        bench.advance(0.25)
         attempts.append(bench.only(ValidateRequest).attempt)
     bench.refused(reason=reason, message="still")
 
@@ -151,7 +151,7 @@ def test_what_resource_manager_cannot_say_now_is_asked_three_times_more(bench: B
 def test_it_goes_on_when_the_other_action_has_ended(bench: Bench) -> None:
     bench.act()
     bench.refused(reason=Reason.OVERLOADED)
-    bench.after(5)
+    bench.advance(5)
     asked = bench.only(ValidateRequest)
     bench.granted()
     assert bench.only(DesiredRequest).attempt == asked.attempt
@@ -171,8 +171,8 @@ def disk_stays_full(bench: Bench, times: int) -> None:
     """Every RECORD is answered STORAGE_ERROR; a reservation that stands is granted again without a write."""
     for _ in range(times - 1):
         bench.not_recorded(reason=Reason.STORAGE_ERROR, message="disk full")
-        assert bench.said == [], "not at once, which would be without end"
-        bench.after(5)
+        assert bench.last == [], "not at once, which would be without end"
+        bench.advance(5)
         bench.granted()
     bench.not_recorded(reason=Reason.STORAGE_ERROR, message="disk full")
 
@@ -180,7 +180,7 @@ def disk_stays_full(bench: Bench, times: int) -> None:
 def test_a_record_that_could_not_be_written_is_tried_again_later(bench: Bench) -> None:
     bench.up_to(Phase.RECORDING)
     disk_stays_full(bench, 3)
-    bench.after(5)
+    bench.advance(5)
     bench.granted()
     bench.recorded()
 
@@ -191,15 +191,15 @@ def test_what_was_waited_for_before_a_record_does_not_count_after_it(bench: Benc
     bench.act()
     for _ in range(3):
         bench.refused(reason=Reason.OVERLOADED)
-        bench.after(5)
+        bench.advance(5)
     bench.granted()
     bench.recorded()
     bench.not_updated()
     bench.judged(Verdict.RETRY, reason=Reason.RUNTIME_ERROR)
-    bench.after(5)
+    bench.advance(5)
     bench.not_recorded(reason=Reason.STORAGE_ERROR)
 
-    bench.after(5)
+    bench.advance(5)
     assert bench.only(ValidateRequest).action_id == "a-1", "it is tried again, not abandoned"
 
 
@@ -210,8 +210,8 @@ def test_one_that_is_never_written_is_refused_only_after_it_was_abandoned(bench:
 
     abandon = bench.only(DesiredRequest)
     assert abandon.operation is DesiredOperation.ABANDON
-    assert not any(status.final for status in bench.heard(ScalingStatus))
-    bench.after(1)
+    assert not any(status.final for status in bench.all(ScalingStatus))
+    bench.advance(1)
     assert bench.only(DesiredRequest) == abandon, "until it is answered"
     bench.recorded(generation=0, desired=None, verdict=Verdict.FAILED, reason=Reason.SUPERSEDED)
     status = bench.only(ScalingStatus)
@@ -223,7 +223,7 @@ def test_a_question_that_cannot_be_answered_after_a_record_was_sent_is_abandoned
     bench.up_to(Phase.RECORDING)
     bench.not_recorded(reason=Reason.STORAGE_ERROR)
     for _ in range(3):
-        bench.after(5)
+        bench.advance(5)
         bench.refused(reason=Reason.STORAGE_ERROR, message="disk full")
 
     assert bench.only(DesiredRequest).operation is DesiredOperation.ABANDON
@@ -253,7 +253,7 @@ def test_after_a_restart_an_action_that_waited_is_asked_about_anew_and_not_answe
     """ResourceManager answers an earlier attempt as it did then, or EXPIRED; only a later one is judged."""
     kept.waits(wait_s=3600)
     for _ in range(60):
-        kept.after(5)
+        kept.advance(5)
         kept.refused()
     used = kept.question(ValidateRequest).attempt
     assert used >= 60
@@ -270,7 +270,7 @@ def test_after_a_restart_an_action_that_waited_is_asked_about_anew_and_not_answe
 
 def test_freed_capacity_after_a_restart_is_taken_at_once(kept: Bench) -> None:
     kept.waits()
-    kept.after(5)
+    kept.advance(5)
     kept.refused()
     kept.restart()
     kept.refused()  # the answer of then, to attempt 1
@@ -281,7 +281,7 @@ def test_freed_capacity_after_a_restart_is_taken_at_once(kept: Bench) -> None:
 
 def test_attempts_stay_what_a_message_can_carry_however_long_it_takes(bench: Bench) -> None:
     bench.act()
-    bench.seconds += 10 * 365 * 24 * 3600.0
+    bench.clock.seconds += 10 * 365 * 24 * 3600.0
     bench.refused(reason=Reason.EXPIRED)
     bench.refused(reason=Reason.EXPIRED)
 
@@ -294,7 +294,7 @@ def test_an_action_that_was_here_before_a_crash_goes_on_from_the_agents_fence(be
 
     update = bench.only(UpdateRequest)
     assert (update.attempt, update.generation) == (3, 8)
-    assert bench.heard(ActualReport) == []
+    assert bench.all(ActualReport) == []
     bench.updated()
     report = bench.only(ActualReport)
     assert (report.attempt, report.result) == (3, UpdateResult.SUCCESS)
@@ -312,6 +312,6 @@ def test_a_command_that_was_overtaken_by_another_is_reported(bench: Bench, fence
 def test_the_target_of_a_retry_is_the_actions_own(bench: Bench) -> None:
     bench.up_to(Phase.CONFIRMING)
     bench.judged(Verdict.RETRY, reason=Reason.VERIFY_FAILED, desired=Limits(cpu_limit=4000, memory_limit=1))
-    bench.after(5)
+    bench.advance(5)
 
     assert bench.only(DesiredRequest).target == Limits(cpu_limit=4000)

@@ -33,7 +33,7 @@ def final(bench: Bench) -> ScalingStatus:
 def test_a_scaling_goes_step_by_step_and_says_where_it_is(bench: Bench) -> None:
     bench.act(target=Limits(cpu_limit=4000, memory_limit=2048), base_generation=6)
     assert bench.phases() == [("a-1", "accepted"), ("a-1", "validating")]
-    accepted, validating = bench.heard(ScalingStatus)
+    accepted, validating = bench.all(ScalingStatus)
     assert (accepted.state, validating.state) == (TaskState.PENDING, TaskState.RUNNING)
     assert accepted.outcome is None
     asked = bench.only(ValidateRequest)
@@ -66,22 +66,22 @@ def test_a_scaling_goes_step_by_step_and_says_where_it_is(bench: Bench) -> None:
 
     bench.judged(Verdict.SYNCHRONIZED, desired=whole)
     done = final(bench)
-    assert bench.said == [done]
+    assert bench.last == [done]
     assert (done.state, done.phase, done.outcome) == (TaskState.SUCCEEDED, Phase.DONE, ActionOutcome.COMPLETED)
     assert (done.reason, done.desired, done.actual, done.generation) == (None, whole, whole, 8)
-    bench.after(60)
-    assert bench.said == []
+    bench.advance(60)
+    assert bench.last == []
 
 
 def test_the_final_status_tells_how_long_each_phase_took(bench: Bench) -> None:
     bench.act()
-    bench.seconds += 0.5
+    bench.clock.seconds += 0.5
     bench.granted()
-    bench.seconds += 0.25
+    bench.clock.seconds += 0.25
     bench.recorded()
-    bench.seconds += 1.0
+    bench.clock.seconds += 1.0
     bench.updated()
-    bench.seconds += 2.0
+    bench.clock.seconds += 2.0
     bench.judged(Verdict.SYNCHRONIZED)
 
     assert final(bench).timings_ms == {
@@ -108,7 +108,7 @@ def test_the_name_that_resource_manager_tells_is_used_from_then_on(bench: Bench)
 def test_the_cause_of_an_action_is_told_with_every_status(bench: Bench) -> None:
     cause = Cause(type=CauseType.PERF, event_id="e-7")
     bench.act(cause=cause)
-    assert {status.cause for status in bench.heard(ScalingStatus)} == {cause}
+    assert {status.cause for status in bench.all(ScalingStatus)} == {cause}
     bench.refused()
     assert final(bench).cause == cause
 
@@ -135,8 +135,8 @@ def test_a_refusal_is_final_at_once_and_told_with_its_reason(bench: Bench, reaso
     status = final(bench)
     assert (status.state, status.outcome) == (TaskState.FAILED, ActionOutcome.REJECTED)
     assert (status.reason, status.message) == (reason, "the numbers")
-    bench.after(60)
-    assert bench.said == []
+    bench.advance(60)
+    assert bench.last == []
 
 
 @pytest.mark.parametrize(
@@ -212,7 +212,7 @@ def test_a_dry_run_reserves_nothing_and_says_what_would_happen(bench: Bench) -> 
 
     bench.granted(generation=6)
     status = final(bench)
-    assert bench.said == [status]
+    assert bench.last == [status]
     assert (status.outcome, status.dry_run, status.generation) == (ActionOutcome.COMPLETED, True, 6)
     assert status.message == (
         "would be granted on hpc-1: cpu_limit 4000m, memory_limit 2048Mi; available now: 2000m CPU, 4096Mi memory"
@@ -246,15 +246,15 @@ def test_a_dry_run_holds_up_nobody_and_is_held_up_by_nobody(bench: Bench) -> Non
 def test_an_action_that_asks_for_nothing_is_refused_without_a_question(bench: Bench) -> None:
     bench.act(target=Limits())
 
-    accepted, ended = bench.heard(ScalingStatus)
+    accepted, ended = bench.all(ScalingStatus)
     assert not accepted.final
     assert (ended.outcome, ended.reason) == (ActionOutcome.REJECTED, Reason.INVALID_TARGET)
-    assert len(bench.said) == 2
+    assert len(bench.last) == 2
 
 
 def test_an_action_in_json_is_answered_in_json_and_everything_else_as_configured(kept: Bench) -> None:
-    kept.hear_json("scaling/action", action_id="a-1", node=NODE, workload_id="cam", target={"cpu_limit": 4000})
-    assert {status.wire for status in kept.heard(ScalingStatus)} == {Wire.JSON}
+    kept.deliver_json("scaling/action", action_id="a-1", node=NODE, workload_id="cam", target={"cpu_limit": 4000})
+    assert {status.wire for status in kept.all(ScalingStatus)} == {Wire.JSON}
     assert kept.only(ValidateRequest).wire is Wire.MSGPACK
     kept.restart()
     kept.refused()
@@ -266,13 +266,13 @@ def test_an_action_in_json_is_answered_in_json_and_everything_else_as_configured
 def test_a_repeated_action_gets_its_final_status_again_in_the_words_of_who_asks(bench: Bench) -> None:
     bench.act()
     bench.act()
-    assert bench.said == [], "it is under way"
+    assert bench.last == [], "it is under way"
     bench.refused()
     ended = final(bench)
 
     bench.act()
-    assert bench.said == [ended]
-    bench.hear_json("scaling/action", action_id="a-1", node=NODE, workload_id="cam", target={"cpu_limit": 4000})
+    assert bench.last == [ended]
+    bench.deliver_json("scaling/action", action_id="a-1", node=NODE, workload_id="cam", target={"cpu_limit": 4000})
     assert final(bench).wire is Wire.JSON
 
 
@@ -303,5 +303,5 @@ def test_an_answer_to_somebody_else_is_not_ours(bench: Bench) -> None:
     other: Message = ValidateReply(
         id="x", in_reply_to="the-cli's", allowed=True, node=NODE, workload_id="cam", generation=1
     )
-    assert bench.hear(other) == []
+    assert bench.deliver(other) == []
     assert bench.granted() != []

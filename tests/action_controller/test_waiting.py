@@ -26,7 +26,7 @@ def test_an_action_that_may_wait_does_so_when_there_is_no_room_now(bench: Bench)
     status = bench.only(ScalingStatus)
     assert (status.phase, status.state.value, status.outcome) == (Phase.WAITING, "PENDING", None)
     assert (status.reason, status.message) == (Reason.INSUFFICIENT_CPU, "needs 3000m more")
-    assert bench.said == [status]
+    assert bench.last == [status]
 
 
 @pytest.mark.parametrize("reason", [Reason.INFEASIBLE, Reason.UNKNOWN_NODE, Reason.NOT_RUNNING])
@@ -51,7 +51,7 @@ def test_freed_capacity_wakes_whoever_waits_at_once_the_oldest_first(bench: Benc
 
     bench.capacity(3000)
 
-    asked = bench.heard(ValidateRequest)
+    asked = bench.all(ValidateRequest)
     assert [(one.action_id, one.attempt, one.reserve) for one in asked] == [("a-1", 2, True), ("a-2", 2, True)]
 
 
@@ -97,31 +97,31 @@ def test_who_does_not_wait_is_not_woken(bench: Bench) -> None:
 
 def test_it_looks_for_itself_too_should_the_news_be_lost(bench: Bench) -> None:
     bench.waits()
-    bench.after(4.75)
-    assert bench.said == []
-    bench.after(0.25)
+    bench.advance(4.75)
+    assert bench.last == []
+    bench.advance(0.25)
     assert bench.only(ValidateRequest).attempt > 1
 
 
 def test_at_its_deadline_it_has_expired(bench: Bench) -> None:
     bench.waits(wait_s=12.0)
     for _ in range(2):
-        bench.after(5)
+        bench.advance(5)
         bench.refused(message="needs 3000m more")
-    bench.after(1.75)
-    assert bench.said == []
-    bench.after(0.25)
+    bench.advance(1.75)
+    assert bench.last == []
+    bench.advance(0.25)
 
     status = bench.only(ScalingStatus)
     assert (status.outcome, status.reason) == (ActionOutcome.REJECTED, Reason.EXPIRED)
     assert status.message == "no capacity became free within 12 s: needs 3000m more"
-    bench.after(60)
-    assert bench.said == []
+    bench.advance(60)
+    assert bench.last == []
 
 
 def test_a_refusal_after_the_deadline_is_the_end(bench: Bench) -> None:
     bench.act(on_shortage=OnShortage.WAIT, wait_s=2.0)
-    bench.seconds += 3.0
+    bench.clock.seconds += 3.0
     bench.refused()
 
     assert ended(bench, "a-1") == (ActionOutcome.REJECTED, Reason.EXPIRED)

@@ -25,7 +25,7 @@ def _ready(path: Path | None) -> Iterator[Bench]:
     bench.info()
     bench.snapshot(container("cam"), container("nav", 3000, 2048))
     yield bench
-    bench.manager.close()
+    bench.component.close()
 
 
 @pytest.fixture

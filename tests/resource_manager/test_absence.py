@@ -14,7 +14,7 @@ HOLD_S = 300.0
 
 
 def cleared(bench: Bench) -> list[str]:
-    return [item.values["workload_id"] for item in bench.said if isinstance(item, Cleared)]
+    return [item.values["workload_id"] for item in bench.last if isinstance(item, Cleared)]
 
 
 def vanish(bench: Bench) -> None:
@@ -104,10 +104,10 @@ def test_an_absent_workload_keeps_its_room_and_state_for_the_hold(bench: Bench, 
     gone = () if how == "vanished" else (container("cam", 2500, 1024, running=False),)
     bench.snapshot(*gone, NAV, trigger=SnapshotTrigger.CONTAINER)
 
-    bench.after(HOLD_S - 0.25)
+    bench.advance(HOLD_S - 0.25)
     assert bench.capacity().allocated.cpu == 5500
     assert bench.state().desired == Limits(cpu_limit=2500)
-    bench.after(0.25)
+    bench.advance(0.25)
     assert cleared(bench) == ["cam"]
     assert bench.capacity().allocated.cpu == 3000
     assert f"resources/state/{NODE}/cam" not in bench.retained
@@ -116,21 +116,21 @@ def test_an_absent_workload_keeps_its_room_and_state_for_the_hold(bench: Bench, 
 def test_created_anew_within_the_hold_it_has_its_desired_limits_again(bench: Bench) -> None:
     bench.scaled(cpu_limit=2500)
     vanish(bench)
-    bench.after(HOLD_S - 1)
+    bench.advance(HOLD_S - 1)
 
     bench.snapshot(container("cam", runtime_id="cam-id-2", started_at=9), NAV, trigger=SnapshotTrigger.CONTAINER)
 
     sent = bench.only(Reconcile)
     assert (sent.desired, sent.runtime_id) == (Limits(cpu_limit=2500), "cam-id-2")
     assert bench.state().sync_state is SyncState.DRIFT_DETECTED
-    bench.after(HOLD_S)
+    bench.advance(HOLD_S)
     assert cleared(bench) == []
 
 
 def test_returning_after_the_hold_it_has_them_again_if_they_fit(bench: Bench) -> None:
     bench.scaled(cpu_limit=2500)
     vanish(bench)
-    bench.after(HOLD_S + 1)
+    bench.advance(HOLD_S + 1)
 
     bench.snapshot(container("cam", runtime_id="cam-id-2", started_at=9), NAV, trigger=SnapshotTrigger.CONTAINER)
 
@@ -142,7 +142,7 @@ def returned_without_room(bench: Bench) -> None:
     """Cam, at 4000m, went for longer than the hold; nav took its room; cam is back."""
     bench.scaled("a-1", cpu_limit=4000)
     vanish(bench)
-    bench.after(HOLD_S + 1)
+    bench.advance(HOLD_S + 1)
     bench.scaled("a-2", "nav", cpu_limit=4500)
     bench.snapshot(
         container("cam", runtime_id="cam-id-2", started_at=9),
@@ -161,17 +161,17 @@ def test_returning_later_what_no_longer_fits_is_failed_with_the_numbers(bench: B
         "total 8000m − allocated 6500m − reserved 1000m"
     )
     assert state.desired == Limits(cpu_limit=4000)
-    assert bench.heard(Reconcile) == []
+    assert bench.all(Reconcile) == []
     assert bench.capacity().allocated.cpu == 6500
-    bench.after(5)
-    assert bench.said == []
+    bench.advance(5)
+    assert bench.last == []
 
 
 def test_when_room_frees_it_has_its_limits_again(bench: Bench) -> None:
     returned_without_room(bench)
     bench.scaled("a-3", "nav", cpu_limit=3000)
 
-    bench.after()
+    bench.advance(0.25)
     sent = bench.only(Reconcile)
     assert sent.desired == Limits(cpu_limit=4000)
     assert bench.capacity().allocated.cpu == 7000
@@ -182,7 +182,7 @@ def test_when_room_frees_it_has_its_limits_again(bench: Bench) -> None:
 def test_its_room_is_not_given_away_once_it_waits_only_for_the_update(bench: Bench) -> None:
     returned_without_room(bench)
     bench.scaled("a-3", "nav", cpu_limit=3000)
-    bench.after()
+    bench.advance(0.25)
 
     assert bench.validate("a-4", "nav", cpu=3001).reason is Reason.INSUFFICIENT_CPU
 
@@ -209,7 +209,7 @@ def test_what_waits_for_room_is_not_scaled_to_what_does_not_fit(bench: Bench) ->
 def test_limits_that_waited_for_room_come_back_with_an_action_only_if_they_still_fit(bench: Bench) -> None:
     bench.scaled("a-1", cpu_limit=4000, memory_limit=8000)
     vanish(bench)
-    bench.after(HOLD_S + 1)
+    bench.advance(HOLD_S + 1)
     bench.scaled("a-2", "nav", cpu_limit=4500)
     bench.snapshot(
         container("cam", runtime_id="cam-id-2", started_at=9),
@@ -240,16 +240,16 @@ def test_a_container_without_limits_may_return_to_a_full_node(bench: Bench) -> N
     bench.snapshot(container("cam", None, 1024, usage=(100, 100)), NAV)
     recorded = bench.recorded("a-1", cpu_limit=2500)
     bench.fails("a-1", generation=recorded.generation, reason=Reason.PARENT_LIMIT)
-    bench.after()
+    bench.advance(0.25)
     bench.reconciled(bench.only(Reconcile))
     vanish(bench)
-    bench.after(HOLD_S + 1)
+    bench.advance(HOLD_S + 1)
 
     bench.snapshot(container("cam", None, 1024, usage=(100, 100), runtime_id="cam-id-2"), NAV)
 
     assert bench.state().sync_state is not SyncState.FAILED
     assert bench.state().desired is None
-    assert bench.heard(Reconcile) == []
+    assert bench.all(Reconcile) == []
     assert bench.capacity().allocated.cpu == 3100
 
 
@@ -261,7 +261,7 @@ def test_another_image_under_the_same_name_is_a_new_workload(bench: Bench) -> No
     state = bench.state()
     assert (state.sync_state, state.desired, state.generation) == (SyncState.UNKNOWN, None, 0)
     assert state.last_failure is None
-    assert bench.heard(Reconcile) == []
+    assert bench.all(Reconcile) == []
     assert bench.capacity().allocated.cpu == 5000
     assert bench.scaled("a-2", cpu_limit=2600).generation == first.generation + 1
 
@@ -274,19 +274,19 @@ def test_another_image_ends_the_action_that_was_meant_for_the_old_one(bench: Ben
     reply = bench.fails("a-1", generation=recorded.generation)
     assert (reply.verdict, reply.reason) == (Verdict.FAILED, Reason.UNKNOWN_WORKLOAD)
     assert bench.capacity().allocated.cpu == 5000
-    bench.after(1)
-    assert bench.heard(Reconcile) == []
+    bench.advance(1)
+    assert bench.all(Reconcile) == []
 
 
 def test_another_image_after_the_hold_has_nothing_of_the_old_one_either(bench: Bench) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     vanish(bench)
-    bench.after(HOLD_S + 1)
+    bench.advance(HOLD_S + 1)
 
     bench.snapshot(container("cam", image_id="image-2", runtime_id="cam-id-2"), NAV)
 
     assert bench.state().desired is None
-    assert bench.heard(Reconcile) == []
+    assert bench.all(Reconcile) == []
 
 
 def test_an_action_cut_off_by_the_end_of_the_hold_leaves_no_target_behind() -> None:
@@ -295,14 +295,14 @@ def test_an_action_cut_off_by_the_end_of_the_hold_leaves_no_target_behind() -> N
     bench.snapshot(CAM, NAV)
     recorded = bench.recorded("a-1", cpu_limit=4000)
     vanish(bench)
-    bench.after(6)
+    bench.advance(6)
     late = bench.fails("a-1", generation=recorded.generation)
     assert (late.verdict, late.reason) == (Verdict.FAILED, Reason.UNKNOWN_WORKLOAD)
 
     bench.snapshot(container("cam", runtime_id="cam-id-2"), NAV)
 
     assert bench.state().desired == Limits(cpu_limit=2000)
-    assert [sent.desired for sent in bench.heard(Reconcile)] == [Limits(cpu_limit=2000)]
+    assert [sent.desired for sent in bench.all(Reconcile)] == [Limits(cpu_limit=2000)]
 
 
 def test_a_stopped_container_that_stays_listed_is_cleared_once(bench: Bench) -> None:
@@ -311,7 +311,7 @@ def test_a_stopped_container_that_stays_listed_is_cleared_once(bench: Bench) -> 
     for _ in range(30):
         bench.snapshot(stopped, NAV)
         clears += cleared(bench)
-        bench.after(30)
+        bench.advance(30)
         clears += cleared(bench)
 
     assert clears == ["cam"]
@@ -324,9 +324,9 @@ def test_a_stopped_container_that_stays_listed_is_cleared_once(bench: Bench) -> 
 
 def test_generations_go_on_after_a_container_was_removed(bench: Bench) -> None:
     first = bench.scaled("a-1", cpu_limit=2500)
-    bench.hear(Cleared(ResourceState, {"node": NODE, "workload_id": "cam"}))
+    bench.deliver(Cleared(ResourceState, {"node": NODE, "workload_id": "cam"}))
     vanish(bench)
-    bench.after(HOLD_S + 1)
+    bench.advance(HOLD_S + 1)
 
     bench.snapshot(container("cam", runtime_id="cam-id-2"), NAV)
     assert bench.scaled("a-2", cpu_limit=2600).generation == first.generation + 1
@@ -339,11 +339,11 @@ def test_after_a_restart_it_has_them_again_only_when_the_use_of_unlimited_ones_i
     kept.snapshot(cam, nav, container("free", None, 64, usage=(0, 10)))
     kept.snapshot(cam, nav, container("free", None, 64, usage=(2000, 10)))
     kept.scaled("a-3", "nav", cpu_limit=3000)
-    kept.after(1)
-    assert kept.heard(Reconcile) == [], "there is no room for it"
-    kept.manager.close()
-    kept.manager = kept._open()
+    kept.advance(1)
+    assert kept.all(Reconcile) == [], "there is no room for it"
+    kept.component.close()
+    kept.component = kept._open()
 
-    kept.after(1)
+    kept.advance(1)
 
-    assert kept.heard(Reconcile) == []
+    assert kept.all(Reconcile) == []

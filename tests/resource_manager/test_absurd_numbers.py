@@ -17,7 +17,7 @@ def stranger_reports(bench: Bench, **values: int) -> None:
     """A report of an action that nobody began."""
     told = {"generation": bench.state().generation, "attempt": 1, **values}
     names = {"id": "x", "action_id": "stranger", "node": NODE, "workload_id": "cam"}
-    bench.hear(ActualReport(**names, **told, result=UpdateResult.FAILED))
+    bench.deliver(ActualReport(**names, **told, result=UpdateResult.FAILED))
 
 
 def test_drift_is_seen_and_mended_after_a_report_with_the_highest_attempt_there_is(bench: Bench) -> None:
@@ -81,7 +81,7 @@ def test_a_state_with_such_numbers_is_not_taken_for_the_word_of_a_lost_ledger(
         generation=generation,
         revision=revision,
     )
-    bench.hear(forged)
+    bench.deliver(forged)
 
     bench.scaled("a-1", cpu_limit=2500)
     assert bench.state().desired == Limits(cpu_limit=2500)

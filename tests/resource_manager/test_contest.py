@@ -15,7 +15,7 @@ AS_DESIRED = Limits(cpu_limit=2500, memory_limit=1024)
 def seen(bench: Bench, cpu: int, *, started_at: int = 1) -> list[Reconcile]:
     """The container has this CPU limit; what is sent."""
     bench.snapshot(container("cam", cpu, 1024, started_at=started_at), NAV)
-    return bench.heard(Reconcile)
+    return bench.all(Reconcile)
 
 
 def corrected(bench: Bench, cpu: int = 50) -> None:
@@ -29,7 +29,7 @@ def contested(bench: Bench) -> Bench:
     """A limit that was corrected, and changed again."""
     bench.scaled("a-1", cpu_limit=2500)
     corrected(bench)
-    bench.after(30)
+    bench.advance(30)
     assert seen(bench, 50) == []
     return bench
 
@@ -39,7 +39,7 @@ def is_contested(bench: Bench) -> bool:
 
 
 def sent_within(bench: Bench, seconds: float) -> list[Reconcile]:
-    return [said for said in bench.after(seconds) if isinstance(said, Reconcile)]
+    return [said for said in bench.advance(seconds) if isinstance(said, Reconcile)]
 
 
 def test_changed_again_within_a_minute_it_is_told_and_left(contested: Bench) -> None:
@@ -54,7 +54,7 @@ def test_changed_again_within_a_minute_it_is_told_and_left(contested: Bench) -> 
 def test_changed_again_later_it_is_corrected_again(bench: Bench) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     corrected(bench)
-    bench.after(61)
+    bench.advance(61)
     corrected(bench)
 
 
@@ -64,7 +64,7 @@ def test_changed_a_third_time_it_is_told_however_patient_the_other_is(bench: Ben
     bench.scaled("a-1", cpu_limit=2500)
     for _ in range(2):
         corrected(bench)
-        bench.after(apart_s)
+        bench.advance(apart_s)
     assert seen(bench, 50) == []
     assert is_contested(bench)
 
@@ -73,7 +73,7 @@ def test_changed_now_and_then_it_is_corrected_each_time(bench: Bench) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     for _ in range(4):
         corrected(bench)
-        bench.after(3601)
+        bench.advance(3601)
 
 
 def test_another_limit_than_the_corrected_one_is_corrected(bench: Bench) -> None:
@@ -81,23 +81,23 @@ def test_another_limit_than_the_corrected_one_is_corrected(bench: Bench) -> None
     bench.snapshot(container("cam", 50, 2048), NAV)
     bench.reconciled(bench.only(Reconcile))
     bench.snapshot(container("cam", 2500, 100), NAV)
-    assert len(bench.heard(Reconcile)) == 1
+    assert len(bench.all(Reconcile)) == 1
 
 
 def test_it_stands_though_the_kernel_shows_the_desired_value_now_and_then(
     contested: Bench,
 ) -> None:
     for _ in range(20):
-        contested.after(5)
+        contested.advance(5)
         assert seen(contested, 2500) == []
         assert is_contested(contested)
-        contested.after(5)
+        contested.advance(5)
         assert seen(contested, 50) == []
         assert is_contested(contested)
 
 
 def test_after_five_quiet_minutes_it_is_corrected(contested: Bench) -> None:
-    contested.after(200)
+    contested.advance(200)
     assert seen(contested, 60) == []
     assert sent_within(contested, 299) == []
 
@@ -137,11 +137,11 @@ def test_it_outlives_a_restart_of_resource_manager(kept: Bench) -> None:
     kept.scaled("a-1", cpu_limit=2500)
     corrected(kept)
     seen(kept, 50)
-    kept.after(100)
+    kept.advance(100)
 
     kept.reopen()
 
-    assert kept.heard(Reconcile) == []
+    assert kept.all(Reconcile) == []
     assert seen(kept, 50) == []
     assert is_contested(kept)
     assert sent_within(kept, 299) == []
@@ -164,6 +164,6 @@ def test_what_is_known_of_the_other_is_told(bench: Bench) -> None:
 
 
 def test_a_released_workload_is_contested_no_more(contested: Bench) -> None:
-    contested.hear(Cleared(ResourceState, {"node": "hpc-1", "workload_id": "cam"}))
+    contested.deliver(Cleared(ResourceState, {"node": "hpc-1", "workload_id": "cam"}))
     assert (contested.state().sync_state, contested.state().reason) == (SyncState.UNKNOWN, None)
     assert sent_within(contested, 400) == []

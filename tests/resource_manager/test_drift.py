@@ -55,7 +55,7 @@ def test_a_reconcile_that_worked_ends_synchronized_in_the_same_generation(scaled
 def test_no_drift_is_seen(scaled: Bench, case: str, seen: Any) -> None:
     scaled.snapshot(seen, NAV)
 
-    assert scaled.heard(Reconcile) == [], case
+    assert scaled.all(Reconcile) == [], case
     assert scaled.state().sync_state is SyncState.SYNCHRONIZED
 
 
@@ -66,19 +66,19 @@ def test_no_drift_is_seen_in_what_is_older_than_the_confirmation(bench: Bench) -
     bench.snapshot(container("cam", 2000, 1024), NAV, seq=39)
     bench.snapshot(container("cam", 2000, 1024), NAV, seq=40)
 
-    assert bench.heard(Reconcile) == []
+    assert bench.all(Reconcile) == []
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
 def test_no_drift_is_seen_while_an_action_is_under_way(scaled: Bench) -> None:
     scaled.validate("a-2", cpu=2600)
     scaled.snapshot(container("cam", 700, 1024), NAV)
-    assert scaled.heard(Reconcile) == []
+    assert scaled.all(Reconcile) == []
     assert scaled.state().sync_state is SyncState.SYNCHRONIZED
 
     scaled.record("a-2", cpu_limit=2600)
     scaled.snapshot(container("cam", 700, 1024), NAV)
-    assert scaled.heard(Reconcile) == []
+    assert scaled.all(Reconcile) == []
     assert scaled.state().sync_state is SyncState.APPLYING
 
 
@@ -86,7 +86,7 @@ def test_what_was_overwritten_before_the_report_came_is_drift_as_soon_as_the_act
     """The agent's snapshot overtook the report. It tells of no difference twice."""
     recorded = bench.recorded(cpu_limit=2500)
     bench.snapshot(container("cam", 700, 1024), NAV, seq=41)
-    assert bench.heard(Reconcile) == []
+    assert bench.all(Reconcile) == []
 
     reply = bench.report(generation=recorded.generation, actual=Limits(cpu_limit=2500), seq=40)
 
@@ -108,7 +108,7 @@ def test_what_was_overwritten_before_a_reconcile_was_reported_is_drift_again(sca
 def test_drift_told_during_an_action_that_records_nothing_is_judged_when_that_ends(scaled: Bench) -> None:
     scaled.validate("a-2", cpu=2600)
     scaled.snapshot(container("cam", 700, 1024), NAV)
-    assert scaled.heard(Reconcile) == []
+    assert scaled.all(Reconcile) == []
 
     scaled.abandon("a-2")
 
@@ -117,7 +117,7 @@ def test_drift_told_during_an_action_that_records_nothing_is_judged_when_that_en
 
 def test_unmanaged_containers_never_drift(bench: Bench) -> None:
     bench.snapshot(container("cam", 100, 100), NAV)
-    assert bench.heard(Reconcile) == []
+    assert bench.all(Reconcile) == []
     assert bench.state().sync_state is SyncState.UNKNOWN
     assert (bench.state().generation, bench.state().desired) == (0, None)
 
@@ -126,18 +126,18 @@ def test_only_one_reconcile_is_out_at_a_time(scaled: Bench) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     scaled.snapshot(container("cam", 600, 1024), NAV)
 
-    assert scaled.heard(Reconcile) == []
+    assert scaled.all(Reconcile) == []
 
 
 def test_a_reconcile_is_repeated_until_it_is_reported(scaled: Bench) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     sent = scaled.only(Reconcile)
 
-    scaled.after(7.25)
-    assert scaled.heard(Reconcile) == [sent, sent, sent]
+    scaled.advance(7.25)
+    assert scaled.all(Reconcile) == [sent, sent, sent]
     scaled.reconciled(sent)
-    scaled.after(60)
-    assert scaled.heard(Reconcile) == []
+    scaled.advance(60)
+    assert scaled.all(Reconcile) == []
 
 
 def test_a_failed_reconcile_is_tried_three_times_more_by_its_controller(scaled: Bench) -> None:
@@ -172,9 +172,9 @@ def test_the_next_attempt_is_sent_again_should_the_controller_lose_it(scaled: Be
     sent = scaled.only(Reconcile)
     scaled.reconciled(sent, result=UpdateResult.FAILED, reason=Reason.RUNTIME_ERROR, actual=None)
 
-    scaled.after(19)
-    assert scaled.heard(Reconcile) == []
-    scaled.after(1.25)
+    scaled.advance(19)
+    assert scaled.all(Reconcile) == []
+    scaled.advance(1.25)
     again = scaled.only(Reconcile)
     assert (again.action_id, again.attempt) == (sent.action_id, sent.attempt + 1)
 
@@ -183,7 +183,7 @@ def test_a_failed_workload_is_tried_further_and_further_apart_until_it_heals(sca
     scaled.snapshot(container("cam", 700, 1024), NAV)
     waits = []
     for _ in range(3):
-        sent = scaled.heard(Reconcile)[-1]
+        sent = scaled.all(Reconcile)[-1]
         for k in range(4):
             scaled.reconciled(
                 sent,
@@ -192,12 +192,12 @@ def test_a_failed_workload_is_tried_further_and_further_apart_until_it_heals(sca
                 reason=Reason.RUNTIME_ERROR,
                 actual=None,
             )
-        began = scaled.seconds
-        while not scaled.heard(Reconcile):
+        began = scaled.clock.seconds
+        while not scaled.all(Reconcile):
             scaled.snapshot(container("cam", 700, 1024), NAV)
-            if not scaled.heard(Reconcile):
-                scaled.after(0.25)
-        waits.append(scaled.seconds - began)
+            if not scaled.all(Reconcile):
+                scaled.advance(0.25)
+        waits.append(scaled.clock.seconds - began)
     assert waits == [10.0, 20.0, 40.0]
     assert scaled.state().sync_state is SyncState.FAILED
 
@@ -211,8 +211,8 @@ def test_an_expired_reconcile_ends_and_is_sent_again_for_the_present_boot(scaled
     scaled.reconciled(sent, result=UpdateResult.FAILED, reason=Reason.EXPIRED, actual=None)
     assert scaled.state().sync_state is SyncState.DRIFT_DETECTED
 
-    scaled.after(1)
-    again = scaled.heard(Reconcile)[0]
+    scaled.advance(1)
+    again = scaled.all(Reconcile)[0]
     assert again.action_id != sent.action_id
     assert again.attempt == sent.attempt + 1
     assert again.generation == sent.generation
@@ -226,18 +226,18 @@ def test_reconciles_that_come_out_of_step_each_time_follow_further_and_further_a
     scaled.snapshot(container("cam", 700, 1024), NAV)
     for wait in (1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 300.0, 300.0):
         scaled.reconciled(scaled.only(Reconcile), result=UpdateResult.FAILED, reason=reason, actual=None)
-        scaled.seconds += wait - 0.5
-        scaled.after()
+        scaled.clock.seconds += wait - 0.5
+        scaled.advance(0.25)
         scaled.snapshot(container("cam", 700, 1024), NAV)
-        assert scaled.heard(Reconcile) == [], f"not before {wait} s"
-        scaled.after()
+        assert scaled.all(Reconcile) == [], f"not before {wait} s"
+        scaled.advance(0.25)
 
     scaled.reconciled(scaled.only(Reconcile))
-    scaled.seconds += 60
+    scaled.clock.seconds += 60
     scaled.snapshot(container("cam", 700, 1024), NAV)
     scaled.reconciled(scaled.only(Reconcile), result=UpdateResult.FAILED, reason=reason, actual=None)
-    scaled.after(1)
-    assert scaled.heard(Reconcile), "after one that succeeded the next is soon tried again"
+    scaled.advance(1)
+    assert scaled.all(Reconcile), "after one that succeeded the next is soon tried again"
 
 
 def test_an_agents_restart_ends_the_reconcile_and_judges_anew(scaled: Bench) -> None:
@@ -260,7 +260,7 @@ def test_an_agents_restart_without_a_difference_sends_nothing(scaled: Bench) -> 
 
     scaled.agent_restarts(container("cam", 2500, 1024), NAV)
 
-    assert scaled.heard(Reconcile) == []
+    assert scaled.all(Reconcile) == []
     assert scaled.state().sync_state is SyncState.SYNCHRONIZED
 
 
@@ -272,8 +272,8 @@ def test_drift_that_went_away_by_itself_heals_when_it_is_seen(scaled: Bench) -> 
     scaled.snapshot(container("cam", 2500, 1024), NAV)
     assert scaled.state().sync_state is SyncState.SYNCHRONIZED
     assert scaled.state().message is None
-    scaled.after(5)
-    assert scaled.heard(Reconcile) == []
+    scaled.advance(5)
+    assert scaled.all(Reconcile) == []
 
 
 def test_an_action_that_arrives_ends_the_reconcile(scaled: Bench) -> None:
@@ -283,8 +283,8 @@ def test_an_action_that_arrives_ends_the_reconcile(scaled: Bench) -> None:
     recorded = scaled.recorded("a-2", cpu_limit=2600)
     assert scaled.reconciled(sent).verdict is Verdict.FAILED
     assert scaled.state().sync_state is SyncState.APPLYING
-    scaled.after(30)
-    assert scaled.heard(Reconcile) == []
+    scaled.advance(30)
+    assert scaled.all(Reconcile) == []
     scaled.report("a-2", generation=recorded.generation, actual=Limits(cpu_limit=2600))
     assert scaled.state().sync_state is SyncState.SYNCHRONIZED
 

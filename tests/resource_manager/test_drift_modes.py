@@ -32,8 +32,8 @@ def test_report_shows_drift_and_leaves_it() -> None:
     bench.snapshot(container("cam", 700, 1024), NAV)
 
     assert bench.state().sync_state is SyncState.DRIFT_DETECTED
-    bench.after(30)
-    assert bench.heard(Reconcile) == []
+    bench.advance(30)
+    assert bench.all(Reconcile) == []
     bench.snapshot(container("cam", 2500, 1024), NAV)
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
@@ -62,7 +62,7 @@ def test_adopt_takes_what_others_gave_a_running_container() -> None:
     bench.snapshot(container("cam", 700, 1024), NAV)
 
     state = bench.state()
-    assert bench.heard(Reconcile) == []
+    assert bench.all(Reconcile) == []
     assert state.sync_state is SyncState.SYNCHRONIZED
     assert state.desired == Limits(cpu_limit=700)
     assert state.generation == before.generation + 1
@@ -120,7 +120,7 @@ def test_a_change_by_hand_after_a_restart_that_kept_the_limits_is_adopted() -> N
     bench.snapshot(container("cam", 2500, 1024, started_at=2), NAV)
     bench.snapshot(container("cam", 700, 1024, started_at=2), NAV)
 
-    assert bench.heard(Reconcile) == []
+    assert bench.all(Reconcile) == []
     assert bench.state().desired == Limits(cpu_limit=700)
 
 

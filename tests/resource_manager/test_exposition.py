@@ -8,13 +8,13 @@ from tests.resource_manager.bench import NODE, Bench, container, settings
 
 def shown(bench: Bench) -> dict[tuple[str, ...], float]:
     """Values by name and labels."""
-    families = bench.manager.samples()
+    families = bench.component.samples()
     return {(s.name, *s.labels.values()): s.value for family in families for s in family.samples}
 
 
 def nodes_and_workloads(bench: Bench) -> set[str]:
     """Every name that appears in any label."""
-    families = bench.manager.samples()
+    families = bench.component.samples()
     labels = [s.labels for family in families for s in family.samples]
     return {label[key] for label in labels for key in ("node", "workload") if key in label}
 
@@ -47,7 +47,7 @@ def test_a_removed_workload_leaves_no_series() -> None:
     assert nodes_and_workloads(bench) == {NODE, "cam", "nav"}
     bench.snapshot(container("nav"))
     bench.snapshot(container("nav"))
-    bench.after(3)
+    bench.advance(3)
     assert nodes_and_workloads(bench) == {NODE, "nav"}
     assert [name for name in shown(bench) if "cam" in name] == []
 
@@ -58,7 +58,7 @@ def test_a_forgotten_node_leaves_no_series_not_even_of_its_drifts() -> None:
     assert shown(bench)["piriscale_sync_state", NODE, "cam", SyncState.DRIFT_DETECTED] == 1
     assert shown(bench)["piriscale_drift_total", NODE, "PERIODIC"] == 1
     bench.agent_is(ConnectionState.DISCONNECTED)
-    bench.hear(Cleared(NodeInfo, {"node": NODE}))
+    bench.deliver(Cleared(NodeInfo, {"node": NODE}))
     assert nodes_and_workloads(bench) == set()
 
 

@@ -40,25 +40,25 @@ def healthy(tmp_path: Path) -> Iterator[Bench]:
     bench = Bench(tmp_path / "ledger.sqlite3", settings(**POLICY))
     bench.info()
     bench.snapshot(CAM, NAV)
-    bench.after(LEASE_S)
+    bench.advance(LEASE_S)
     bench.scaled("a-1", cpu_limit=2500)
     bench.snapshot(container("cam", 2500, 1024), NAV)
     yield bench
-    bench.manager.close()
+    bench.component.close()
 
 
 def overwritten(bench: Bench) -> list[tuple[dict[str, str], float]]:
-    samples = [sample for family in bench.manager.samples() for sample in family.samples]
+    samples = [sample for family in bench.component.samples() for sample in family.samples]
     return [(one.labels, one.value) for one in samples if one.name == "piriscale_states_overwritten_total"]
 
 
 def lost(bench: Bench) -> None:
     """Begin with a new ledger; the broker has what is retained."""
-    bench.manager.close()
+    bench.component.close()
     assert bench.path is not None
     for suffix in ("", "-wal", "-shm"):
         bench.path.with_name(bench.path.name + suffix).unlink(missing_ok=True)
-    bench.seconds += 1000
+    bench.clock.seconds += 1000
 
 
 @pytest.mark.parametrize("restarted", [False, True], ids=["at once", "just after a restart"])
@@ -71,9 +71,9 @@ def test_a_healthy_ledger_says_over_a_forged_state_and_counts_it(
         healthy.reopen()
     assert overwritten(healthy) == [({"node": NODE}, 0)], "or the first would be no increase"
 
-    healthy.hear(forged(generation))
-    assert not healthy.heard(Reconcile)
-    healthy.after(1)
+    healthy.deliver(forged(generation))
+    assert not healthy.all(Reconcile)
+    healthy.advance(1)
 
     state = healthy.state()
     assert (state.desired, state.generation) == (before.desired, before.generation)
@@ -83,9 +83,9 @@ def test_a_healthy_ledger_says_over_a_forged_state_and_counts_it(
 
 
 def test_a_forged_state_with_an_earlier_revision_is_said_over_too(healthy: Bench) -> None:
-    healthy.hear(forged(EPOCH_S + 500, revision=healthy.state().revision - 1))
+    healthy.deliver(forged(EPOCH_S + 500, revision=healthy.state().revision - 1))
     healthy.retained[f"resources/state/{NODE}/cam"] = forged(EPOCH_S + 500)
-    healthy.after(1)
+    healthy.advance(1)
 
     assert healthy.state().desired == Limits(cpu_limit=2500)
 
@@ -95,7 +95,7 @@ def test_a_lost_ledger_takes_no_generation_that_leaves_no_room(healthy: Bench, g
     lost(healthy)
     healthy.retained[f"resources/state/{NODE}/cam"] = forged(generation)
     healthy.reopen()
-    healthy.after(LEASE_S)
+    healthy.advance(LEASE_S)
 
     assert healthy.state().desired is None
     assert healthy.scaled("a-2", cpu_limit=2600).generation < EPOCH_S + 3000
@@ -105,9 +105,9 @@ def test_a_lost_ledger_that_took_the_largest_generation_goes_on_scaling(healthy:
     lost(healthy)
     healthy.retained[f"resources/state/{NODE}/cam"] = forged(BELIEVED, 2500, 1024)
     healthy.reopen()
-    (sent,) = healthy.heard(Reconcile)
+    (sent,) = healthy.all(Reconcile)
     healthy.reconciled(sent)
-    healthy.after(LEASE_S)
+    healthy.advance(LEASE_S)
 
     assert healthy.scaled("a-2", cpu_limit=2600).generation == BELIEVED + 1
 
@@ -122,7 +122,7 @@ def test_what_a_lost_ledger_takes_over_is_within_policy_and_capacity(
     if first == "state":
         healthy.retained = dict(reversed(healthy.retained.items()))
     healthy.reopen()
-    said = [*healthy.said, *healthy.after(LEASE_S)]
+    said = [*healthy.last, *healthy.advance(LEASE_S)]
 
     assert not [one for one in said if isinstance(one, Reconcile)]
     assert healthy.capacity().allocated == Amount(cpu=5500, memory=3072)
@@ -134,10 +134,10 @@ def test_two_forged_states_of_a_lost_ledger_do_not_overcommit_the_node(healthy: 
     """Cam would fit alone, if it were judged before nav is seen."""
     lost(healthy)
     healthy._open()
-    healthy.hear(forged(EPOCH_S + 500, 4000, 1024))
+    healthy.deliver(forged(EPOCH_S + 500, 4000, 1024))
     healthy.info()
     healthy.snapshot(CAM, container("nav", 3500, 2048))
-    said = [*healthy.said, *healthy.after(LEASE_S)]
+    said = [*healthy.last, *healthy.advance(LEASE_S)]
 
     assert not [one for one in said if isinstance(one, Reconcile)]
     assert healthy.state().reason is Reason.INSUFFICIENT_CPU
@@ -146,13 +146,13 @@ def test_two_forged_states_of_a_lost_ledger_do_not_overcommit_the_node(healthy: 
 def old_copy(bench: Bench, tmp_path: Path) -> ResourceState:
     """Scale cam to 2600m, then put back the ledger from before; what is retained of cam."""
     copy = tmp_path / "copy"
-    bench.manager.close()
+    bench.component.close()
     assert bench.path is not None
     shutil.copy(bench.path, copy)
     bench.reopen()
     bench.scaled("a-2", cpu_limit=2600)
     said = bench.state()
-    bench.manager.close()
+    bench.component.close()
     shutil.copy(copy, bench.path)
     bench.path.with_name(bench.path.name + "-wal").unlink(missing_ok=True)
     bench._open()
@@ -161,16 +161,16 @@ def old_copy(bench: Bench, tmp_path: Path) -> ResourceState:
 
 def test_what_an_old_copy_takes_over_is_within_policy_too(healthy: Bench, tmp_path: Path) -> None:
     said = old_copy(healthy, tmp_path)
-    healthy.hear(said.model_copy(update={"desired": Limits(cpu_limit=4100)}))
+    healthy.deliver(said.model_copy(update={"desired": Limits(cpu_limit=4100)}))
     healthy.snapshot(container("cam", 2500, 1024, fence=(said.generation, 1)), NAV)
-    assert not healthy.heard(Reconcile)
+    assert not healthy.all(Reconcile)
     assert healthy.state().reason is Reason.INFEASIBLE
 
 
 def test_what_was_heard_early_is_no_claim_once_a_lease_has_passed(healthy: Bench, tmp_path: Path) -> None:
     said = old_copy(healthy, tmp_path)
-    healthy.hear(said)
-    healthy.after(LEASE_S)
+    healthy.deliver(said)
+    healthy.advance(LEASE_S)
     healthy.snapshot(container("cam", 2600, 1024, fence=(said.generation, 1)), NAV)
     assert healthy.state().desired == Limits(cpu_limit=2500)
 
@@ -180,12 +180,12 @@ def test_an_old_copy_is_proved_by_a_fence(healthy: Bench, tmp_path: Path, first:
     newer = said = old_copy(healthy, tmp_path)
     seen = container("cam", 2600, 1024, fence=(newer.generation, 1))
     if first == "state":
-        healthy.hear(said)
+        healthy.deliver(said)
         assert healthy.state().desired == Limits(cpu_limit=2500)
         healthy.snapshot(seen, NAV)
     else:
         healthy.agent_says("r:x", container("cam", 2600, 1024, busy=True, fence=(newer.generation, 1)))
-        healthy.hear(said)
+        healthy.deliver(said)
 
     assert (healthy.state().desired, healthy.state().generation) == (Limits(cpu_limit=2600), newer.generation)
 
@@ -193,12 +193,12 @@ def test_an_old_copy_is_proved_by_a_fence(healthy: Bench, tmp_path: Path, first:
 def test_release_ends_what_waits_for_a_rollback_that_is_refused(healthy: Bench) -> None:
     recorded = healthy.recorded("a-2", cpu_limit=2600)
     healthy.fails("a-2", generation=recorded.generation, reason=Reason.INVALID_TARGET)
-    healthy.after(1)
-    sent = [one for one in healthy.said if isinstance(one, Reconcile)] or healthy.heard(Reconcile)
-    record = healthy.manager.ledger.workloads[NODE, "cam"]
+    healthy.advance(1)
+    sent = [one for one in healthy.last if isinstance(one, Reconcile)] or healthy.all(Reconcile)
+    record = healthy.component.ledger.workloads[NODE, "cam"]
     assert sent and record.reconcile is not None
     for _ in range(9):
-        record = healthy.manager.ledger.workloads[NODE, "cam"]
+        record = healthy.component.ledger.workloads[NODE, "cam"]
         if record.reconcile is None:
             break
         under_way = record.reconcile
@@ -208,12 +208,12 @@ def test_release_ends_what_waits_for_a_rollback_that_is_refused(healthy: Bench) 
             reason=Reason.INVALID_TARGET,
             attempt=under_way.attempt,
         )
-    assert healthy.manager.ledger.active
+    assert healthy.component.ledger.active
 
-    healthy.hear(Cleared(ResourceState, {"node": NODE, "workload_id": "cam"}))
+    healthy.deliver(Cleared(ResourceState, {"node": NODE, "workload_id": "cam"}))
 
     assert healthy.state().desired is None
-    assert not healthy.manager.ledger.active
+    assert not healthy.component.ledger.active
     assert healthy.scaled("a-3", cpu_limit=2700)
 
 
@@ -223,8 +223,8 @@ def test_within_a_new_ledgers_first_lease_a_forged_state_replaces_none_that_is_k
     bench.snapshot(CAM, NAV)
     bench.scaled("a-1", cpu_limit=2500)
 
-    bench.hear(forged(EPOCH_S + 500, 2600, 1024))
-    bench.after(1)
+    bench.deliver(forged(EPOCH_S + 500, 2600, 1024))
+    bench.advance(1)
 
     assert bench.state().desired == Limits(cpu_limit=2500)
-    bench.manager.close()
+    bench.component.close()

@@ -80,15 +80,15 @@ def with_2500m() -> Bench:
     bench = Bench(rules=settings(**POLICY).model_copy(update={"node_agent": NodeAgentSettings(sync_interval_s=3)}))
     bench.info()
     bench.snapshot(CAM, NAV)
-    bench.after(LEASE_S)
+    bench.advance(LEASE_S)
     bench.scaled("a-1", cpu_limit=2500)
     for name in ("cam", "nav"):
-        bench.hear(bench.state(name))  # as the broker tells it back
+        bench.deliver(bench.state(name))  # as the broker tells it back
     return bench
 
 
 def known(bench: Bench) -> object:
-    ledger = bench.manager.ledger
+    ledger = bench.component.ledger
     records = {key: (record.desired, record.generation) for key, record in ledger.workloads.items()}
     return records, ledger.generations, bench.capacity().allocated
 
@@ -99,9 +99,9 @@ def agent_speaks(bench: Bench) -> list[Message | Cleared]:
     for _ in range(10):
         bench.agent_is(ConnectionState.READY)
         bench.info()
-        said = list(bench.said)
+        said = list(bench.last)
         bench.snapshot(container("cam", 2500, 1024), NAV)
-        said += [*bench.said, *bench.after(3)]
+        said += [*bench.last, *bench.advance(3)]
         for question in [one for one in said if isinstance(one, StatusRequest)]:
             later = question.boot_id or 0
             if later > bench.boot_id and credible(later, bench.now.epoch_ms):
@@ -109,7 +109,7 @@ def agent_speaks(bench: Bench) -> list[Message | Cleared]:
                 bench.agent_restarts(container("cam", 2500, 1024), NAV)
             else:
                 bench.agent_says(question.id, container("cam", 2500, 1024), NAV)
-            said += bench.said
+            said += bench.last
         heard += said
     return heard
 
@@ -121,16 +121,16 @@ def test_random_forged_states_change_neither_ledger_nor_kernel_nor_room(
 ) -> None:
     """Capacity, control/scaling and perf/state are not even heard."""
     bench = with_2500m()
-    before, heard = known(bench), {one.filter for one in bench.manager.subscriptions()}
+    before, heard = known(bench), {one.filter for one in bench.component.subscriptions()}
     assert not [p for p in heard if p.startswith(("resources/capacity", "control/scaling", "perf"))]
     said = []
     for one in forgeries:
         bench.retained[f"resources/state/{NODE}/{one.workload_id}"] = one
-        answers = [*bench.hear(one), *bench.after(0.25)]
+        answers = [*bench.deliver(one), *bench.advance(0.25)]
         said += answers
         for echo in answers:
-            said += bench.hear(echo) if isinstance(echo, ResourceState) else []
-    said += bench.after(6)
+            said += bench.deliver(echo) if isinstance(echo, ResourceState) else []
+    said += bench.advance(6)
 
     assert known(bench) == before
     assert not [one for one in said if isinstance(one, Reconcile)]
@@ -146,12 +146,12 @@ def test_who_speaks_for_an_agent_changes_nothing_once_it_speaks_itself(forgeries
     allocated = bench.capacity().allocated
     fenced = False
     for one in forgeries:
-        bench.hear(one)
-        bench.after(0.25)
+        bench.deliver(one)
+        bench.advance(0.25)
         fenced |= isinstance(one, NodeSnapshot) and any(c.fence for c in one.containers)
     said = agent_speaks(bench)
 
-    record = bench.manager.ledger.workloads[NODE, "cam"]
+    record = bench.component.ledger.workloads[NODE, "cam"]
     assert record.stamp[0] == bench.boot_id, "it is heard"
     assert credible(record.generation, bench.now.epoch_ms), "an agent carries it out"
     if not fenced:

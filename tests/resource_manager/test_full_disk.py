@@ -50,25 +50,25 @@ RECORD = DesiredRequest(
 
 def tried(bench: Bench, item: object) -> StorageError:
     with pytest.raises(StorageError) as caught:
-        bench.manager.handle(item, bench.now)
+        bench.component.handle(item, bench.now)
     return caught.value
 
 
 def test_a_disk_that_cannot_be_written_grants_nothing_and_says_so(bench: Bench) -> None:
     with full_disk(bench.path):
         error = tried(bench, VALIDATE)
-        answered = bench.manager.failed(VALIDATE, error, bench.now)
+        answered = bench.component.failed(VALIDATE, error, bench.now)
         assert answered is not None
         (reply,) = answered
         assert isinstance(reply, ValidateReply)
         assert (reply.in_reply_to, reply.allowed, reply.reason) == ("q-1", False, Reason.STORAGE_ERROR)
         assert "free space" in reply.message
-        assert bench.manager.problem == str(error)
+        assert bench.component.problem == str(error)
 
     assert bench.capacity().allocated.cpu == 5000
-    assert bench.manager.ledger.row("a-1") is None
+    assert bench.component.ledger.row("a-1") is None
     assert bench.validate("a-1", cpu=2500).allowed
-    assert bench.manager.problem is None
+    assert bench.component.problem is None
 
 
 def test_an_agent_is_not_blamed_for_what_could_not_be_written_down_and_is_asked_at_once(bench: Bench) -> None:
@@ -76,7 +76,7 @@ def test_an_agent_is_not_blamed_for_what_could_not_be_written_down_and_is_asked_
     bench.scaled(cpu_limit=2500)
     with full_disk(bench.path):
         for _ in range(5):
-            bench.after(30)
+            bench.advance(30)
             bench.seq += 1
             told = NodeSnapshot(
                 node=NODE,
@@ -85,13 +85,13 @@ def test_an_agent_is_not_blamed_for_what_could_not_be_written_down_and_is_asked_
                 trigger=SnapshotTrigger.PERIODIC,
                 containers=(container("cam", 2500), NAV, container("fresh")),
             )
-            bench.manager.failed(told, tried(bench, told), bench.now)
+            bench.component.failed(told, tried(bench, told), bench.now)
 
-    said = bench.after(6)
+    said = bench.advance(6)
 
     assert [one for one in said if isinstance(one, StatusRequest) and one.id.startswith("all:")]
-    bench.after(11)
-    assert bench.manager.problem is None
+    bench.advance(11)
+    assert bench.component.problem is None
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
     assert bench.validate("a-2", cpu=2600).allowed
 
@@ -99,7 +99,7 @@ def test_an_agent_is_not_blamed_for_what_could_not_be_written_down_and_is_asked_
 def test_a_target_that_cannot_be_written_is_not_recorded_but_still_reserved(bench: Bench) -> None:
     bench.validate(cpu=2500)
     with full_disk(bench.path):
-        answered = bench.manager.failed(RECORD, tried(bench, RECORD), bench.now)
+        answered = bench.component.failed(RECORD, tried(bench, RECORD), bench.now)
     assert answered is not None
     (reply,) = answered
     assert isinstance(reply, DesiredReply)
@@ -128,17 +128,17 @@ def test_what_cannot_be_answered_truly_is_not_answered_since_it_is_repeated(
     abandon = RECORD.model_copy(update={"operation": DesiredOperation.ABANDON})
     item = report if request_kind == "report" else abandon
     with full_disk(bench.path):
-        assert bench.manager.failed(item, tried(bench, item), bench.now) == []
+        assert bench.component.failed(item, tried(bench, item), bench.now) == []
     assert bench.state().sync_state is SyncState.APPLYING
-    bench.hear(item)
+    bench.deliver(item)
     assert bench.state().sync_state is not SyncState.APPLYING
 
 
 def test_a_bug_is_an_answer_to_who_asked_since_its_action_would_never_end(bench: Bench) -> None:
-    (answer,) = bench.manager.failed(VALIDATE, ZeroDivisionError(), bench.now) or []
+    (answer,) = bench.component.failed(VALIDATE, ZeroDivisionError(), bench.now) or []
     assert isinstance(answer, ValidateReply)
     assert (answer.allowed, answer.reason) == (False, Reason.INVALID_TARGET)
-    assert bench.manager.failed(bench.state(), ZeroDivisionError(), bench.now) is None
+    assert bench.component.failed(bench.state(), ZeroDivisionError(), bench.now) is None
 
 
 def test_a_reconcile_that_could_not_be_written_down_is_not_sent(bench: Bench) -> None:
@@ -146,8 +146,8 @@ def test_a_reconcile_that_could_not_be_written_down_is_not_sent(bench: Bench) ->
     with full_disk(bench.path):
         with pytest.raises(StorageError):
             bench.snapshot(container("cam", 700, 1024), NAV)
-        bench.after(5)
-        assert bench.heard(Reconcile) == []
+        bench.advance(5)
+        assert bench.all(Reconcile) == []
 
     bench.snapshot(container("cam", 700, 1024), NAV)
     assert bench.only(Reconcile).desired == Limits(cpu_limit=2500)
@@ -167,46 +167,46 @@ def test_a_snapshot_that_could_not_be_written_down_does_not_count(bench: Bench) 
 def test_leases_that_end_while_nothing_can_be_written_end_afterwards(bench: Bench) -> None:
     bench.validate(cpu=4000)
     with full_disk(bench.path):
-        bench.after(61)
-        assert bench.manager.problem is not None
+        bench.advance(61)
+        assert bench.component.problem is not None
         assert bench.capacity().allocated.cpu == 7000
-    bench.after()
+    bench.advance(0.25)
     assert bench.capacity().allocated.cpu == 5000
-    assert bench.manager.problem is None
+    assert bench.component.problem is None
 
 
 def test_a_message_that_needs_no_write_does_not_make_a_full_disk_look_healthy(bench: Bench) -> None:
     with full_disk(bench.path):
-        bench.manager.failed(VALIDATE, tried(bench, VALIDATE), bench.now)
+        bench.component.failed(VALIDATE, tried(bench, VALIDATE), bench.now)
         bench.snapshot(CAM, NAV)
-        assert bench.manager.problem is not None
+        assert bench.component.problem is not None
 
 
 def test_a_disk_that_can_be_written_again_is_noticed_without_a_request(bench: Bench) -> None:
     with full_disk(bench.path):
-        bench.manager.failed(VALIDATE, tried(bench, VALIDATE), bench.now)
-        bench.after(30)
-        assert bench.manager.problem is not None
-    bench.after(10)
-    assert bench.manager.problem is None
+        bench.component.failed(VALIDATE, tried(bench, VALIDATE), bench.now)
+        bench.advance(30)
+        assert bench.component.problem is not None
+    bench.advance(10)
+    assert bench.component.problem is None
 
 
 def test_a_file_that_became_read_only_grants_nothing(bench: Bench) -> None:
-    bench.manager.close()
+    bench.component.close()
     assert bench.path is not None
     with contextlib.closing(sqlite3.connect(bench.path)) as connection:
         connection.execute("PRAGMA journal_mode = DELETE")
     ledger = Ledger(bench.path, EPOCH_S)
     ledger.database._connection.execute("PRAGMA query_only = ON")
     manager = ResourceManager(ledger, bench.rules, bench.now)
-    bench.manager = manager
+    bench.component = manager
     with pytest.raises(StorageError):
-        bench.hear(VALIDATE)
+        bench.deliver(VALIDATE)
 
 
 def test_the_refusal_says_what_is_available(bench: Bench) -> None:
     with full_disk(bench.path):
-        answered = bench.manager.failed(VALIDATE, tried(bench, VALIDATE), bench.now)
+        answered = bench.component.failed(VALIDATE, tried(bench, VALIDATE), bench.now)
     assert answered is not None
     (reply,) = answered
     assert isinstance(reply, ValidateReply)
@@ -214,7 +214,7 @@ def test_the_refusal_says_what_is_available(bench: Bench) -> None:
 
 
 def refused(bench: Bench, item: object) -> None:
-    assert bench.manager.failed(item, tried(bench, item), bench.now) == []
+    assert bench.component.failed(item, tried(bench, item), bench.now) == []
 
 
 def test_what_a_lost_ledger_had_said_is_taken_over_when_the_disk_has_room_again(
@@ -227,11 +227,11 @@ def test_what_a_lost_ledger_had_said_is_taken_over_when_the_disk_has_room_again(
     lost.info()
     with full_disk(lost.path):
         refused(lost, remembered)
-        lost.after(1)
+        lost.advance(1)
 
-    lost.after(1)
+    lost.advance(1)
     assert lost.state().desired == Limits(cpu_limit=2500)
-    lost.manager.close()
+    lost.component.close()
 
 
 def lost_agent(bench: Bench) -> ComponentStatus:
@@ -246,7 +246,7 @@ def test_an_agent_that_went_away_while_the_disk_was_full_is_known_to_be_away_aft
     with full_disk(bench.path):
         refused(bench, lost_agent(bench))
 
-    bench.after(1)
+    bench.advance(1)
     assert bench.state().reason is Reason.NODE_UNAVAILABLE
 
 
@@ -257,9 +257,9 @@ def test_no_hold_ends_before_an_agent_is_known_to_be_away(bench: Bench) -> None:
     held = bench.capacity().allocated
     with full_disk(bench.path):
         refused(bench, lost_agent(bench))
-        bench.after(bench.rules.resource_manager.absent_hold_s + 1)
+        bench.advance(bench.rules.resource_manager.absent_hold_s + 1)
 
-    bench.after(2)
+    bench.advance(2)
     assert bench.capacity().allocated == held
 
 
@@ -270,7 +270,7 @@ def test_an_agent_is_not_away_when_it_has_come_back_since(bench: Bench) -> None:
         refused(bench, lost_agent(bench))
         bench.agent_is(ConnectionState.READY)
 
-    bench.after(1)
+    bench.advance(1)
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
@@ -279,5 +279,5 @@ def test_a_release_that_came_while_the_disk_was_full_is_done_afterwards(bench: B
     with full_disk(bench.path):
         refused(bench, Cleared(ResourceState, {"node": NODE, "workload_id": "cam"}))
 
-    bench.after(1)
+    bench.advance(1)
     assert bench.state().desired is None

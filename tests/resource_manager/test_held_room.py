@@ -49,16 +49,16 @@ def test_what_does_not_run_is_not_called_synchronized_and_nothing_of_it_is_in_fo
     assert (state.sync_state, state.reason) == (SyncState.UNKNOWN, reason)
     assert (state.desired, state.actual) == (Limits(cpu_limit=2500), None)
     assert state.message == f"{word}; its limits and its capacity are kept for it until 22:18:20 UTC"
-    bench.after(5)
-    assert bench.said == []
+    bench.advance(5)
+    assert bench.last == []
 
 
 def test_after_a_restart_the_hold_begins_anew_and_is_told_so(kept: Bench) -> None:
     kept.scaled(cpu_limit=2500)
     vanish(kept)
-    kept.after(100)
+    kept.advance(100)
     kept.reopen()
-    kept.after()
+    kept.advance(0.25)
 
     assert "until 22:20:00 UTC" in str(kept.state().message)
 
@@ -70,7 +70,7 @@ def test_an_action_under_way_ends_before_its_container_is_told_as_stopped(bench:
 
     bench.fails("a-1", generation=recorded.generation, reason=Reason.NOT_RUNNING)
 
-    bench.after()
+    bench.advance(0.25)
     assert (bench.state().sync_state, bench.state().reason) == (SyncState.UNKNOWN, Reason.NOT_RUNNING)
 
 

@@ -25,8 +25,8 @@ def managed(bench: Bench, born: Limits | None = BORN) -> None:
 def sent_at(bench: Bench, *reports: ContainerReport) -> list[Reconcile]:
     """What is sent to correct these, soon."""
     bench.snapshot(*reports)
-    first = bench.heard(Reconcile)
-    return first + [said for said in bench.after(30) if isinstance(said, Reconcile)]
+    first = bench.all(Reconcile)
+    return first + [said for said in bench.advance(30) if isinstance(said, Reconcile)]
 
 
 def test_other_creation_limits_hold_and_end_what_was_desired(bench: Bench) -> None:

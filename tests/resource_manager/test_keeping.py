@@ -29,7 +29,7 @@ def test_nothing_is_kept_for_who_does_not_come(bench: Bench) -> None:
     """However often it asks: a node must not stand still for one."""
     for attempt in range(1, 6):
         assert not bench.validate("a-1", "nav", cpu=3000, attempt=attempt, keeps_room=True).allowed
-        bench.after(2.0)
+        bench.advance(2.0)
     bench.scaled("a-2", "big", cpu_limit=3000)
     assert bench.validate("a-3", "cam", cpu=1200).allowed
 
@@ -37,7 +37,7 @@ def test_nothing_is_kept_for_who_does_not_come(bench: Bench) -> None:
 def test_of_two_for_whom_room_is_kept_the_first_gets_it(bench: Bench) -> None:
     for action, workload in (("a-1", "nav"), ("a-2", "cam")):
         assert not bench.validate(action, workload, cpu=1500, keeps_room=True).allowed
-        bench.after(0.25)
+        bench.advance(0.25)
     bench.scaled("a-3", "big", cpu_limit=3500)
     assert not bench.validate("a-2", "cam", cpu=1500, attempt=2, keeps_room=True).allowed
     assert bench.validate("a-1", "nav", cpu=1500, attempt=2, keeps_room=True).allowed

@@ -33,7 +33,7 @@ def test_what_was_desired_of_it_before_has_ended_and_is_not_corrected(bench: Ben
     assert "piriscale.enabled=false" in str(state.message)
     assert "cpu_limit 2500" in str(state.message)
     bench.snapshot(cam(1000, ALONE, number=2), NAV)
-    assert [said for said in bench.after(30) if isinstance(said, Reconcile)] == []
+    assert [said for said in bench.advance(30) if isinstance(said, Reconcile)] == []
 
 
 def test_an_action_under_way_ends_with_it(bench: Bench) -> None:

@@ -59,9 +59,9 @@ def failed(bench: Bench) -> None:
 
 
 def rolled_back(bench: Bench) -> None:
-    bench.after()
+    bench.advance(0.25)
     bench.reopen()
-    bench.reconciled(bench.heard(Reconcile)[0])
+    bench.reconciled(bench.all(Reconcile)[0])
 
 
 def drifted(bench: Bench) -> None:
@@ -71,7 +71,7 @@ def drifted(bench: Bench) -> None:
 
 def reconciled(bench: Bench) -> None:
     bench.reopen()
-    (sent,) = {sent.id: sent for sent in bench.heard(Reconcile)}.values()
+    (sent,) = {sent.id: sent for sent in bench.all(Reconcile)}.values()
     assert bench.reconciled(sent).verdict is Verdict.SYNCHRONIZED
 
 
@@ -141,7 +141,7 @@ def test_what_was_said_is_said_again_after_a_restart(bench: Bench) -> None:
 
     assert bench.state().model_copy(update={"revision": before.revision}) == before
     assert bench.capacity() == capacity
-    assert bench.heard(ResourceState)
+    assert bench.all(ResourceState)
 
 
 def test_a_reconcile_that_is_out_is_sent_again_after_a_restart(bench: Bench) -> None:
@@ -151,9 +151,9 @@ def test_a_reconcile_that_is_out_is_sent_again_after_a_restart(bench: Bench) -> 
 
     bench.reopen()
 
-    assert sent in bench.heard(Reconcile)
-    bench.after(1.0)
-    assert bench.heard(Reconcile) == [sent]
+    assert sent in bench.all(Reconcile)
+    bench.advance(1.0)
+    assert bench.all(Reconcile) == [sent]
 
 
 def test_what_only_follows_measurements_costs_no_write(bench: Bench) -> None:
@@ -172,7 +172,7 @@ def test_closed_rows_answer_for_a_day_and_are_forgotten_then(bench: Bench) -> No
     bench.scaled("a-1", cpu_limit=2500)
     bench.validate("a-2", cpu=6900)
     bench.recorded("a-3", "nav", cpu_limit=3100)
-    ledger = bench.manager.ledger
+    ledger = bench.component.ledger
 
     ledger.prune(bench.now.epoch_ms + KEEP_CLOSED_MS - 1)
     assert ledger.row("a-1") is not None
@@ -189,8 +189,8 @@ def test_of_very_many_closed_rows_the_latest_are_kept(bench: Bench) -> None:
     bench.recorded("open", "nav", cpu_limit=3100)
     for number in range(5):
         bench.validate(f"a-{number}", cpu=6900)
-        bench.after(0.1)
-    ledger = bench.manager.ledger
+        bench.advance(0.1)
+    ledger = bench.component.ledger
 
     ledger.prune(bench.now.epoch_ms, keep=2)
 
@@ -200,16 +200,16 @@ def test_of_very_many_closed_rows_the_latest_are_kept(bench: Bench) -> None:
 
 def test_pruning_happens_by_itself(bench: Bench) -> None:
     bench.validate("a-1", cpu=6900)
-    bench.seconds += 24 * 3600
-    bench.after(601)
+    bench.clock.seconds += 24 * 3600
+    bench.advance(601)
 
-    assert bench.manager.ledger.row("a-1") is None
+    assert bench.component.ledger.row("a-1") is None
 
 
 def test_open_and_held_rows_survive_a_restart_however_old(bench: Bench) -> None:
     bench.recorded("a-1", cpu_limit=4000)
     bench.fails("a-1", generation=bench.state().generation, reason=Reason.PARENT_LIMIT)
-    bench.manager.ledger.prune(bench.now.epoch_ms + 2 * KEEP_CLOSED_MS)
+    bench.component.ledger.prune(bench.now.epoch_ms + 2 * KEEP_CLOSED_MS)
     bench.reopen()
 
     assert bench.capacity().allocated.cpu == 7000
@@ -239,8 +239,8 @@ def test_all_that_matters_is_in_the_file(bench: Bench) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.recorded("a-1", cpu_limit=4000)
     bench.snapshot(container("cam", fence=(EPOCH_S + 1, 1)), NAV)
-    before = bench.manager.ledger
-    bench.manager.close()
+    before = bench.component.ledger
+    bench.component.close()
     assert bench.path is not None
     after = Ledger(bench.path, 0)
 
@@ -254,12 +254,12 @@ def test_all_that_matters_is_in_the_file(bench: Bench) -> None:
     assert after.workloads[NODE, "cam"].fence == Fence(generation=EPOCH_S + 1, attempt=1)
     assert after.nodes[NODE].total == Amount(cpu=8000, memory=16_384)
     after.database.close()
-    bench.manager = ResourceManager(Ledger(None, 0), bench.rules, Instant(0.0, 0))
+    bench.component = ResourceManager(Ledger(None, 0), bench.rules, Instant(0.0, 0))
 
 
 def test_a_release_is_in_the_file_too(bench: Bench) -> None:
     bench.scaled(cpu_limit=2500)
-    bench.hear(Cleared(ResourceState, {"node": NODE, "workload_id": "cam"}))
+    bench.deliver(Cleared(ResourceState, {"node": NODE, "workload_id": "cam"}))
     bench.reopen()
 
     assert bench.state().desired is None

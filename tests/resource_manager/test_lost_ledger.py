@@ -38,11 +38,11 @@ def test_generations_grow_with_every_desired_state_and_over_restarts(bench: Benc
 
 def lose_the_ledger(bench: Bench, *, later_s: float = 1000.0) -> None:
     """Delete the file, as a new disk would; the broker still has what was retained."""
-    bench.manager.close()
+    bench.component.close()
     assert bench.path is not None
     for suffix in ("", "-wal", "-shm"):
         bench.path.with_name(bench.path.name + suffix).unlink(missing_ok=True)
-    bench.seconds += later_s
+    bench.clock.seconds += later_s
 
 
 def test_a_new_ledgers_generations_are_above_the_lost_ones(bench: Bench) -> None:
@@ -63,7 +63,7 @@ def test_retained_state_gives_the_desired_limits_back(bench: Bench) -> None:
     state = bench.state()
     assert (state.desired, state.generation) == (Limits(cpu_limit=2500), lost.generation)
     assert bench.capacity().allocated.cpu == 5500
-    (sent,) = bench.heard(Reconcile)
+    (sent,) = bench.all(Reconcile)
     assert (sent.desired, sent.generation) == (Limits(cpu_limit=2500), lost.generation)
     bench.reconciled(sent)
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
@@ -74,7 +74,7 @@ def test_a_rollback_to_unlimited_still_counts_by_use_after_the_ledger_was_lost(b
     bench.snapshot(container("cam", None, 1024, usage=(700, 300)), NAV)
     bench.recorded("a-1", cpu_limit=4000)
     bench.fails("a-1", generation=bench.state().generation, reason=Reason.PARENT_LIMIT)
-    bench.after()
+    bench.advance(0.25)
     bench.reconciled(bench.only(Reconcile))
     unlimited = container("cam", 8000, 1024, usage=(700, 300))
     bench.snapshot(unlimited, NAV)
@@ -101,7 +101,7 @@ def test_where_nothing_is_kept_for_the_system_the_whole_node_is_a_limit_like_any
     bench.snapshot(container("cam", 8000, 1024))
 
     assert bench.capacity().allocated.cpu == 8000
-    bench.manager.close()
+    bench.component.close()
 
 
 def test_a_fence_that_was_seen_once_counts_for_ever(bench: Bench) -> None:
@@ -109,14 +109,14 @@ def test_a_fence_that_was_seen_once_counts_for_ever(bench: Bench) -> None:
     bench.snapshot(container("cam", fence=(ahead, 1)), NAV)
     bench.agent_restarts(CAM, NAV)
     bench.reopen()
-    bench.after(61)
+    bench.advance(61)
 
     assert bench.recorded("a-1", cpu_limit=2500).generation == ahead + 1
 
 
 def test_a_report_tells_of_a_generation_that_an_old_copy_of_the_ledger_does_not_know(bench: Bench) -> None:
     bench.report("of-the-lost-ledger", generation=EPOCH_S + 700, actual=Limits(cpu_limit=2000))
-    bench.after(61)
+    bench.advance(61)
 
     assert bench.recorded("a-1", cpu_limit=2500).generation == EPOCH_S + 701
 
@@ -134,11 +134,11 @@ def test_an_agents_fence_keeps_generations_growing_though_the_clock_stands_at_it
     lost = bench.scaled("a-1", cpu_limit=2500).generation
     lose_the_ledger(bench)
     bench.retained.clear()
-    bench.epoch_s = 0
+    bench.clock.epoch_s = 0
     bench.reopen()
     bench.info()
     bench.snapshot(container("cam", 2500, 1024, fence=(lost, 1)), NAV)
-    bench.after(61)
+    bench.advance(61)
 
     assert bench.recorded("a-2", cpu_limit=2600).generation == lost + 1
 
@@ -149,7 +149,7 @@ def test_a_ledger_in_place_of_a_lost_one_grants_nothing_until_a_lease_has_passed
 ) -> None:
     lost = bench.scaled("a-1", cpu_limit=2500).generation
     if witness == "a file set aside":
-        bench.manager.close()
+        bench.component.close()
         assert bench.path is not None
         bench.path.with_name(bench.path.name + "-wal").unlink(missing_ok=True)
         bench.path.write_bytes(b"this is no database, but long enough to be looked at by SQLite" * 99)
@@ -158,7 +158,7 @@ def test_a_ledger_in_place_of_a_lost_one_grants_nothing_until_a_lease_has_passed
         lose_the_ledger(bench)
     if witness == "a fence":
         bench.retained.clear()
-    bench.epoch_s -= 2000  # the clock was set back
+    bench.clock.epoch_s -= 2000  # the clock was set back
     bench.reopen()
     bench.info()
     fence = (lost, 1) if witness == "a fence" else None
@@ -166,11 +166,11 @@ def test_a_ledger_in_place_of_a_lost_one_grants_nothing_until_a_lease_has_passed
 
     reply = bench.validate("a-2", cpu=2600)
     assert (reply.allowed, reply.reason) == (False, Reason.OVERLOADED)
-    bench.after(59.75)
+    bench.advance(59.75)
     assert bench.validate("a-2", cpu=2600, attempt=2).reason is Reason.OVERLOADED
-    bench.after(0.5)
-    if bench.heard(Reconcile):
-        bench.reconciled(bench.heard(Reconcile)[0])
+    bench.advance(0.5)
+    if bench.all(Reconcile):
+        bench.reconciled(bench.all(Reconcile)[0])
     assert bench.validate("a-2", cpu=2600, attempt=3).allowed
 
 
@@ -179,7 +179,7 @@ def test_a_ledger_in_place_of_a_lost_one_grants_nothing_on_a_node_not_heard_yet(
     lose_the_ledger(bench)
     bench.retained = {topic: said for topic, said in bench.retained.items() if topic != f"node/{NODE}/actual"}
     bench.reopen()
-    bench.after(61)
+    bench.advance(61)
 
     assert bench.validate("a-2", cpu=2600).reason is Reason.NODE_UNAVAILABLE
 
@@ -188,8 +188,8 @@ def test_once_a_lease_has_passed_a_restart_does_not_hold_up_grants_again(bench: 
     bench.scaled("a-1", cpu_limit=2500)
     lose_the_ledger(bench)
     bench.reopen()
-    bench.after(61)
-    bench.reconciled(bench.heard(Reconcile)[0])
+    bench.advance(61)
+    bench.reconciled(bench.all(Reconcile)[0])
     assert bench.validate("a-2", cpu=2600).allowed
 
     bench.reopen()
@@ -202,15 +202,15 @@ def test_a_fresh_ledger_beside_nothing_lost_grants_at_once(tmp_path: Path) -> No
     bench.info()
     bench.snapshot(CAM)
 
-    assert bench.manager.ledger.database.set_aside is None
+    assert bench.component.ledger.database.set_aside is None
     assert bench.validate(cpu=2500).allowed
-    bench.manager.close()
+    bench.component.close()
 
 
 def scaled_after_a_copy(bench: Bench, copy: Path) -> DesiredReply:
     """Copy the ledger, and scale once more, which the copy does not know."""
     bench.scaled("a-1", cpu_limit=2500)
-    bench.manager.close()
+    bench.component.close()
     assert bench.path is not None
     shutil.copy(bench.path, copy)
     bench.reopen()
@@ -219,11 +219,11 @@ def scaled_after_a_copy(bench: Bench, copy: Path) -> DesiredReply:
 
 def put_back(bench: Bench, copy: Path) -> None:
     """Put an old copy in the place of the ledger; the broker forgot everything too."""
-    bench.manager.close()
+    bench.component.close()
     assert bench.path is not None
     shutil.copy(copy, bench.path)
     bench.path.with_name(bench.path.name + "-wal").unlink(missing_ok=True)
-    bench.seconds += 30.0
+    bench.clock.seconds += 30.0
     bench.retained.clear()
     bench.reopen()
 
@@ -243,18 +243,18 @@ def test_a_copy_from_before_takes_over_what_retained_state_remembers_beyond_it(
     bench: Bench, tmp_path: Path
 ) -> None:
     newer = scaled_after_a_copy(bench, tmp_path / "copy")
-    bench.manager.close()
+    bench.component.close()
     assert bench.path is not None
     shutil.copy(tmp_path / "copy", bench.path)
     bench.path.with_name(bench.path.name + "-wal").unlink(missing_ok=True)
     retained = dict(bench.retained)
-    bench.manager = bench._open()
+    bench.component = bench._open()
     bench.retained = retained
     for message in retained.values():
         if isinstance(message, ResourceState) or "node" in str(message.source):
-            bench.hear(message)
+            bench.deliver(message)
     bench.snapshot(container("cam", 2600, 1024, fence=(newer.generation, 1)), NAV)
-    bench.after(1)
+    bench.advance(1)
 
     assert bench.state().generation == newer.generation
     assert bench.state().desired == Limits(cpu_limit=2600)
@@ -263,7 +263,7 @@ def test_a_copy_from_before_takes_over_what_retained_state_remembers_beyond_it(
 def test_what_an_old_copy_calls_synchronized_is_not_gone_back_to(bench: Bench, tmp_path: Path) -> None:
     """Its room may be another's by now."""
     bench.scaled("a-1", cpu_limit=4000)
-    bench.manager.close()
+    bench.component.close()
     assert bench.path is not None
     shutil.copy(bench.path, tmp_path / "copy")
     bench.reopen()
@@ -271,9 +271,9 @@ def test_what_an_old_copy_calls_synchronized_is_not_gone_back_to(bench: Bench, t
     remembered = bench.state()
     put_back(bench, tmp_path / "copy")
     bench.info()
-    bench.hear(remembered)
+    bench.deliver(remembered)
     bench.snapshot(container("cam", 1000, 1024, fence=(remembered.generation, 1)), NAV)
-    bench.after(61)
+    bench.advance(61)
     bench.recorded("a-3", cpu_limit=1500)
 
     bench.abandon("a-3")
@@ -288,7 +288,7 @@ def test_while_agents_of_a_lost_ledger_have_not_spoken_their_nodes_are_not_calle
     lost = Bench()
 
     assert lost.validate("a-2", "nav", cpu=3100, node="hpc-2").reason is Reason.UNKNOWN_NODE
-    lost.hear(remembered)
+    lost.deliver(remembered)
     assert lost.validate("a-3", "nav", cpu=3100, node="hpc-2").reason is Reason.OVERLOADED
 
 
@@ -302,12 +302,12 @@ def test_reconciles_of_a_rebuilt_ledger_have_new_ids_however_many_came_before(
     used = set()
     for _ in range(9):
         bench.snapshot(container("cam", 700, 1024), NAV)
-        (sent,) = bench.heard(Reconcile)
+        (sent,) = bench.all(Reconcile)
         used.add(sent.action_id)
         bench.reconciled(sent)
-        bench.seconds += 3600
+        bench.clock.seconds += 3600
         if not copy.exists():
-            bench.manager.close()
+            bench.component.close()
             shutil.copy(bench.path, copy)
             bench.reopen()
     bench.snapshot(container("cam", 50, 1024), NAV)
@@ -317,7 +317,7 @@ def test_reconciles_of_a_rebuilt_ledger_have_new_ids_however_many_came_before(
 
     bench.reopen()
 
-    (again,) = {said.action_id: said for said in bench.heard(Reconcile)}.values()
+    (again,) = {said.action_id: said for said in bench.all(Reconcile)}.values()
     assert again.desired == Limits(cpu_limit=2500)
     assert again.action_id not in used
 

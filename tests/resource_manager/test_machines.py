@@ -22,7 +22,7 @@ def away(kept: Bench) -> Bench:
 
 
 def told(bench: Bench) -> str:
-    return bench.manager.misread(bench.now) or ""
+    return bench.component.misread(bench.now) or ""
 
 
 @pytest.mark.parametrize("restarts", [False, True])
@@ -32,7 +32,7 @@ def test_another_machine_begins_with_nothing(away: Bench, first: str, *, restart
         away.reopen()
     away.machine, away.boot_id = "b", 7
     away.agent_is(ConnectionState.READY)
-    said = list(away.said)
+    said = list(away.last)
     for how in (first, "info", "snapshot", "answer"):
         match how:
             case "info":
@@ -41,7 +41,7 @@ def test_another_machine_begins_with_nothing(away: Bench, first: str, *, restart
                 away.snapshot(CAM, trigger=SnapshotTrigger.START)
             case _:
                 away.agent_says("all", CAM)
-        said += [*away.said, *away.after(30)]
+        said += [*away.last, *away.advance(30)]
 
     assert [one for one in said if isinstance(one, Reconcile)] == []
     state = away.state()
@@ -67,7 +67,7 @@ def test_an_action_under_way_ends(away: Bench) -> None:
     away.agent_restarts(CAM)
     reply = away.fails("a-2", generation=recorded.generation, reason=Reason.EXPIRED)
     assert reply.verdict is Verdict.FAILED
-    assert [one for one in away.after(60) if isinstance(one, Reconcile)] == []
+    assert [one for one in away.advance(60) if isinstance(one, Reconcile)] == []
 
 
 @pytest.mark.parametrize("machine", ["a", "a-c", None])

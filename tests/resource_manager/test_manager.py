@@ -29,7 +29,7 @@ INFO = Cleared(NodeInfo, {"node": NODE})
 
 
 def test_it_hears_what_the_registry_says_it_reads(bench: Bench) -> None:
-    component: Component = bench.manager
+    component: Component = bench.component
     expected = {topic.filter() for topic in TOPICS if Role.RESOURCE_MANAGER in topic.readers}
     expected -= {"component/+/+"}
     expected |= {"component/node_agent/+", "resources/state/+/+"}
@@ -59,12 +59,12 @@ def test_a_request_with_a_bad_value_is_answered_in_words(
     bench: Bench, case: str, topic: str, body: dict[str, Any], reason: Reason, *, wire: Wire
 ) -> None:
     sound = {"id": "bad-1", "node": NODE, "workload_id": "cam", "action_id": "a-1"}
-    bench.hear_bytes(topic, pack({**sound, **body}, wire))
+    bench.deliver_bytes(topic, pack({**sound, **body}, wire))
 
     reply: Any = bench.only(REPLIES[topic])
     assert (reply.in_reply_to, reply.reason, reply.wire) == ("bad-1", reason, wire), case
     assert reply.message
-    assert bench.said == [reply]
+    assert bench.last == [reply]
     if isinstance(reply, ValidateReply):
         assert not reply.allowed
         assert reply.available == bench.capacity().available
@@ -80,7 +80,7 @@ def test_on_every_connection_all_is_said_again_and_every_agent_is_asked(bench: B
     bench.snapshot(container("cam", 700, 1024), NAV)
     sent = bench.only(Reconcile)
 
-    said = bench.manager.connected(bench.now)
+    said = bench.component.connected(bench.now)
 
     states = {message.workload_id: message for message in said if isinstance(message, ResourceState)}
     assert states.keys() == {"cam", "nav"}
@@ -96,25 +96,25 @@ def test_what_was_let_go_is_not_said_on_a_connection(bench: Bench) -> None:
     bench.scaled(cpu_limit=2500)
     bench.snapshot(NAV)
     bench.snapshot(NAV)
-    bench.after(301)
+    bench.advance(301)
 
-    states = [m.workload_id for m in bench.manager.connected(bench.now) if isinstance(m, ResourceState)]
+    states = [m.workload_id for m in bench.component.connected(bench.now) if isinstance(m, ResourceState)]
     assert states == ["nav"]
 
 
 def test_at_its_start_it_judges_what_agents_retained(kept: Bench) -> None:
     kept.scaled(cpu_limit=2500)
-    kept.manager.close()
+    kept.component.close()
     kept.seq += 1
-    kept.manager = kept._open()
+    kept.component = kept._open()
     kept.snapshot(container("cam", 700, 1024), NAV)
 
     assert kept.only(Reconcile).cause is ReconcileCause.STARTUP
 
 
 def test_what_was_asked_while_it_was_away_is_judged_by_the_ledger_not_refused(kept: Bench) -> None:
-    kept.manager.close()
-    kept.manager = kept._open()
+    kept.component.close()
+    kept.component = kept._open()
 
     assert kept.validate(cpu=2500).allowed
 
@@ -136,13 +136,13 @@ def test_a_repeated_message_changes_nothing(bench: Bench, what: str) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled("a-1", cpu_limit=2500)
     bench.recorded("a-2", "nav", cpu_limit=3100)
-    before = (dict(bench.manager.ledger.workloads), bench.capacity(), bench.manager.ledger.row("a-2"))
+    before = (dict(bench.component.ledger.workloads), bench.capacity(), bench.component.ledger.row("a-2"))
 
     for _ in range(3):
-        bench.hear(REPEATS[what](bench))
-        assert bench.said == []
+        bench.deliver(REPEATS[what](bench))
+        assert bench.last == []
 
-    after = (dict(bench.manager.ledger.workloads), bench.capacity(), bench.manager.ledger.row("a-2"))
+    after = (dict(bench.component.ledger.workloads), bench.capacity(), bench.component.ledger.row("a-2"))
     assert after == before
 
 
@@ -159,16 +159,16 @@ def test_two_nodes_are_counted_apart(tmp_path: Path) -> None:
     assert bench.validate("a-2", cpu=3000, node="hpc-2").allowed
     assert bench.capacity().allocated.cpu == 5000
     assert bench.capacity("hpc-2").allocated.cpu == 3000
-    bench.manager.close()
+    bench.component.close()
 
 
 def asked_all(bench: Bench, seconds: float) -> list[str]:
-    said = bench.after(seconds)
+    said = bench.advance(seconds)
     return [message.id for message in said if isinstance(message, StatusRequest) and message.workload_id is None]
 
 
 def test_what_runs_is_asked_again_until_the_agent_answers(bench: Bench) -> None:
-    (first,) = [m for m in bench.manager.connected(bench.now) if isinstance(m, StatusRequest)]
+    (first,) = [m for m in bench.component.connected(bench.now) if isinstance(m, StatusRequest)]
 
     assert asked_all(bench, 4.0) == [first.id, first.id], "after a second, and after two more"
     bench.agent_says(first.id, success=False, reason=Reason.OVERLOADED, message="ask again")
@@ -178,8 +178,8 @@ def test_what_runs_is_asked_again_until_the_agent_answers(bench: Bench) -> None:
 
 
 def test_what_runs_is_not_asked_of_an_agent_that_is_away(bench: Bench) -> None:
-    bench.manager.connected(bench.now)
+    bench.component.connected(bench.now)
     bench.agent_is(ConnectionState.LOST)
 
     assert asked_all(bench, 60.0) == []
-    assert not [m for m in bench.manager.connected(bench.now) if isinstance(m, StatusRequest)]
+    assert not [m for m in bench.component.connected(bench.now) if isinstance(m, StatusRequest)]

@@ -74,17 +74,17 @@ def test_a_node_away_holds_the_room_of_its_containers(bench: Bench) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2100)
     vanish(bench)
-    bench.after(10)
+    bench.advance(10)
     bench.agent_is(ConnectionState.LOST)
 
-    bench.after(3 * HOLD_S)
+    bench.advance(3 * HOLD_S)
     assert bench.capacity().allocated.cpu == 5100
     bench.agent_is(ConnectionState.READY)
     for _ in range(int(HOLD_S / SYNC_S)):
-        bench.after(SYNC_S - 0.25)
+        bench.advance(SYNC_S - 0.25)
         bench.snapshot(NAV)
     assert bench.capacity().allocated.cpu == 5100, "its containers have the whole hold to come back with it"
-    bench.after(3)
+    bench.advance(3)
     assert bench.capacity().allocated.cpu == 3000
 
 
@@ -119,7 +119,7 @@ def test_an_answer_from_an_earlier_life_does_not_bring_back_a_container_that_is_
 
     bench.agent_says("anything", container("radar"), boot_id=100, seq=50)
 
-    assert bench.said == []
+    assert bench.last == []
     assert bench.validate(workload="radar", cpu=100).reason is Reason.UNKNOWN_WORKLOAD
 
 
@@ -148,8 +148,8 @@ def test_a_reconcile_that_failed_on_a_lost_node_tells_so_and_waits(bench: Bench)
         bench.reconciled(sent, attempt=sent.attempt + attempt, **failed)
 
     assert (bench.state().sync_state, bench.state().reason) == (SyncState.FAILED, Reason.NODE_UNAVAILABLE)
-    bench.after(400)
-    assert bench.heard(Reconcile) == []
+    bench.advance(400)
+    assert bench.all(Reconcile) == []
     bench.agent_is(ConnectionState.READY)
     bench.snapshot(container("cam", 700, 1024), NAV)
     assert bench.only(Reconcile).desired == Limits(cpu_limit=2500)
@@ -165,13 +165,13 @@ def test_an_agent_of_an_earlier_boot_is_told_of_the_later_one(bench: Bench) -> N
     assert (asked.node, asked.boot_id) == (NODE, later)
     bench.snapshot(container("cam"), seq=1)
     bench.agent_says(asked.id, container("cam"))
-    bench.after(1)
+    bench.advance(1)
     assert bench.only(StatusRequest) == asked, "until it answers as a later one"
 
     bench.boot_id = later + 1
     bench.agent_says(asked.id, container("cam"))
-    bench.after(60)
-    assert [question for question in bench.heard(StatusRequest) if question.id == asked.id] == []
+    bench.advance(60)
+    assert [question for question in bench.all(StatusRequest) if question.id == asked.id] == []
     assert bench.validate("a-1", cpu=2100).allowed
 
 

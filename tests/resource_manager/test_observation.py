@@ -19,27 +19,27 @@ def test_every_container_is_shown_and_counted_ours_or_not(bench: Bench) -> None:
 
 def test_a_snapshot_without_news_says_nothing(bench: Bench) -> None:
     bench.snapshot(CAM, NAV)
-    assert bench.said == []
+    assert bench.last == []
 
 
 def test_a_snapshot_that_came_before_counts_nothing_twice(bench: Bench) -> None:
     bench.scaled(cpu_limit=2500)
     bench.snapshot(container("cam", 700, 1024), NAV)
-    assert len(bench.heard(Reconcile)) == 1
+    assert len(bench.all(Reconcile)) == 1
 
     bench.snapshot(container("cam", 700, 1024), NAV, seq=bench.seq)
 
-    assert bench.said == []
+    assert bench.last == []
 
 
 def test_the_capacity_of_a_node_is_said_when_its_size_is_known() -> None:
     bench = Bench()
     bench.snapshot(CAM)
-    assert bench.heard(NodeCapacity) == []
+    assert bench.all(NodeCapacity) == []
     bench.info()
     assert bench.only(NodeCapacity).allocated == Amount(cpu=2000, memory=1024)
     bench.info()
-    assert bench.said == []
+    assert bench.last == []
 
 
 def test_the_reserved_share_follows_the_size_of_the_node() -> None:
@@ -52,7 +52,7 @@ def test_the_reserved_share_follows_the_size_of_the_node() -> None:
 
 def test_use_that_changes_moves_the_room_only_where_nothing_limits(bench: Bench) -> None:
     bench.snapshot(container("cam", usage=(1900, 900)), NAV)
-    assert bench.said == []
+    assert bench.last == []
     bench.snapshot(container("cam", None, 1024, usage=(1900, 900)), NAV)
     assert bench.capacity().allocated.cpu == 4900
     bench.snapshot(container("cam", None, 1024, usage=(100, 900)), NAV)

@@ -25,7 +25,7 @@ def ahead(bench: Bench, workload: str = "cam", cpu: int = 3000) -> DesiredReques
 
 def holds(bench: Bench, record: DesiredRequest) -> bool:
     bench.validate("a-1", record.workload_id, cpu=record.target.cpu_limit)
-    bench.hear(record)
+    bench.deliver(record)
     return bench.only(DesiredReply).success
 
 
@@ -35,7 +35,7 @@ def test_it_holds_only_if_it_was_granted(bench: Bench, cpu: int, granted: bool) 
 
 
 def test_it_does_not_hold_under_an_alias(bench: Bench) -> None:
-    assert not holds(bench, ahead(bench, bench.manager.ledger.workloads[NODE, "cam"].runtime_id))
+    assert not holds(bench, ahead(bench, bench.component.ledger.workloads[NODE, "cam"].runtime_id))
     assert bench.record(cpu_limit=3000).success
 
 
@@ -43,8 +43,8 @@ def test_it_does_not_hold_under_an_alias(bench: Bench) -> None:
 def test_a_late_copy_does_not_hold_after_a_refusal_that_left_no_trace(bench: Bench, restarts: bool) -> None:
     record = ahead(bench)
     refused = ValidateRequest(id="v", node=NODE, workload_id="cam", action_id="a-1", reserve=True)
-    bench.manager.failed(refused, StorageError("the disk is full"), bench.now)
-    bench.after()
+    bench.component.failed(refused, StorageError("the disk is full"), bench.now)
+    bench.advance(0.25)
     if restarts:
         bench.reopen()
     assert not holds(bench, record)

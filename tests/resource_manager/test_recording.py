@@ -30,7 +30,7 @@ def test_people_see_pending_then_applying_then_synchronized(bench: Bench) -> Non
     assert bench.state().sync_state is SyncState.UNKNOWN
 
     recorded = bench.record(cpu_limit=2500)
-    states = bench.heard(ResourceState)
+    states = bench.all(ResourceState)
     assert [state.sync_state for state in states] == [SyncState.PENDING, SyncState.APPLYING]
     assert {state.generation for state in states} == {recorded.generation}
     assert {state.desired for state in states} == {Limits(cpu_limit=2500)}
@@ -45,10 +45,10 @@ def test_people_see_pending_then_applying_then_synchronized(bench: Bench) -> Non
 
 
 def test_since_says_when_the_state_was_entered(bench: Bench) -> None:
-    bench.after(10)
+    bench.advance(10)
     recorded = bench.recorded(cpu_limit=2500)
     assert bench.state().since == EPOCH_S * 1000 + 10_000
-    bench.after(5)
+    bench.advance(5)
     bench.report(generation=recorded.generation, actual=Limits(cpu_limit=2500))
     assert bench.state().since == EPOCH_S * 1000 + 15_000
 
@@ -57,7 +57,7 @@ def test_the_same_record_gets_the_same_answer_and_no_new_generation(bench: Bench
     recorded = bench.recorded(cpu_limit=2500)
 
     assert bench.record(cpu_limit=2500) == recorded
-    assert bench.said == [recorded]
+    assert bench.last == [recorded]
     retried = bench.record(cpu_limit=2500, attempt=2)
     assert (retried.generation, retried.desired) == (recorded.generation, recorded.desired)
 
@@ -77,7 +77,7 @@ def test_what_was_never_reserved_cannot_be_recorded(bench: Bench) -> None:
     assert not reply.success
     assert reply.reason is Reason.EXPIRED
     assert reply.verdict is None
-    assert bench.said == [reply]
+    assert bench.last == [reply]
     assert bench.state().desired is None
 
 
@@ -148,7 +148,7 @@ def test_abandoning_after_record_rolls_back(bench: Bench) -> None:
     assert bench.state().generation == recorded.generation + 1
     assert bench.state().sync_state is SyncState.FAILED
 
-    bench.after()
+    bench.advance(0.25)
     sent = bench.only(Reconcile)
     assert (sent.desired, sent.cause) == (Limits(cpu_limit=2000), ReconcileCause.ROLLBACK)
 
@@ -177,7 +177,7 @@ def test_abandoning_twice_rolls_back_once(bench: Bench) -> None:
 
     assert again.verdict is Verdict.FAILED
     assert bench.state().generation == generation
-    assert bench.heard(DesiredReply) == bench.said
+    assert bench.all(DesiredReply) == bench.last
 
 
 @pytest.mark.parametrize("seconds", [60.25, 600.0])
@@ -185,7 +185,7 @@ def test_a_reservation_that_ended_cannot_be_recorded_but_the_next_attempt_is_gra
     bench: Bench, seconds: float
 ) -> None:
     bench.validate(cpu=4000)
-    bench.after(seconds)
+    bench.advance(seconds)
 
     reply = bench.record(cpu_limit=4000)
     assert (reply.success, reply.reason, reply.verdict) == (False, Reason.EXPIRED, None)
@@ -196,7 +196,7 @@ def test_a_reservation_that_ended_cannot_be_recorded_but_the_next_attempt_is_gra
 
 def test_a_record_in_the_very_moment_the_lease_ends_lets_the_next_attempt_in(bench: Bench) -> None:
     bench.validate(cpu=4000)
-    bench.seconds += 60.0  # no housekeeping in between
+    bench.clock.seconds += 60.0  # no housekeeping in between
 
     assert bench.record(cpu_limit=4000).reason is Reason.EXPIRED
     assert bench.validate(cpu=4000, attempt=2).allowed

@@ -24,7 +24,7 @@ def refuse(
 def seen_again(bench: Bench, *, cpu: int, memory: int | None = 1024) -> list[Reconcile]:
     """What is sent when the container has these limits by now."""
     bench.snapshot(container("cam", cpu, memory), NAV)
-    return bench.heard(Reconcile) + [said for said in bench.after(60) if isinstance(said, Reconcile)]
+    return bench.all(Reconcile) + [said for said in bench.advance(60) if isinstance(said, Reconcile)]
 
 
 @pytest.mark.parametrize(
@@ -44,7 +44,7 @@ def test_a_refused_action_leaves_an_unmanaged_workload_unmanaged(
     assert (state.desired, state.sync_state, state.generation) == (None, SyncState.UNKNOWN, 0)
     assert state.last_failure is not None
     assert state.last_failure.reason is Reason.BELOW_USAGE
-    assert [said for said in bench.after(60) if isinstance(said, Reconcile)] == [], "no rollback is sent"
+    assert [said for said in bench.advance(60) if isinstance(said, Reconcile)] == [], "no rollback is sent"
     assert seen_again(bench, cpu=300, memory=128) == [], "what its owner sets later is the owner's"
     assert bench.capacity().allocated.cpu <= before.cpu
 
@@ -63,7 +63,7 @@ def test_a_refused_action_on_a_managed_workload_leaves_it_synchronized_at_once(b
         Limits(cpu_limit=2500),
     ), "memory, which nobody had asked for, is its owner's as before"
     assert state.last_failure is not None
-    assert [said for said in bench.after(60) if isinstance(said, Reconcile)] == []
+    assert [said for said in bench.advance(60) if isinstance(said, Reconcile)] == []
     (sent,) = {said.action_id: said for said in seen_again(bench, cpu=700)}.values()
     assert (sent.desired, sent.generation) == (Limits(cpu_limit=2500), state.generation)
 
@@ -74,7 +74,7 @@ def test_what_drifted_meanwhile_is_corrected_after_the_refusal(bench: Bench) -> 
 
     refuse(bench, "a-2", actual=Limits(cpu_limit=700, memory_limit=1024))
 
-    bench.after()
+    bench.advance(0.25)
     assert bench.only(Reconcile).desired == Limits(cpu_limit=2500)
 
 
@@ -82,7 +82,7 @@ def test_without_an_answer_of_the_agent_the_rollback_is_sent_and_then_let_go(ben
     generation = bench.recorded(cpu_limit=4000).generation
     for attempt in range(1, 5):
         bench.fails(generation=generation, attempt=attempt, reason=Reason.NODE_UNAVAILABLE)
-    bench.after()
+    bench.advance(0.25)
     sent = bench.only(Reconcile)
     assert sent.desired == Limits(cpu_limit=2000)
 
@@ -101,7 +101,7 @@ def test_an_earlier_attempt_that_may_have_written_wants_its_rollback(bench: Benc
 
     refuse(bench, actual=part, attempt=2)
 
-    bench.after()
+    bench.advance(0.25)
     assert bench.only(Reconcile).desired == AS_BEFORE
 
 
@@ -111,7 +111,7 @@ def test_another_boot_of_the_agent_does_not_know_what_the_first_one_did(bench: B
 
     refuse(bench, actual=Limits(cpu_limit=4000, memory_limit=1024))
 
-    bench.after()
+    bench.advance(0.25)
     assert bench.only(Reconcile).desired == Limits(cpu_limit=2000)
 
 
@@ -126,7 +126,7 @@ def test_what_an_earlier_failure_still_puts_back_is_put_back_though_the_next_act
 
     refuse(bench, "a-2", actual=Limits(cpu_limit=4000, memory_limit=1024))
 
-    bench.after()
+    bench.advance(0.25)
     sent = bench.only(Reconcile)
     assert sent.desired == Limits(cpu_limit=2000)
     bench.reconciled(sent, actual=AS_BEFORE)
@@ -139,6 +139,6 @@ def test_limits_above_the_node_bind_nothing_and_are_put_back_as_unlimited(bench:
     bench.recorded(cpu_limit=4000)
     bench.fails(generation=bench.state().generation, reason=Reason.PARENT_LIMIT)
 
-    bench.after()
+    bench.advance(0.25)
 
     assert bench.only(Reconcile).desired == Limits(cpu_limit=8000), "the agent refuses more than the node has"

@@ -31,7 +31,7 @@ def test_the_workload_goes_on_under_its_new_name(bench: Bench) -> None:
     assert bench.state("camera").sync_state is SyncState.SYNCHRONIZED
     bench.reopen()
     assert bench.state("camera").desired == Limits(cpu_limit=2500)
-    assert [said for said in bench.after(60) if isinstance(said, Cleared)] == []
+    assert [said for said in bench.advance(60) if isinstance(said, Cleared)] == []
 
 
 def test_an_action_under_way_ends_with_its_name(bench: Bench) -> None:
@@ -47,7 +47,7 @@ def test_an_action_under_way_ends_with_its_name(bench: Bench) -> None:
     bench.snapshot(called("camera", 2500), NAV)
     assert bench.capacity().allocated.cpu == 6000
     (sent,) = {
-        s.action_id: s for s in [*bench.heard(Reconcile), *bench.after(2)] if isinstance(s, Reconcile)
+        s.action_id: s for s in [*bench.all(Reconcile), *bench.advance(2)] if isinstance(s, Reconcile)
     }.values()
     assert sent.desired == Limits(cpu_limit=2500)
     bench.reconciled(sent, actual=Limits(cpu_limit=2500, memory_limit=1024))

@@ -26,5 +26,5 @@ def test_what_holds_room_is_told_with_the_capacity_until_it_has_ended(bench: Ben
 
     bench.report("a-1", generation=recorded.generation, actual=Limits(cpu_limit=2500, memory_limit=1024))
     assert bench.capacity().reservations == ("nav a-2",)
-    bench.after(60)
+    bench.advance(60)
     assert bench.capacity().reservations == ()

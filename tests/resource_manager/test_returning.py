@@ -18,7 +18,7 @@ def test_the_more_important_one_has_its_limits_again_first(priority: int, first:
     for name in ("cam", "map"):
         bench.scaled(f"a-{name}", name, cpu_limit=3000)
     bench.snapshot(container("nav", 1000), trigger=SnapshotTrigger.CONTAINER)
-    bench.after(HOLD_S + 1)
+    bench.advance(HOLD_S + 1)
     bench.scaled("a-1", "nav", cpu_limit=5000)
     bench.snapshot(
         container("cam", 1000, runtime_id="cam-id-2", started_at=9),
@@ -29,6 +29,6 @@ def test_the_more_important_one_has_its_limits_again_first(priority: int, first:
     assert bench.state(first).sync_state is SyncState.FAILED
 
     bench.scaled("a-2", "nav", cpu_limit=3000)
-    bench.after()
+    bench.advance(0.25)
 
     assert bench.only(Reconcile).workload_id == first

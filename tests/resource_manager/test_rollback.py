@@ -23,7 +23,7 @@ def fail(bench: Bench, action_id: str = "a-1", reason: Reason = Reason.PARENT_LI
 
 
 def rollback_sent(bench: Bench) -> Reconcile:
-    bench.after()
+    bench.advance(0.25)
     return bench.only(Reconcile)
 
 
@@ -97,7 +97,7 @@ def test_a_rollback_that_fails_is_sent_again_and_all_stays_allocated(bench: Benc
     assert reply.verdict is Verdict.FAILED
     assert bench.capacity().allocated.cpu == 7000
 
-    said = bench.after(11)
+    said = bench.advance(11)
     (again,) = {message.id: message for message in said if isinstance(message, Reconcile)}.values()
     assert again.action_id != sent.action_id
     assert (again.generation, again.cause) == (sent.generation, ReconcileCause.ROLLBACK)
@@ -166,7 +166,7 @@ def test_the_nodes_total_that_stands_for_unlimited_is_never_gone_back_to_as_a_li
     bench.snapshot(container("cam", None, 1024, usage=(700, 300)), nav)
     fail(bench, "a-1", cpu_limit=4000)
     bench.snapshot(nav, trigger=SnapshotTrigger.CONTAINER)
-    bench.after(bench.rules.resource_manager.absent_hold_s + 1)  # what failed is no longer held
+    bench.advance(bench.rules.resource_manager.absent_hold_s + 1)  # what failed is no longer held
     bench.snapshot(container("cam", None, 1024, usage=(700, 300), runtime_id="cam-id-2"), nav)
     bench.snapshot(container("cam", 8000, 1024, usage=(700, 300), runtime_id="cam-id-2"), nav)
     assert bench.capacity().allocated.cpu == 3700
@@ -230,7 +230,7 @@ def test_the_room_of_a_failed_action_is_free_when_its_container_is_gone(bench: B
     bench.snapshot(container("nav", 3000, 2048))
     bench.snapshot(container("nav", 3000, 2048))
 
-    bench.after(300.25)
+    bench.advance(300.25)
 
     assert bench.capacity().allocated.cpu == 3000
 
@@ -241,19 +241,19 @@ def test_a_rollback_waits_for_its_node_and_is_sent_when_it_returns(bench: Bench)
     for attempt in range(1, 5):
         bench.fails(generation=recorded.generation, attempt=attempt, reason=Reason.NODE_UNAVAILABLE)
     bench.agent_is(ConnectionState.LOST)
-    bench.after(1)
-    assert bench.heard(Reconcile) == []
+    bench.advance(1)
+    assert bench.all(Reconcile) == []
 
     bench.agent_is(ConnectionState.READY)
-    bench.after()
+    bench.advance(0.25)
     assert bench.only(Reconcile).cause is ReconcileCause.ROLLBACK
 
 
 def test_a_rollback_waits_while_its_container_is_busy(bench: Bench) -> None:
     fail(bench, cpu_limit=4000)
     bench.snapshot(container("cam", 4000, 1024, busy=True), container("nav", 3000, 2048))
-    bench.after(5)
-    assert bench.heard(Reconcile) == []
+    bench.advance(5)
+    assert bench.all(Reconcile) == []
 
     bench.snapshot(container("cam", 4000, 1024), container("nav", 3000, 2048))
     assert bench.only(Reconcile).cause is ReconcileCause.ROLLBACK
@@ -270,8 +270,8 @@ def test_a_rollback_starts_above_the_attempts_its_generation_had(bench: Bench, s
         bench.reconciled(sent, result=UpdateResult.FAILED, reason=Reason.EXPIRED, actual=None)
         bench.snapshot(container("cam", fence=(sent.generation, 7)), container("nav", 3000, 2048))
 
-    bench.after(1)
-    again = bench.heard(Reconcile)[0]
+    bench.advance(1)
+    again = bench.all(Reconcile)[0]
     assert again.generation == sent.generation
     assert again.attempt == 8
 

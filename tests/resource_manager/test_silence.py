@@ -28,10 +28,10 @@ def questions(said: Iterable[object]) -> list[StatusRequest]:
 def test_an_agent_that_tells_nothing_and_answers_nothing_is_as_good_as_away(bench: Bench) -> None:
     managed(bench)
 
-    assert questions(bench.after(MISSED_S - 1)) == [], "it may just be late"
-    assert len(questions(bench.after(2))) == 1
+    assert questions(bench.advance(MISSED_S - 1)) == [], "it may just be late"
+    assert len(questions(bench.advance(2))) == 1
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
-    bench.after(ANSWER_S)
+    bench.advance(ANSWER_S)
 
     assert (bench.state().sync_state, bench.state().reason) == (SyncState.FAILED, Reason.NODE_UNAVAILABLE)
     assert "has not reported its limits for 10" in (bench.state().message or "")
@@ -45,7 +45,7 @@ def test_an_agent_that_tells_nothing_and_answers_nothing_is_as_good_as_away(benc
 
 def test_it_is_current_again_with_its_next_word(bench: Bench) -> None:
     managed(bench)
-    bench.after(MISSED_S + ANSWER_S + 1)
+    bench.advance(MISSED_S + ANSWER_S + 1)
 
     bench.snapshot(CAM, NAV)
 
@@ -57,17 +57,17 @@ def test_one_with_a_long_interval_of_its_own_answers_and_stays_current(bench: Be
     """How often an agent tells is for its own configuration to say."""
     managed(bench)
     for _ in range(5):
-        said = questions(bench.after(MISSED_S + 1))
+        said = questions(bench.advance(MISSED_S + 1))
         assert len(said) == 1
         bench.agent_says(said[0].id, CAM, NAV)
-        bench.after(ANSWER_S)
+        bench.advance(ANSWER_S)
         assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
 def test_what_is_retained_of_it_is_no_word_of_now(bench: Bench) -> None:
     """The broker says it again on each of our connections."""
     managed(bench)
-    bench.after(MISSED_S + ANSWER_S + 1)
+    bench.advance(MISSED_S + ANSWER_S + 1)
 
     bench.snapshot(CAM, NAV, seq=bench.seq)
 
@@ -77,52 +77,52 @@ def test_what_is_retained_of_it_is_no_word_of_now(bench: Bench) -> None:
 
 def test_an_answer_that_nothing_can_be_seen_is_no_word_of_what_is_in_force(bench: Bench) -> None:
     managed(bench)
-    (question,) = questions(bench.after(MISSED_S + 1))
+    (question,) = questions(bench.advance(MISSED_S + 1))
     bench.agent_says(question.id, success=False, reason=Reason.QUERY_FAILED)
-    bench.after(ANSWER_S)
+    bench.advance(ANSWER_S)
 
     assert bench.state().sync_state is SyncState.FAILED
 
 
 def test_one_that_went_away_and_came_back_has_its_time_again(bench: Bench) -> None:
     managed(bench)
-    bench.after(MISSED_S + ANSWER_S + 1)
+    bench.advance(MISSED_S + ANSWER_S + 1)
     bench.agent_is(ConnectionState.LOST)
-    bench.after(1)
+    bench.advance(1)
 
     bench.agent_is(ConnectionState.READY)
 
-    assert questions(bench.after(MISSED_S - 2)) == []
+    assert questions(bench.advance(MISSED_S - 2)) == []
     bench.snapshot(CAM, NAV, trigger=SnapshotTrigger.START)
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
 def test_a_silent_one_is_asked_again_and_again_but_not_without_end_at_once(bench: Bench) -> None:
     managed(bench)
-    bench.after(MISSED_S)
+    bench.advance(MISSED_S)
 
-    assert len(questions(bench.after(300))) == 10
+    assert len(questions(bench.advance(300))) == 10
 
 
 def test_a_forgotten_node_is_asked_nothing(bench: Bench) -> None:
     managed(bench)
-    bench.after(MISSED_S + ANSWER_S + 1)
+    bench.advance(MISSED_S + ANSWER_S + 1)
     bench.agent_is(ConnectionState.LOST)
-    bench.hear(Cleared(NodeInfo, {"node": NODE}))
+    bench.deliver(Cleared(NodeInfo, {"node": NODE}))
 
-    assert questions(bench.after(300)) == []
-    assert NODE not in bench.manager.live.agents
+    assert questions(bench.advance(300)) == []
+    assert NODE not in bench.component.live.agents
 
 
 def test_prometheus_sees_that_the_node_is_not_current(bench: Bench) -> None:
     managed(bench)
 
     def up() -> float:
-        families = {family.name: family for family in bench.manager.samples()}
+        families = {family.name: family for family in bench.component.samples()}
         return float(families["piriscale_node_up"].samples[0].value)
 
     assert up() == 1
-    bench.after(MISSED_S + ANSWER_S + 1)
+    bench.advance(MISSED_S + ANSWER_S + 1)
     assert up() == 0
 
 
@@ -130,7 +130,7 @@ def test_a_capacity_that_somebody_deleted_is_back_within_half_a_minute(bench: Be
     """Dashboards and `status` would miss the node until something changes there."""
     managed(bench)
 
-    said = [one for one in bench.after(30.5) if isinstance(one, NodeCapacity)]
+    said = [one for one in bench.advance(30.5) if isinstance(one, NodeCapacity)]
 
     assert said == [bench.capacity()]
 
@@ -142,7 +142,7 @@ def test_an_agent_that_somebody_has_spoken_for_is_made_to_begin_anew(bench: Benc
     bench.snapshot(container("cam", 100, 1024), seq=2**50)
     bench.snapshot(CAM, NAV, seq=true + 1)
     assert bench.state().actual != CAM.actual
-    (question,) = questions(bench.after(MISSED_S + 1))
+    (question,) = questions(bench.advance(MISSED_S + 1))
 
     bench.seq = true + 1
     bench.agent_says(question.id, CAM, NAV)
@@ -157,7 +157,7 @@ def test_a_late_answer_to_an_earlier_question_is_nobody_elses_word(bench: Bench)
     managed(bench)
     bench.snapshot(CAM, NAV, seq=bench.seq + 20)
     earlier = bench.seq
-    assert questions(bench.after(MISSED_S + 1))
+    assert questions(bench.advance(MISSED_S + 1))
     bench.seq = earlier
     bench.agent_says("all:hpc-1:1", CAM, NAV)
-    assert not [one for one in bench.after(2) if isinstance(one, StatusRequest) and one.boot_id]
+    assert not [one for one in bench.advance(2) if isinstance(one, StatusRequest) and one.boot_id]

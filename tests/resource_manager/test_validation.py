@@ -47,11 +47,11 @@ def test_what_is_available_is_granted_and_is_a_reservation(bench: Bench) -> None
 def test_asking_without_reserving_takes_no_room_and_leaves_nothing(bench: Bench) -> None:
     assert bench.validate(cpu=4000, reserve=False).allowed
 
-    assert bench.said == bench.heard(ValidateReply)
+    assert bench.last == bench.all(ValidateReply)
     assert bench.capacity().available.cpu == 2000
-    assert bench.manager.ledger.row("a-1") is None
+    assert bench.component.ledger.row("a-1") is None
     assert not bench.validate(cpu=5000, reserve=False).allowed
-    assert bench.manager.ledger.row("a-1") is None
+    assert bench.component.ledger.row("a-1") is None
 
 
 def test_somebody_without_an_action_may_ask_too(bench: Bench) -> None:
@@ -74,7 +74,7 @@ def test_the_same_question_gets_the_same_answer_and_changes_nothing(bench: Bench
     capacity = bench.capacity()
 
     assert bench.validate("a-1", "cam", cpu=4000).allowed
-    assert len(bench.said) == 1, "nothing changed"
+    assert len(bench.last) == 1, "nothing changed"
     bench.snapshot(container("cam"), container("nav", 1000, 1024))  # now there would be room
     assert bench.validate("a-2", "nav", cpu=5000).message == refused.message
     assert bench.capacity().allocated.cpu == capacity.allocated.cpu - 2000
@@ -82,7 +82,7 @@ def test_the_same_question_gets_the_same_answer_and_changes_nothing(bench: Bench
 
 def test_a_refused_one_leaves_a_closed_row_that_a_late_copy_cannot_open(bench: Bench) -> None:
     bench.validate("a-1", "cam", cpu=5000)
-    row = bench.manager.ledger.row("a-1")
+    row = bench.component.ledger.row("a-1")
     assert row is not None
     assert row.stage is Stage.CLOSED
     bench.snapshot(container("cam"), container("nav", 1000, 1024))
@@ -228,8 +228,8 @@ def asked_of(bench: Bench, node: str = NODE) -> list[ValidateReply]:
     request = ValidateRequest(
         id="v-1", node=node, workload_id="cam", action_id="a-1", requested_cpu=2100, reserve=True
     )
-    bench.hear(request)
-    return bench.heard(ValidateReply)
+    bench.deliver(request)
+    return bench.all(ValidateReply)
 
 
 def test_an_action_waits_a_moment_for_an_agent_that_has_just_started() -> None:
@@ -246,7 +246,7 @@ def test_an_action_waits_a_moment_for_an_agent_that_has_just_started() -> None:
 def test_an_agent_that_cannot_tell_what_its_node_is_is_not_waited_for_long() -> None:
     bench = Bench()
     bench.agent_is(ConnectionState.READY)
-    bench.after(COMING_S)
+    bench.advance(COMING_S)
     (reply,) = asked_of(bench)
     assert reply.reason is Reason.NODE_UNAVAILABLE
     assert "see its log" in reply.message
@@ -287,7 +287,7 @@ def test_a_decision_on_the_present_state_is_granted_and_a_copy_of_it_is_not(benc
 
 
 def test_a_json_question_gets_a_json_answer(bench: Bench) -> None:
-    bench.hear_json("resources/validate", id="q", node=NODE, workload_id="cam", requested_cpu=2100)
+    bench.deliver_json("resources/validate", id="q", node=NODE, workload_id="cam", requested_cpu=2100)
 
     assert bench.only(ValidateReply).wire is Wire.JSON
 
@@ -338,8 +338,8 @@ def test_after_a_restart_nothing_is_granted_beside_unlimited_containers_until_th
     kept.snapshot(container("cam", None, 1024, usage=(100, 900)), nav)
     kept.snapshot(container("cam", None, 1024, usage=(3900, 900)), nav)
     assert kept.validate("a-1", "nav", cpu=6000).reason is Reason.INSUFFICIENT_CPU
-    kept.manager.close()
-    kept.manager = kept._open()
+    kept.component.close()
+    kept.component = kept._open()
 
     early = kept.validate("a-2", "nav", cpu=6000)
     assert (early.allowed, early.reason) == (False, Reason.OVERLOADED)

@@ -17,7 +17,7 @@ def test_the_kernel_showing_what_is_desired_is_success(bench: Bench) -> None:
     assert reply.verdict is Verdict.SYNCHRONIZED
     assert reply.sync_state is SyncState.SYNCHRONIZED
     assert (reply.generation, reply.desired) == (recorded.generation, recorded.desired)
-    row = bench.manager.ledger.row("a-1")
+    row = bench.component.ledger.row("a-1")
     assert row is not None
     assert row.stage is Stage.CLOSED
 
@@ -197,7 +197,7 @@ def test_what_a_report_shows_counts_until_a_newer_stamp(bench: Bench) -> None:
 
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
     assert bench.state().actual == Limits(cpu_limit=4000, memory_limit=1024)
-    assert bench.heard(Reconcile) == []
+    assert bench.all(Reconcile) == []
 
 
 def test_a_fence_above_ours_in_a_report_raises_the_next_generation(bench: Bench) -> None:
