@@ -7,12 +7,18 @@ from pathlib import Path
 
 import pytest
 
+from broker.bus import Subscription
+from components.common.broker_settings import BrokerSettings
+from components.tools.cli.connection import Session
 from schemas.codec import encode
 from schemas.enums import SyncState
+from schemas.examples import EXAMPLES
 from schemas.limits import Amount, Limits
 from schemas.message import Message
 from schemas.node import NodeInfo
+from schemas.operations import ComponentStatus
 from schemas.resources import ResourceState
+from schemas.topics import TOPICS
 from tests.broker.proxy import PUBLISH, Proxy
 from tests.cli.system import Configuration, configuration, retained
 from tests.fixtures.broker import RunningBroker
@@ -130,3 +136,15 @@ def test_what_is_said_anew_of_a_forgotten_node_is_named(alone: Configuration, br
 
     assert result.exit_code == 1
     assert "published again meanwhile: node/gone/info" in result.stderr
+
+
+def test_every_retained_topic_of_the_node_is_deleted_and_none_of_another(broker, tmp_path):
+    examples = [EXAMPLES[topic.message] for topic in TOPICS if topic.retained and "node" in topic.fields]
+    adapter = ComponentStatus(component="metrics_adapter", instance="gone", state="lost", boot_id=1)
+    messages = [one.model_copy(update={"node": node}) for one in examples for node in ("gone", "stays")]
+    settings = configuration(tmp_path, url=f"mqtt://127.0.0.1:{broker.port}")
+    with retained(broker.port, adapter, *messages):
+        assert settings.cli("forget-node", "gone").exit_code == 0
+        with Session(BrokerSettings(port=broker.port), [Subscription("#", 1)]) as session:
+            left = {delivery.topic for delivery in session.retained()}
+    assert left == {encode(one).topic for one in messages if one.node == "stays"}

@@ -21,7 +21,7 @@ from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus, DeadLetter
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import ScalingControl
-from schemas.topics import Role, topic_of
+from schemas.topics import TOPICS, Role, topic_of
 from schemas.wording import describe, describe_actual
 
 ECHO_WITHIN_S: Final = 5.0
@@ -30,6 +30,11 @@ ANSWER_WITHIN_S: Final = 10.0
 AGAIN_S: Final = 0.5
 REPUBLISH_WITHIN_S: Final = 1.0
 """Within this time a running component publishes again what was deleted."""
+_RETAINED_OF_A_NODE: Final = (
+    *(NodeInfo, NodeSnapshot, NodeCapacity, ResourceState, ComponentStatus),
+    *(topic.message for topic in TOPICS if topic.retained and "node" in topic.fields),
+)
+"""In the order of deletion. After the first ones the components forget the node, and do not publish it again."""
 
 
 def pause(settings: Configured, node: Scope = None, workload: Scope = None) -> None:
@@ -133,15 +138,16 @@ def forget_node(
 ) -> None:
     """Forget a node that is gone for good."""
     _must_be_name(node)
-    kinds = (NodeInfo, NodeSnapshot, NodeCapacity, ResourceState, ComponentStatus)
-    with Session(settings.broker, subscriptions_to(*kinds)) as session:
+    kinds = _RETAINED_OF_A_NODE
+    with Session(settings.broker, subscriptions_to(*dict.fromkeys(kinds))) as session:
         messages = (delivery.decoded for delivery in session.retained())
         kept = [one for one in messages if isinstance(one, kinds) and _is_of(one, node)]
-        if any(isinstance(one, ComponentStatus) and not away(one) for one in kept) and not force:
-            raise CliError(f"the agent of {node} runs; stop it first, or use --force")
+        running = {one.component for one in kept if isinstance(one, ComponentStatus) and not away(one)}
+        if running and not force:
+            who = "agent" if Role.NODE_AGENT in running else Role.METRICS_ADAPTER
+            raise CliError(f"the {who} of {node} runs; stop it first, or use --force")
         if not kept:
             raise CliError(f"nothing is known of {node}; see `piriscale status`")
-        # NodeInfo first: ResourceManager then forgets the node, and does not publish the rest again.
         kept.sort(key=lambda one: kinds.index(type(one)))
         gone = [
             Cleared(type(one), {name: getattr(one, name) for name in topic_of(type(one)).fields}) for one in kept
@@ -184,7 +190,7 @@ def _not_deleted(session: Session, topics: Iterable[str]) -> str:
 
 def _is_of(message: Decoded, node: str) -> bool:
     if isinstance(message, ComponentStatus):
-        return (message.component, message.instance) == (Role.NODE_AGENT, node)
+        return message.instance == node and message.component in (Role.NODE_AGENT, Role.METRICS_ADAPTER)
     return getattr(message, "node", None) == node
 
 
