@@ -70,6 +70,7 @@ def test_values_are_read_with_their_units(tmp_path):
         ("[[policy]]\ncooldown_s = '3 weeks'", "write 180ms, 30s"),
         ("[[policy]]\ncooldown_s = 30s", 'line 2: write it in quotes: "30s"'),
         ("[[policy]]\nmax = { memory = 512m }", 'line 2: write it in quotes: "512m"'),
+        ("mode =\N{NO-BREAK SPACE}'a'", "line 1 has a no-break space"),
         ("[[policy]]\ncooldown = 3", "Is cooldown_s meant?"),
         ("[policy_manager]\ndatabase = '$NO_SUCH_FOLDER/pm.db'", "$NO_SUCH_FOLDER is not known here"),
         (

@@ -14,6 +14,8 @@ from schemas.limits import SETTINGS, Limits
 from schemas.message import nearest
 
 FILE_BYTES_MAX: Final = 16 * 2**20
+NO_BREAK_SPACE: Final = "\N{NO-BREAK SPACE}"
+"""Text copied from a web page has it, and it looks like any space."""
 MISTAKES_MAX: Final = 50
 _UNQUOTED: Final = re.compile(r"=\s*([0-9.]+ ?[A-Za-z%]+|\.[0-9]+)")
 _WITH_PASSWORD: Final = re.compile(r"(://).*@")
@@ -57,7 +59,10 @@ def read_toml(path: Path) -> dict[str, Any]:
     except ValueError as error:
         place = re.search(r"at line (\d+)", str(error))
         line = int(place[1]) if place else text.count("\n") + 1
-        unquoted = _UNQUOTED.search(text.split("\n")[line - 1][:1000])
+        written = text.split("\n")[line - 1][:1000]
+        if NO_BREAK_SPACE in written:
+            raise ValueError(f"no TOML: line {line} has a no-break space; write a plain one") from error
+        unquoted = _UNQUOTED.search(written)
         remedy = f'; line {line}: write it in quotes: "{unquoted[1]}"' if unquoted else ""
         raise ValueError(f"no TOML: {error}{remedy}") from error
 

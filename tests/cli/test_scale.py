@@ -263,3 +263,10 @@ def test_a_lost_connection_is_mended_and_the_action_said_again(
 
     assert taking.heard[0].action_id == again.heard[0].action_id
     until(lambda: True, "nothing more")
+
+
+def test_a_decimal_unit_keeps_its_meaning_and_is_told_at_once(alone: Configuration, broker: RunningBroker) -> None:
+    with controller(broker, lambda action: [status_of(action, Phase.DONE, ActionOutcome.COMPLETED)]) as heard:
+        result = alone.cli("scale", "app", "--node", NODE, "--cpu", ".5", "--memory", "512M")
+    assert heard.heard[0].target == Limits(cpu_limit=500, memory_limit=488)
+    assert result.stderr == "piriscale: 512M is 488 MiB; Podman's 512M is 512Mi\n"

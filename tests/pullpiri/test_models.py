@@ -223,3 +223,11 @@ def test_a_file_in_utf_16_is_refused_with_the_remedy(file) -> None:
     file.write_text(NAVIGATION, encoding="utf-16")
     with pytest.raises(ModelError, match="save as UTF-8"):
         read_models([file])
+
+
+def test_a_no_break_space_that_takes_the_limits_away_is_told(file, caplog) -> None:
+    found = read(
+        file, model('{cpu: "2"}').replace("  limits", "\N{NO-BREAK SPACE}" * 2 + "limits").replace("requests", "#")
+    )
+    assert found["radio_tuner"].limits.cpu_limit is None
+    assert "no-break space" in caplog.messages[0]

@@ -56,6 +56,12 @@ def test_a_container_held_at_its_limit_gets_at_least(cpu, throttled, latency_ms,
     assert told.message.startswith("at least 0.")
 
 
+def test_the_cpu_of_a_start_counts_only_until_more_is_known():
+    app = Observed()
+    assert app.run(4, cpu=900).recommended.cpu_limit > 900
+    assert app.run(30).recommended.cpu_limit == 110
+
+
 def test_fast_samples_weigh_only_as_much_as_the_time_they_cover():
     app = Observed()
     app.run(5, cpu=900, every_s=0.1)
@@ -68,7 +74,7 @@ def test_the_limits_that_cured_it_are_recommended():
     app.sizing.cured("hpc-1", "app", OWN.merged(Limits(cpu_limit=2000)))
     told = app.run(1)
     assert told.recommended == Limits(cpu_limit=2000, memory_limit=88)
-    assert "2 CPU cured it" in told.message
+    assert "cured by 2 CPU" in told.message
 
 
 def test_the_peak_of_a_start_counts_days_later_and_in_every_mode():

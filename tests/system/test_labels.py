@@ -6,11 +6,11 @@ from tests.system.test_ecu import BUSY, outcome, reporting
 
 
 def test_a_latency_and_a_factor_said_beside_the_container_lead_to_its_scaling(bench: Bench, box: MakeBox) -> None:
-    labels = {"piriscale.latency-ms": "300", "piriscale.factor": "1.5", "piriscale.cpu-max": "lots"}
+    labels = {"piriscale.latency-ms": "300", "piriscale.factor": "1.5", "piriscale.memory-max": "lots"}
     container = box("said-1", *BUSY, cpus=0.2, memory_mib=64, labels=labels)
     since = bench.client.mark()
     state = bench.client.state(NODE, container.name, lambda b: "actual" in b)
-    assert list(state["policy"]["unreadable"]) == ["piriscale.cpu-max"]
+    assert list(state["policy"]["unreadable"]) == ["piriscale.memory-max"]
     with reporting(bench.client, container.name, 450):
         told = outcome(bench, container.name, "COMPLETED", since)
     status = bench.client.await_message(
@@ -20,7 +20,7 @@ def test_a_latency_and_a_factor_said_beside_the_container_lead_to_its_scaling(be
 
 
 def test_one_that_is_not_to_be_touched_stays_as_it_was_made(bench: Bench, box: MakeBox) -> None:
-    labels = {"piriscale.enabled": "false", "piriscale.latency-ms": "300"}
+    labels = {"piriscale.enabled": "False", "piriscale.latency-ms": "300"}
     container = box("said-2", *BUSY, cpus=0.2, memory_mib=64, labels=labels)
     since = bench.client.mark()
     bench.client.state(NODE, container.name, lambda b: "actual" in b)
@@ -31,6 +31,16 @@ def test_one_that_is_not_to_be_touched_stays_as_it_was_made(bench: Bench, box: M
         told = outcome(bench, container.name, "NOT_REQUIRED", since)
     assert told["reason"] == "UNSUPPORTED"
     assert container.quota_and_period[0] == 20_000
+
+
+def test_an_unreadable_label_protects_what_it_was_meant_to_protect(bench: Bench, box: MakeBox) -> None:
+    for number, label in enumerate(("piriscale.enabled", "piriscale.memory-max")):
+        container = box(f"unread-{number}", *BUSY, cpus=0.1, memory_mib=64, labels={label: "128"})
+        bench.client.state(NODE, container.name, lambda b: "actual" in b)
+        final = bench.client.final(bench.client.scale(NODE, container.name, target={"memory_limit": 96}))
+        assert final["outcome"] == "REJECTED"
+        assert label in final["message"]
+        assert container.memory == 64 * 2**20
 
 
 def test_a_mode_of_the_vehicle_holds_in_the_kernel_and_ends_with_it(bench: Bench, box: MakeBox) -> None:

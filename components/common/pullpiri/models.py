@@ -10,7 +10,7 @@ from typing import Final
 import yaml
 
 from components.common.settings import SettingsError
-from components.common.settings_file import read_text
+from components.common.settings_file import NO_BREAK_SPACE, read_text
 from schemas.kinds import Setting
 from schemas.limits import SETTINGS, Limits
 from schemas.message import NAME_LENGTH_MAX, is_name, letters, nearest
@@ -136,6 +136,9 @@ def documents(file: Path, tell: Tell = _to_log) -> Iterator[Place]:
         text = read_text(file, FILE_BYTES_MAX)
     except (OSError, UnicodeError) as error:
         raise ModelError(f"{file}: cannot be read: {error}") from error
+    for number, line in enumerate(text.split("\n"), 1):
+        if line.lstrip(" -").startswith(NO_BREAK_SPACE) or f":{NO_BREAK_SPACE}" in line.partition("#")[0]:
+            tell(f"{file}:{number}: a no-break space is no space in YAML; write a plain one")
     try:
         nodes = list(yaml.compose_all(text, Loader=yaml.SafeLoader))
     except (yaml.YAMLError, RecursionError) as error:

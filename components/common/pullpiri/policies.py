@@ -18,11 +18,12 @@ def with_models(settings: Settings) -> Settings:
     """
     if not settings.pullpiri.models:
         return settings
-    told: list[str] = []
-    found = read_models(settings.pullpiri.models, told.append)
-    warnings = list(dict.fromkeys(told))  # a merged map is read once for each container
-    for warning in warnings:
-        _log.warning("%s", warning)
+    warnings: dict[str, None] = {}  # each once, although a merged map is read for each container
+    try:
+        found = read_models(settings.pullpiri.models, warnings.setdefault)
+    finally:  # they may explain an error
+        for warning in warnings:
+            _log.warning("%s", warning)
     _log.info("models of Pullpiri describe %d containers", len(found))
     modes = dict.fromkeys((None, *(policy.mode for policy in settings.policy)))
     own = [

@@ -43,10 +43,10 @@ def _cpu(usage: Usage) -> tuple[int, str]:
     needed, cured = usage.cpu_percentile(PERCENTILE), usage.highest("cpu_cured")
     limit = _round_up(round(needed * CPU_MARGIN), CPU_STEP)
     if cured and cured >= needed:
-        return cured, f"{CPU.words(cured)} cured it"
+        return cured, f"cured by {CPU.words(cured)}"
     if usage.held_share > 1 - PERCENTILE and limit > usage.highest("cpu_given"):
         return limit, f"at least {CPU.words(limit)}: it was held at its limit {usage.held_share:.0%} of the time"
-    return limit, f"{CPU.words(round(needed))} was enough {PERCENTILE:.0%} of the time" if needed else ""
+    return limit, f"needed up to {CPU.words(round(needed))} for {PERCENTILE:.0%} of the time" if needed else ""
 
 
 def _memory(record: Record) -> tuple[int, str]:
@@ -56,7 +56,7 @@ def _memory(record: Record) -> tuple[int, str]:
     limit = _round_up(max(peak * MEMORY_MARGIN, peak + MEMORY_MARGIN_MIB), MEMORY_STEP_MIB)
     exhausted, cured = usage.highest("memory_exhausted"), usage.highest("memory_cured")
     if cured > exhausted and cured >= limit:
-        return cured, f"{MEMORY.words(cured)} cured it"
+        return cured, f"cured by {MEMORY.words(cured)}"
     if exhausted and exhausted >= max(peak - 1, cured):  # it never got further, so its need is unknown
         limit = max(limit, _round_up(exhausted * EXHAUSTED_FACTOR, MEMORY_STEP_MIB))
         kills = sum(window.kills for window in usage.windows)

@@ -7,6 +7,7 @@ import math
 from dataclasses import dataclass, field
 from typing import Final
 
+from components.policy_manager.sizing.need import Span
 from schemas.limits import Limits
 from schemas.units import CPU_LIMIT_MIN, LARGEST_QUANTITY
 
@@ -17,6 +18,8 @@ WINDOW_S: Final = 6 * 3600
 WINDOWS: Final = 8
 """Peaks, kills and cures count for so many windows: two days."""
 WEIGHT_MIN_S: Final = 0.5
+STARTING_WEIGHT_S: Final = 0.1
+"""A program that starts takes any CPU it gets. So its first span counts only until there is more to go by."""
 MODES_MAX: Final = 16
 STARTS_MAX: Final = 16
 
@@ -45,15 +48,17 @@ class Usage:
     """The decayed seconds in which its CPU limit held it back."""
     windows: list[Window] = field(default_factory=lambda: [Window()])
 
-    def add(self, millicores: float, seconds: float, limit: int | None, *, held: bool) -> None:
-        """Count a need that lasted so many seconds, under this CPU limit."""
+    def add(self, millicores: float, span: Span, *, starting: bool) -> None:
+        """Count the CPU that was needed during a span."""
+        seconds = span.seconds
+        weight_s = STARTING_WEIGHT_S if starting else seconds
         if (self.observed_s + seconds) // WINDOW_S > self.observed_s // WINDOW_S:
             self._age()
         bucket = math.ceil(math.log(max(1, millicores / CPU_LIMIT_MIN), BUCKET))
-        self.cpu[bucket] = round(self.cpu.get(bucket, 0) + seconds, 1)
+        self.cpu[bucket] = round(self.cpu.get(bucket, 0) + weight_s, 1)
         self.observed_s += seconds
-        self.held_s += seconds if held else 0
-        self.windows[-1].cpu_given = max(self.windows[-1].cpu_given, limit or LARGEST_QUANTITY)
+        self.held_s += weight_s if span.held else 0
+        self.windows[-1].cpu_given = max(self.windows[-1].cpu_given, span.limit or LARGEST_QUANTITY)
 
     def _age(self) -> None:
         kept = 0.5 ** (WINDOW_S / HALF_LIFE_S)

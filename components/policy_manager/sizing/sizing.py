@@ -149,7 +149,7 @@ class Sizing:
         if span.seconds < SPAN_S / 3:
             return
         need, usage = span.need(self._latency_ms(*key) if span.work else None), record.usage
-        usage.add(need, span.seconds, span.limit, held=span.held)
+        usage.add(need, span, starting=run.sampled - span.seconds - run.began < SPAN_S / 3)
         self._unsaved.add(key)
         last = self._published.get(key)
         if last is None or need > (last.recommended.cpu_limit or -1) or _aged(last, usage.observed_s):

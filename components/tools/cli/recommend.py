@@ -101,12 +101,13 @@ def _csv(chosen: Sequence[Recommendation]) -> Iterator[Sequence[object]]:
     )
     for one in chosen:
         limits = (each.number(name) for each in (one.current, one.recommended) for name in ROOMS)
-        yield _text(one.node), _text(one.workload_id), one.observed_s, *limits, _text(f"why: {one.message}")
+        yield _text(one.node), _text(one.workload_id), one.observed_s, *limits, _text(one.message)
 
 
 def _text(cell: str) -> str:
     """A cell that stays text in a spreadsheet."""
-    return "'" + cell if _CONVERTED.fullmatch(cell) else printable(cell)
+    text = printable(cell)
+    return f"'{text}" if _CONVERTED.fullmatch(text) else text
 
 
 def _rows(chosen: Sequence[Recommendation], heard: Sequence[object]) -> Iterator[Sequence[str]]:
