@@ -14,6 +14,7 @@ class WorkloadDemand(Message):
     priority: Count = Field(description="a higher priority gets capacity first")
     baseline: Limits = Field(description="its own limits")
     demand: Limits = Field(description="what it should have now if the node were empty")
+    given: Limits = Field(Limits(), description="what it has now")
     extra: Amount = Field(description="what it has above its own limits")
     observe: bool = Field(False, description="decisions about it are only sent as dry runs")
     message: Text = Field("", description="why it has this demand, and why it gets less if it does")

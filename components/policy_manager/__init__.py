@@ -1,6 +1,12 @@
-"""PolicyManager: answers each performance event with a scaling action, or with the reason why none is needed.
+"""PolicyManager: shares each node between its workloads, and answers each performance event.
 
-It checks no availability, reserves nothing, and touches no runtime.
+    events, samples, states, mode ─▶ inputs ─▶ demand() ─▶ allocate() ─▶ reconcile() ─▶ scaling/action
+
+Read `demand.py`, `allocate.py` and `reconcile.py` first. They are pure, and so are `need.py` (how events change a
+workload's need), `shortage.py`, `effect.py` and `claims.py`. The inputs are `record.py` (stored) and `fleet.py`
+(reported). `events.py` and `reports.py` have the handlers that edit them.
+
+It reserves nothing and touches no runtime: ResourceManager alone grants.
 """
 
 import uuid

@@ -1,8 +1,9 @@
 """PolicyManager's durable memory: each decision is stored before it is published."""
 
 import logging
-from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, cast
 
@@ -11,16 +12,19 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 from components.common.component import Instant
 from components.common.pauses import Pause
 from components.common.storage import Database
-from components.policy_manager.history import History, moment
-from components.policy_manager.messages import Key
+from components.policy_manager.earlier import Earlier
+from components.policy_manager.record import Record
 from schemas.message import Wire
 from schemas.performance import PerfEffect, PerfEvent, PerfOutcome
-from schemas.scaling import NodeLoans, ScalingAction
+from schemas.scaling import ScalingAction
 
 _log = logging.getLogger(__name__)
 
+Key = tuple[str, str]
+"""Node and workload."""
 EVENTS_MAX: Final = 500_000
 """The most answered events kept. Each takes 100 bytes or more, and a busy fleet must not fill the disk."""
+NOTICES_MAX: Final = 10_000
 
 _MIGRATIONS: Final = (
     """
@@ -59,8 +63,17 @@ _MIGRATIONS: Final = (
     ) FROM standing;
     DROP TABLE standing;
     """,
+    # The rows of `history` and `lender` wait for `earlier.py`: it needs their workload's limits.
+    """
+    CREATE TABLE record (node TEXT, workload TEXT, body TEXT NOT NULL, PRIMARY KEY (node, workload));
+    CREATE TABLE clock (id INTEGER PRIMARY KEY, seconds REAL NOT NULL, epoch_ms INTEGER NOT NULL);
+    CREATE TABLE notice (at_ms INTEGER NOT NULL, node TEXT, workload TEXT, message TEXT NOT NULL);
+    CREATE TABLE lender AS SELECT node, json_extract(value, '$.lender') AS workload, value AS body
+        FROM loans, json_each(loans.body, '$.loans');
+    DROP TABLE loans;
+    """,
 )
-_HISTORY: Final = TypeAdapter(History)
+_RECORD: Final = TypeAdapter(Record)
 
 
 @dataclass(frozen=True)
@@ -72,30 +85,47 @@ class Decided:
     """The wire format in which the event arrived; None: as configured."""
 
 
-@dataclass(frozen=True, kw_only=True)
+@dataclass(kw_only=True)
 class Change:
-    """The changes of one step. They are stored together, before any message about them is published."""
+    """What one handler changes. It is stored together, before any message about it is published."""
 
-    event: PerfEvent | None = None
-    """An event that is decided now, and whose outcome is not known yet."""
-    outcomes: tuple[PerfOutcome, ...] = ()
-    """The outcomes of events decided earlier or now."""
-    effect: PerfEffect | None = None
-    """The effect of an earlier event's action."""
-    histories: Mapping[Key, History] = field(default_factory=dict)
-    forgets: tuple[Key, ...] = ()
-    """Workloads whose history is deleted."""
-    ends: ScalingAction | None = None
-    begins: tuple[ScalingAction, ...] = ()
-    loans: NodeLoans | None = None
+    events: list[PerfEvent] = field(default_factory=list)
+    """Events that are decided now, and whose outcome is not known yet."""
+    outcomes: list[PerfOutcome] = field(default_factory=list)
+    effects: list[PerfEffect] = field(default_factory=list)
+    records: dict[Key, Record | None] = field(default_factory=dict)
+    """None deletes a record."""
+    begins: list[ScalingAction] = field(default_factory=list)
+    ends: list[str] = field(default_factory=list)
+    pauses: tuple[Pause, ...] | None = None
+    mode: str | None = None
+    """The new mode of the vehicle; empty: none; None: unchanged."""
+    notices: list[str] = field(default_factory=list)
+    """For `piriscale history`."""
 
 
 class Journal:
-    """Every method that writes does so in one transaction. All raise StorageError; then nothing was changed."""
+    """Every method that writes does so in one transaction. All raise StorageError; then nothing was changed.
+
+    The journal has a clock of its own, which goes on over restarts and never runs backwards. A vehicle's wall
+    clock jumps, and the monotonic one begins anew at each boot.
+    """
 
     def __init__(self, path: Path | None) -> None:
         """Open or create the file (None: in memory, for tests)."""
         self.database = Database(path, _MIGRATIONS)
+        self._offset = 0.0
+
+    def resume(self, now: Instant) -> bool:
+        """Set the clock. Returns whether the journal has been written before."""
+        rows = cast("list[tuple[float, int]]", self.database.query("SELECT seconds, epoch_ms FROM clock"))
+        seconds, epoch_ms = rows[0] if rows else (0.0, now.epoch_ms)
+        self._offset = seconds + max(0, now.epoch_ms - epoch_ms) / 1000 - now.monotonic
+        return bool(rows)
+
+    def clock(self, now: Instant) -> float:
+        """The journal's time, seconds."""
+        return now.monotonic + self._offset
 
     def event(self, event_id: str) -> Decided | None:
         """The decision on an event; None: there is none yet."""
@@ -119,14 +149,24 @@ class Journal:
                     connection.execute("DELETE FROM event WHERE event_id = ? AND outcome IS NULL", (event_id,))
         return found
 
-    def histories(self, now: Instant) -> dict[Key, History]:
-        """The histories of all workloads."""
-        found = {}
+    def records(self) -> Iterator[tuple[Key, Record]]:
+        """The records of all workloads."""
+        for node, workload, body in self._texts("SELECT node, workload, body FROM record"):
+            try:
+                yield (node, workload), _RECORD.validate_json(body)
+            except ValidationError:
+                _log.exception(
+                    "the record of %s on %s cannot be read; its limits count as its own", workload, node
+                )
+
+    def earlier(self) -> dict[Key, Earlier]:
+        """What an earlier version stored, of workloads that have no record yet."""
+        found: defaultdict[Key, Earlier] = defaultdict(Earlier)
         for node, workload, body in self._texts("SELECT node, workload, body FROM history"):
-            history = _HISTORY.validate_json(body)
-            ended, recovered = moment(history.ended, now), moment(history.recovered, now)
-            found[node, workload] = replace(history, ended=ended, recovered=recovered)
-        return found
+            found[node, workload].history = body
+        for node, workload, body in self._texts("SELECT node, workload, body FROM lender"):
+            found[node, workload].loans.append(body)
+        return dict(found)
 
     def pauses(self) -> tuple[Pause, ...]:
         """The pauses in force, oldest first."""
@@ -138,62 +178,44 @@ class Journal:
         """The mode of the vehicle; None: that of the configuration."""
         return next((name for (name,) in self._texts("SELECT name FROM mode")), None)
 
-    def loans(self) -> list[NodeLoans]:
-        """The loans of each node."""
-        return [NodeLoans.model_validate_json(body) for (body,) in self._texts("SELECT body FROM loans")]
-
     def _texts(self, statement: str, *values: str) -> list[tuple[str, ...]]:
         return cast("list[tuple[str, ...]]", self.database.query(statement, *values))
 
     def write(self, change: Change, now: Instant) -> None:
         """Store a change."""
         with self.database.transaction() as connection:
-            if change.event is not None:
-                connection.execute(
-                    "INSERT INTO event (event_id, wire, decided_ms) VALUES (?, ?, ?)",
-                    (change.event.event_id, change.event.wire, now.epoch_ms),
-                )
-            connection.executemany(
+            run = connection.executemany
+            connection.execute("INSERT OR REPLACE INTO clock VALUES (1, ?, ?)", (self.clock(now), now.epoch_ms))
+            run(
+                "INSERT INTO event (event_id, wire, decided_ms) VALUES (?, ?, ?)",
+                [(one.event_id, one.wire, now.epoch_ms) for one in change.events],
+            )
+            run(
                 "INSERT INTO event (event_id, wire, outcome, decided_ms) VALUES (?, ?, ?, ?)"
                 " ON CONFLICT (event_id) DO UPDATE SET outcome = excluded.outcome",
                 [(one.event_id, one.wire, _text(one), now.epoch_ms) for one in change.outcomes],
             )
-            if change.effect is not None:
-                connection.execute(
-                    "UPDATE event SET effect = ? WHERE event_id = ?",
-                    (_text(change.effect), change.effect.event_id),
-                )
-            connection.execute(
-                "DELETE FROM open_action WHERE action_id = ?", (change.ends and change.ends.action_id,)
+            run(
+                "UPDATE event SET effect = ? WHERE event_id = ?",
+                [(_text(it), it.event_id) for it in change.effects],
             )
-            connection.executemany(
+            run("DELETE FROM open_action WHERE action_id = ?", zip(change.ends))
+            run(
                 "INSERT INTO open_action (action_id, event_id, body) VALUES (?, ?, ?)",
                 [(action.action_id, action.cause.event_id, _text(action)) for action in change.begins],
             )
-            for key, one in change.histories.items():
-                body = _HISTORY.dump_json(one, exclude_none=True).decode()
-                connection.execute("INSERT OR REPLACE INTO history VALUES (?, ?, ?)", (*key, body))
-            connection.executemany("DELETE FROM history WHERE node = ? AND workload = ?", change.forgets)
-            if change.loans is not None:
-                connection.execute("DELETE FROM loans WHERE node = ?", (change.loans.node,))
-                if change.loans.loans:
-                    connection.execute("INSERT INTO loans VALUES (?, ?)", (change.loans.node, _text(change.loans)))
-
-    def write_mode(self, mode: str | None) -> None:
-        """Store the vehicle mode."""
-        with self.database.transaction() as connection:
-            connection.execute("DELETE FROM mode")
-            if mode is not None:
-                connection.execute("INSERT INTO mode (name) VALUES (?)", (mode,))
-
-    def write_pauses(self, pauses: tuple[Pause, ...]) -> None:
-        """Store the pauses in force."""
-        with self.database.transaction() as connection:
-            connection.execute("DELETE FROM pause")
-            connection.executemany(
-                "INSERT INTO pause (paused, node, workload) VALUES (?, ?, ?)",
-                [(pause.paused, pause.node, pause.workload) for pause in pauses],
-            )
+            for table in ("record", "history", "lender"):
+                run(f"DELETE FROM {table} WHERE node = ? AND workload = ?", change.records)  # noqa: S608
+            kept = [(*key, _RECORD.dump_json(one).decode()) for key, one in change.records.items() if one]
+            run("INSERT INTO record VALUES (?, ?, ?)", kept)
+            run("INSERT INTO notice VALUES (?, NULL, NULL, ?)", [(now.epoch_ms, text) for text in change.notices])
+            if change.pauses is not None:
+                connection.execute("DELETE FROM pause")
+                rows = [(pause.paused, pause.node, pause.workload) for pause in change.pauses]
+                run("INSERT INTO pause (paused, node, workload) VALUES (?, ?, ?)", rows)
+            if change.mode is not None:
+                connection.execute("DELETE FROM mode")
+                run("INSERT INTO mode (name) VALUES (?)", [(change.mode,)] if change.mode else [])
 
     def prune(self, older_than_ms: int, keep: int = EVENTS_MAX) -> None:
         """Delete answered events that are older than `older_than_ms`, or not among the newest `keep`."""
@@ -202,6 +224,10 @@ class Journal:
                 "DELETE FROM event WHERE outcome IS NOT NULL AND (decided_ms < ?"
                 " OR rowid <= (SELECT max(rowid) FROM event) - ?)",
                 (older_than_ms, keep),
+            )
+            connection.execute(
+                "DELETE FROM notice WHERE at_ms < ? OR rowid <= (SELECT max(rowid) FROM notice) - ?",
+                (older_than_ms, NOTICES_MAX),
             )
 
 

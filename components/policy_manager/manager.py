@@ -1,27 +1,26 @@
-"""PolicyManager: performance events in, scaling actions and outcomes out."""
+"""PolicyManager: each input is one commit, after which the nodes that it changed are reconciled."""
 
 import math
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import replace
-from typing import Final
+from functools import partial
+from typing import Any, Final
 
 from prometheus_client import Metric
 
 from components.common.component import Instant, Output
 from components.common.durable import Durable
-from components.common.pauses import after, pause_of
-from components.common.settings import PolicySettings, Settings
+from components.common.pauses import after
+from components.common.settings import Settings
 from components.common.storage import StorageError
-from components.policy_manager.decision import Facts, Scale, decide
-from components.policy_manager.episode import Episode
-from components.policy_manager.journal import Change, Journal
-from components.policy_manager.messages import effect, identity_of, key_of, outcome_of, scaling_action
-from components.policy_manager.overrides import Overrides
-from components.policy_manager.scalings import Scalings
-from components.policy_manager.shortage import is_rest
-from components.policy_manager.state import State
+from components.policy_manager import events, reports
+from components.policy_manager.exposition import present
+from components.policy_manager.journal import Journal
+from components.policy_manager.messages import identity_of, outcome_of
+from components.policy_manager.settling import retained, settle
+from components.policy_manager.state import State, Work
+from schemas.allocation import WorkloadDemand
 from schemas.codec import BadRequest, Cleared
-from schemas.enums import CauseType, EventOutcome, Phase, Reason
+from schemas.enums import EventOutcome, Reason
 from schemas.metrics import ContainerMetrics
 from schemas.node import NodeSnapshot, StatusReply
 from schemas.performance import PerfDegraded, PerfEvent, PerfRecovered
@@ -30,7 +29,7 @@ from schemas.scaling import NodeLoans, ScalingControl, ScalingStatus, VehicleMod
 from schemas.topics import Role
 
 STATE_GRACE_S: Final = 2.0
-"""After connecting, an event waits this long for its workload's state: retained states arrive after events."""
+"""How long states may be on their way: retained ones after a connection, or that of an event's container."""
 WAITING_MAX: Final = 10_000
 """The bound on events that wait for a state, and on outcomes that are not in the journal yet."""
 CHORE_S: Final = 1.0
@@ -38,12 +37,24 @@ PRUNE_S: Final = 3600.0
 KEEP_S: Final = 2 * 86_400.0
 """Longer than ActionController keeps final statuses, because each of them may name an event."""
 
+_Handler = Callable[[State, Any, Work], None]
+_HANDLERS: Final[dict[type, _Handler]] = {
+    ScalingStatus: events.on_status,
+    ResourceState: reports.on_state,
+    NodeCapacity: reports.on_capacity,
+    ContainerMetrics: reports.on_samples,
+    NodeSnapshot: reports.on_snapshot,
+    StatusReply: reports.on_agent_reply,
+    WorkloadDemand: reports.on_demand,
+    NodeLoans: reports.on_loans,
+    ScalingControl: reports.on_control,
+    VehicleMode: reports.on_mode,
+    Cleared: reports.on_cleared,
+}
+
 
 class PolicyManager(Durable):
-    """Decides each event once, journals the decision, then publishes it. A repeated event gets the same answer.
-
-    A workload has one open action. It is repeated until its final status arrives and gives the event's outcome.
-    """
+    """Handlers edit inputs, and the reconciler alone makes actions. An event is decided once, and stored first."""
 
     role = Role.POLICY_MANAGER
     prune_s = PRUNE_S
@@ -51,38 +62,109 @@ class PolicyManager(Durable):
     def __init__(self, settings: Settings, journal: Journal, new_id: Callable[[], str]) -> None:
         super().__init__(journal.database)
         self.state = State(settings, journal, new_id, self.requests)
-        self._held: dict[str, PerfEvent] = {}
-        """Events that wait for the state of their workload."""
-        self._scalings = Scalings(self.state)
-        self._overrides = Overrides(self.state)
-        self._settled_at = self._chore_at = -math.inf
-        self.handlers = {
-            PerfDegraded: self._event,
-            PerfRecovered: self._event,
-            ScalingStatus: self._status,
-            ResourceState: self.state.on_state,
-            NodeCapacity: self.state.on_capacity,
-            NodeSnapshot: self._snapshot,
-            StatusReply: self._scalings.on_agent_reply,
-            NodeLoans: self._scalings.loans.on_retained,
-            ScalingControl: self.state.on_control,
-            VehicleMode: lambda message, now: self._overrides.set_mode(message.mode, now),
-            Cleared: self._cleared,
-            BadRequest: self._unreadable,
-        }
-        if any(policy.restore_after_s for policy in settings.policy):
-            self.handlers[ContainerMetrics] = self.state.on_usage
+        self._held: dict[str, tuple[PerfEvent, float]] = {}
+        """Events that wait for the state of their workload, and until when."""
+        self._active: set[str] = set()
+        """The nodes on which time alone may change something."""
+        self._informed_at = math.inf
+        """When the retained messages have arrived."""
+        self._chore_at = -math.inf
+        self._pauses_unwritten = False
+        self.handlers = {kind: partial(self._edit, handler) for kind, handler in _HANDLERS.items()}
+        self.handlers |= {PerfDegraded: self._event, PerfRecovered: self._event, BadRequest: self._unreadable}
 
     def start(self, now: Instant) -> list[Output]:
         """Read the journal. Open actions are published once connected."""
-        self.state.start(now)
+        self.state.load(now)
         return []
 
     def connected(self, now: Instant) -> list[Output]:
-        """Publish open actions and loans again. A message may have been lost with the connection."""
-        self._settled_at = now.monotonic + STATE_GRACE_S
-        loans = [NodeLoans(node=node, loans=loans) for node, loans in self.state.loans.items() if loans]
-        return [*super().connected(now), *loans]
+        """Publish open actions and plans again. A message may have been lost with the connection."""
+        self._informed_at = now.monotonic + STATE_GRACE_S
+        self.state.adopts_until = min(self.state.adopts_until, self._informed_at)
+        out = [*super().connected(now), *self.state.sizing.connected(now)]
+        for node in self.state.nodes.values():
+            out += [*node.demands.values(), *([NodeLoans(node=node.name, loans=node.loans)] if node.loans else [])]
+        return out
+
+    def _edit(self, handler: _Handler, item: object, now: Instant) -> list[Output]:
+        """Edit inputs. The next tick reconciles: so a state and the capacity behind it count together."""
+        with self.state.work(now) as work:
+            handler(self.state, item, work)
+        return work.out
+
+    def _reconcile(self, name: str, now: Instant, event: PerfEvent | None = None) -> list[Output]:
+        """Reconcile a node. An event cannot wait for a tick, so it is decided in the same commit."""
+        node, informed = self.state.nodes.get(name), now.monotonic >= self._informed_at
+        with self.state.work(now) as work:
+            if event is not None:
+                events.on_event(self.state, event, work)
+            plans = settle(self.state, node, work, informed=informed) if node else []
+        self.state.changed.discard(name)
+        (self._active.add if node and (plans or not informed) else self._active.discard)(name)
+        return [*work.out, *(retained(node, plans, now.epoch_ms) if node and informed else ())]
+
+    def due(self, now: Instant) -> Iterator[Output]:
+        """Reconcile the nodes whose inputs changed, and each second those on which something is going on."""
+        if now.monotonic >= self._chore_at:
+            self._chore_at = now.monotonic + CHORE_S
+            self.state.changed |= self._active
+            yield from self.state.sizing.tick(now)
+            self._write_pending(now)
+        elif self.problem is not None:
+            return
+        for event, until in list(self._held.values()):
+            if now.monotonic >= until or self._is_known(event):
+                yield from self._reconcile(event.node, now, event)
+                del self._held[event.event_id]
+        for name in sorted(self.state.changed):
+            yield from self._reconcile(name, now)
+
+    def prune(self, now: Instant) -> list[Output]:
+        """Forget old events, and the workloads that have been gone for long."""
+        self.state.journal.prune(now.epoch_ms - round(KEEP_S * 1000))
+        with self.state.work(now) as work:
+            for node in self.state.nodes.values():
+                self.state.forget(node, work, before=work.at - KEEP_S)
+        return []
+
+    def samples(self) -> Iterable[Metric]:
+        """Decisions, open actions, pauses, and each workload's plan and recommendation."""
+        state = self.state
+        return [*state.counts.families(), *present(state.nodes, state.pauses), *state.sizing.samples()]
+
+    def close(self) -> None:
+        """Close the journal, and store what is known of the workloads' use."""
+        self.state.sizing.close()
+        super().close()
+
+    # One outcome for each event
+
+    def _event(self, event: PerfEvent, now: Instant) -> list[Output]:
+        if (out := self._earlier_outcome(event)) is not None:
+            return out
+        if isinstance(event, PerfDegraded) and not self._is_known(event) and len(self._held) < WAITING_MAX:
+            self._held[event.event_id] = (event, now.monotonic + STATE_GRACE_S)
+            return []
+        return self._reconcile(event.node, now, event)
+
+    def _is_known(self, event: PerfEvent) -> bool:
+        workload = self.state.known(event.node, event.workload_id)
+        return workload is not None and workload.reported is not None
+
+    def _earlier_outcome(self, event: PerfEvent | BadRequest) -> list[Output] | None:
+        """The outcome of an event that was already decided. Empty: the event is still open. None: it is new."""
+        event_id = str(identity_of(event)["event_id"])
+        if event_id in self._held:
+            return []
+        decided = self.state.decided(event_id)
+        if decided is None:
+            return None
+        return [] if decided.outcome is None else [decided.outcome.model_copy(update={"wire": event.wire})]
+
+    def _unreadable(self, bad: BadRequest, now: Instant) -> list[Output]:
+        """An event with a bad value ends at once, so that its sender need not repeat it."""
+        return (self._fail(bad, bad.reason, bad.text, now) or []) if issubclass(bad.request, PerfEvent) else []
 
     def failed(self, item: object, error: Exception, now: Instant) -> list[Output] | None:
         """Answer an event that cannot be decided. A message that will be repeated anyway needs no answer."""
@@ -91,114 +173,9 @@ class PolicyManager(Durable):
             return self._fail(item, reason, f"{type(error).__name__}: {error}", now)
         if isinstance(item, ScalingControl) and isinstance(error, StorageError):
             # A person's pause applies at once, even if it cannot be stored.
-            self.state.pauses = after(self.state.pauses, item)
-            self.state.pauses_unwritten = True
+            self.state.pauses, self._pauses_unwritten = after(self.state.pauses, item), True
             return []
         return [] if isinstance(item, ScalingStatus) else None
-
-    def due(self, now: Instant) -> Iterator[Output]:
-        """Decide events that waited, repeat failed writes, and give back room that is not needed."""
-        chores = now.monotonic >= self._chore_at
-        if chores:
-            self._chore_at = now.monotonic + CHORE_S
-        if chores or self.problem is None:
-            yield from self._decide_held(now)
-        if chores:
-            self.state.write_pending(now)
-            yield from self._scalings.restore_due(now)
-            yield from self._scalings.settle_loans(now)
-            yield from self._overrides.end_boosts(now)
-            yield from self._overrides.keep_mode(now)
-
-    def prune(self, now: Instant) -> list[Output]:
-        """Forget old events, and the workloads that are gone."""
-        return self.state.prune(now, KEEP_S)
-
-    def samples(self) -> Iterable[Metric]:
-        """Decisions, open actions and pauses."""
-        return [*self.state.samples(), *self._scalings.durations.collect()]
-
-    # Events
-
-    def _event(self, event: PerfEvent, now: Instant) -> list[Output]:
-        out = self._earlier_outcome(event)
-        if out is not None:
-            return out
-        if self._must_wait(event, now):
-            self._held[event.event_id] = event
-            return []
-        return self._decide(event, now)
-
-    def _earlier_outcome(self, event: PerfEvent | BadRequest) -> list[Output] | None:
-        """The outcome of an event that was already decided. Empty: the event is still open. None: it is new."""
-        event_id = identity_of(event)["event_id"]
-        if event_id in self._held:
-            return []
-        decided = self.state.decided(event_id)
-        if decided is None:
-            return None
-        return [] if decided.outcome is None else [decided.outcome.model_copy(update={"wire": event.wire})]
-
-    def _must_wait(self, event: PerfEvent, now: Instant) -> bool:
-        """Whether the state of the event's workload may still be on its way."""
-        unknown = isinstance(event, PerfDegraded) and key_of(event) not in self.state.workloads
-        return unknown and now.monotonic < self._settled_at and len(self._held) < WAITING_MAX
-
-    def _decide_held(self, now: Instant) -> Iterator[Output]:
-        for event_id, event in list(self._held.items()):
-            if not self._must_wait(event, now):
-                yield from self._decide(event, now)
-                del self._held[event_id]
-
-    def _decide(self, event: PerfEvent, now: Instant) -> list[Output]:
-        state, key = self.state, key_of(event)
-        if isinstance(event, PerfDegraded) and (returned := self._scalings.loans.reclaim(event, now)):
-            return state.commit(Change(event=event, begins=returned), now, "RETURN")
-        history, policy = state.history(key), state.policy(key)
-        cooldown_left_s = history.cooldown_left(policy.cooldown_s, event.limits, now)
-        episode, judged = history.episode_of(event), None
-        if not cooldown_left_s or isinstance(event, PerfRecovered):
-            episode, judged = episode.judged(event, now.epoch_ms)
-        decision = decide(self._facts(event, policy, episode, cooldown_left_s, now))
-        if isinstance(decision, Scale):
-            priority = episode.priority(policy.priority, now.epoch_ms)
-            action = scaling_action(key, event.event_id, CauseType.PERF, decision, now, priority)
-            change, kind, episode = Change(event=event, begins=(action,)), "SCALE", episode.begun(event, action)
-        else:
-            reason, text = decision.reason, decision.message
-            outcome = outcome_of(event, EventOutcome.NOT_REQUIRED, reason, text, state.stamp(now))
-            change, kind = Change(outcomes=(outcome,)), reason or "NONE"
-            episode = replace(episode, given_up=episode.given_up or reason is Reason.NO_EFFECT)
-        judgement = effect(event, judged, state.stamp(now)) if judged else None
-        then = history.after_event(event, episode, now, policy)
-        out = state.commit(replace(change, effect=judgement, histories={key: then}), now, kind)
-        state.note_event(event, now, at_maximum=kind == Reason.AT_MAXIMUM)
-        return out if isinstance(decision, Scale) else [*out, *self._scalings.undo(event, now)]
-
-    def _facts(
-        self, event: PerfEvent, policy: PolicySettings, episode: Episode, cooldown_left_s: float, now: Instant
-    ) -> Facts:
-        state, key = self.state, key_of(event)
-        pause, running, history = pause_of(state.pauses, *key), state.newest(key), state.history(key)
-        waits = running is not None and is_rest(running.action)
-        return Facts(
-            event=event,
-            policy=policy,
-            state=state.workloads.get(key),
-            paused=None if pause is None else str(pause),
-            open_action=running.action.action_id if running else None,
-            waits_for=frozenset(running.action.target.by_name if running and waits else ()),
-            temporary=frozenset(history.temporary.before.by_name if history.temporary else ()),
-            lacks=running.lacks if running else "",
-            episode=episode,
-            cooldown_left_s=cooldown_left_s,
-            took=history.before_last_step(policy, now),
-        )
-
-    def _unreadable(self, bad: BadRequest, now: Instant) -> list[Output]:
-        """An event with a bad value ends at once, so that its sender need not repeat it."""
-        is_event = issubclass(bad.request, PerfEvent)
-        return (self._fail(bad, bad.reason, bad.text, now) or []) if is_event else []
 
     def _fail(
         self, event: PerfEvent | BadRequest, reason: Reason | None, text: str, now: Instant
@@ -208,33 +185,16 @@ class PolicyManager(Durable):
             out = self._earlier_outcome(event)
         except StorageError:
             return []  # the sender repeats the event
-        if out is not None:
+        if out is not None or len(self.state.unwritten) >= WAITING_MAX:
             return out
-        if len(self.state.unwritten) >= WAITING_MAX:
-            return None
-        outcome = outcome_of(event, EventOutcome.FAILED, reason, text, self.state.stamp(now))
+        outcome = outcome_of(identity_of(event), EventOutcome.FAILED, reason, text, self.state.stamp(now))
         self.state.unwritten[outcome.event_id] = outcome
         return [outcome]
 
-    # Other messages
-
-    def _status(self, status: ScalingStatus, now: Instant) -> list[Output]:
-        running = self.state.open.get(status.action_id)
-        if running and status.phase is Phase.WAITING and status.message:
-            running.lacks = status.message
-        return self._scalings.on_final_status(status, now) if status.final else []
-
-    def _snapshot(self, snapshot: NodeSnapshot, now: Instant) -> list[Output]:
-        self.state.on_usage(snapshot, now)  # in case metrics are not subscribed to
-        return self._overrides.on_snapshot(snapshot, now)
-
-    def _cleared(self, item: Cleared, now: Instant) -> list[Output]:
-        if item.message is ResourceState:
-            self.state.forget_workload((item.values["node"], item.values["workload_id"]))
-        elif item.message is NodeCapacity:
-            return self.state.forget_node(item.values["node"], now)
-        elif item.message is VehicleMode:
-            return self._overrides.set_mode(None, now)
-        elif item.message is ScalingControl:
-            return self.state.on_control(ScalingControl(paused=False), now)
-        return []
+    def _write_pending(self, now: Instant) -> None:
+        """Repeat the writes that failed before."""
+        with self.state.work(now) as work:
+            work.change.outcomes += self.state.unwritten.values()
+            work.change.pauses = self.state.pauses if self._pauses_unwritten else None
+        self.state.unwritten.clear()
+        self._pauses_unwritten = False

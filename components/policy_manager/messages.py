@@ -1,19 +1,26 @@
-"""The messages that PolicyManager publishes: actions, and outcomes of events."""
+"""The messages that PolicyManager publishes: actions, outcomes, effects, and its retained plans."""
 
-from typing import TypedDict
+from collections.abc import Iterable, Mapping
+from typing import Final, TypedDict
 
-from components.common.component import Instant
 from components.common.repeater import request_id
-from components.policy_manager.decision import Scale
-from components.policy_manager.episode import Effect, Step
+from components.policy_manager.demand import baseline
+from components.policy_manager.effect import Step, Verdict
+from components.policy_manager.reconcile import Move, Plan
+from components.policy_manager.record import MEMORY_LIMIT
+from schemas.allocation import WorkloadDemand
 from schemas.codec import TEXT_LENGTH_MAX, BadRequest
-from schemas.enums import CauseType, EventOutcome, Reason
+from schemas.enums import CauseType, EventOutcome, OnShortage, Reason
+from schemas.limits import KINDS, ROOMS, Limits, amount_of
 from schemas.performance import PerfEffect, PerfEvent, PerfOutcome
-from schemas.resources import ResourceState
-from schemas.scaling import PRIORITY_DEFAULT, Cause, ScalingAction, ScalingStatus
+from schemas.scaling import LOANS_MAX, PRIORITY_DEFAULT, Loan, ScalingAction
 
-Key = tuple[str, str]
-"""Node and workload."""
+FREED_WITHIN_S: Final = 3.0
+"""How long a raise waits for the falls that pay for it."""
+LEAK_AFTER: Final = 3
+"""Memory that ran short under so many limits in a row is a likely leak."""
+ATTENTION_AFTER: Final = 2
+"""A first refusal is mostly a race, such as with ResourceManager's news of a mode."""
 
 
 class Stamp(TypedDict):
@@ -23,68 +30,136 @@ class Stamp(TypedDict):
     ts: int
 
 
-def key_of(message: PerfEvent | ScalingAction | ScalingStatus | ResourceState) -> Key:
-    """The workload that a message is about."""
-    return message.node, message.workload_id
-
-
 def action_id_of(event_id: str) -> str:
     """The id of the action that an event leads to: the same event, the same action."""
     return request_id(f"act-{event_id}")
 
 
-def with_derived_id(action: ScalingAction, *parts: object) -> ScalingAction:
-    """A copy of the action with a new id, derived from the old one."""
-    action_id = request_id(action.action_id, *parts)
-    return action.model_copy(update={"id": action_id, "action_id": action_id})
-
-
-def scaling_action(
-    key: Key, event_id: str, cause: CauseType, scale: Scale, now: Instant, priority: int = PRIORITY_DEFAULT
-) -> ScalingAction:
-    """The action for an event."""
-    action_id = action_id_of(event_id)
+def action_of(plan: Plan, moves: Mapping[str, Move], event_id: str | None, stamp: Stamp) -> ScalingAction:
+    """The action for some moves of a plan. With `event_id` it is the answer to that event."""
+    facts, episode, cause = plan.facts, plan.facts.record.episode, next(iter(moves.values())).cause
+    action_id = action_id_of(event_id or f"{cause.type.lower()}-{stamp['id']}")
+    whys = [move.cause.message or "" for move in moves.values()]
+    whys += [plan.lacks[name] for name in moves if name in plan.lacks and moves[name].limit > facts.limits[name]]
+    why = "; ".join(dict.fromkeys(whys))[:TEXT_LENGTH_MAX]
+    follows = episode.event_id if episode is not None and cause.for_workload is None else None
+    waits = any(move.waits for move in moves.values())
     return ScalingAction(
         id=action_id,
-        ts=now.epoch_ms,
+        ts=stamp["ts"],
         action_id=action_id,
-        node=key[0],
-        workload_id=key[1],
-        current=scale.current,
-        target=scale.target,
-        base_generation=scale.base_generation,
-        priority=priority if priority != PRIORITY_DEFAULT else None,
-        cause=Cause(type=cause, event_id=event_id),
+        node=plan.workload.node,
+        workload_id=facts.name,
+        current=Limits.model_validate(facts.limits),
+        target=Limits.model_validate({name: move.limit for name, move in moves.items()}),
+        base_generation=plan.workload.generation(facts.now),
+        dry_run=facts.policy.observe,
+        on_shortage=OnShortage.WAIT if waits else OnShortage.REJECT,
+        wait_s=FREED_WITHIN_S,
+        keeps_room=waits,
+        priority=facts.policy.priority if facts.policy.priority != PRIORITY_DEFAULT else None,
+        cause=cause.model_copy(update={"event_id": event_id or follows or None, "message": why}),
     )
 
 
-def outcome_of(
-    event: PerfEvent | BadRequest, outcome: EventOutcome, reason: Reason | None, text: str, stamp: Stamp
-) -> PerfOutcome:
-    """The outcome of an event that needs no action, or could not be read or decided."""
-    result = {"outcome": outcome, "reason": reason, "message": text[:TEXT_LENGTH_MAX], "wire": event.wire}
-    return PerfOutcome.model_validate({**identity_of(event), **stamp, **result})
+def would(action: ScalingAction) -> str:
+    """What a dry run stands for: "would raise CPU 0.2 → 0.4, because …"."""
+    changes = (
+        f"{KINDS[name].noun} {KINDS[name].plain(before)} → {KINDS[name].plain(action.target.number(name))}"
+        for name, before in action.replaced.numbers.items()
+    )
+    return f"would raise {', '.join(changes)}, because {action.cause.message}"
 
 
-def identity_of(event: PerfEvent | BadRequest) -> dict[str, str]:
+def identity_of(event: PerfEvent | BadRequest) -> dict[str, object]:
     """The fields that identify an event and its workload, even if the event cannot be read."""
     fields = event.identity if isinstance(event, BadRequest) else vars(event)
-    return {name: fields[name] for name in PerfEvent.identity}
+    return {name: fields[name] for name in PerfEvent.identity} | {"wire": event.wire}
 
 
-def effect(event: PerfEvent, step: Step, stamp: Stamp) -> PerfEffect:
-    """Whether a scaling helped, as shown by a later event of its episode."""
-    undecided = "; it uses all of it, and its queue still grows: not counted" * (step.verdict is Effect.GROWS)
+def outcome_of(
+    identity: Mapping[str, object], outcome: EventOutcome, reason: Reason | None, text: str, stamp: Stamp
+) -> PerfOutcome:
+    """The outcome of an event."""
+    result = {"outcome": outcome, "reason": reason, "message": text[:TEXT_LENGTH_MAX]}
+    return PerfOutcome.model_validate({**identity, **stamp, **result})
+
+
+def effect_of(event: PerfEvent, step: Step, stamp: Stamp) -> PerfEffect:
+    """Whether a raise helped, as shown by a later event of its episode."""
+    undecided = (
+        "; it uses what it got, and its queue still grows: not counted" if step.verdict is Verdict.GROWS else ""
+    )
     return PerfEffect(
         event_id=step.event_id,
         episode_id=event.episode_id,
         action_id=step.action_id,
         node=event.node,
         workload_id=event.workload_id,
-        metric=step.metric,
-        before=step.before,
-        after=step.after or 0.0,
-        helped=step.verdict is Effect.HELPED,
+        metric=step.before.metric,
+        before=step.before.value,
+        after=(step.after or step.before).value,
+        threshold=next((one.threshold for one in event.indicators if one.metric == step.before.metric), None),
+        helped=step.verdict is Verdict.HELPED,
         message=f"{step}{undecided}",
         **stamp,
     )
+
+
+def demand_of(plan: Plan) -> WorkloadDemand | None:
+    """A workload's plan as people see it; None: it has its own limits, and asks for no others."""
+    facts, limits = plan.facts, plan.facts.limits
+    own = {name: facts.account(name).own for name in limits if name in ROOMS or name in facts.record.accounts}
+    wanted = {name: plan.demands[name].limit for name in own}
+    changed = [name for name in own if not own[name] == limits[name] == wanted[name]]
+    attention = "; ".join(_troubles(plan))
+    if not changed and not attention:
+        return None
+    lent = (f"it lends to {who}" for name in changed if (who := facts.account(name).lent_to))
+    whys = (plan.demands[name].why for name in changed if wanted[name] != own[name])
+    lacks = (text for name, text in plan.lacks.items() if not facts.account(name).lent_to)
+    return WorkloadDemand(
+        node=plan.workload.node,
+        workload_id=facts.name,
+        priority=facts.policy.priority,
+        baseline=Limits.model_validate(own),
+        demand=Limits.model_validate(wanted),
+        given=Limits.model_validate({name: limits[name] for name in own}),
+        extra=amount_of({name: max(0, limits[name] - own[name]) for name in own if name in ROOMS}),
+        observe=facts.policy.observe,
+        message="; ".join(dict.fromkeys([*whys, *lent, *lacks]))[:TEXT_LENGTH_MAX],
+        attention=attention[:TEXT_LENGTH_MAX] or None,
+    )
+
+
+def _troubles(plan: Plan) -> Iterable[str]:
+    growth, limits = plan.facts.record.growth, plan.facts.limits
+    if growth is not None and len(growth.limits) >= LEAK_AFTER and MEMORY_LIMIT in limits:
+        rate = (growth.last_mib - growth.first_mib) / max(growth.last_at - growth.first_at, 0.1)
+        per = f"{rate:.0f} MiB/s" if rate >= 1 else f"{rate * 60:.1f} MiB/min"
+        yield (
+            f"likely a memory leak: it grew by {per}, from {growth.first_mib}Mi to {growth.last_mib}Mi, through "
+            f"{len(growth.limits) - 1} raises. Mend the application, or give it more memory of its own"
+        )
+    for name, refused in plan.workload.refusals.items():
+        if refused.times >= ATTENTION_AFTER and refused.action.cause.type is not CauseType.PERF:
+            wanted = KINDS[name].words(refused.action.target.number(name))
+            yield f"{wanted} ({refused.action.cause.message}) was refused: {refused.text}"
+
+
+def loans_of(plans: Iterable[Plan], known: Iterable[Loan], now_ms: int) -> tuple[Loan, ...]:
+    """The loans of a node: what its lenders have less than their own limits."""
+    since, loans = {one.lender: one.since for one in known}, []
+    for facts in (plan.facts for plan in plans):
+        own = {name: baseline(facts, name) for name in ROOMS if name in facts.limits}
+        lent = {name: own[name] - facts.limits[name] for name in own if facts.account(name).lent_to}
+        if lent := {name: amount for name, amount in lent.items() if amount > 0}:
+            loan = Loan(
+                lender=facts.name,
+                borrower=facts.account(next(iter(lent))).lent_to or facts.name,
+                lent=amount_of(lent),
+                had=amount_of(own),
+                since=since.get(facts.name, now_ms),
+            )
+            loans.append(loan)
+    return tuple(sorted(loans, key=lambda one: (one.since, one.lender))[:LOANS_MAX])

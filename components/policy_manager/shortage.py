@@ -1,105 +1,78 @@
-"""What to request when a node lacks room: the free part now, and the rest when room appears. Pure."""
+"""Which limits an event shows to be too low. Pure."""
 
-from collections.abc import Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
-from components.common.repeater import request_id
-from components.policy_manager.messages import action_id_of
-from schemas.enums import ActionOutcome, CauseType, OnShortage, Reason
-from schemas.limits import SHORTAGES, Amount, Limits, rooms
-from schemas.resources import NodeCapacity
-from schemas.scaling import ScalingAction, ScalingStatus
-from schemas.wording import compared
+from components.policy_manager.facts import Facts
+from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
+from schemas.limits import MEMORY, ROOMS, Amount
+from schemas.metrics import Strain
+from schemas.performance import PerfEvent
 
-NO_ROOM: Final = frozenset({*SHORTAGES, Reason.INFEASIBLE})
-WORTHWHILE: Final = 1.1
-"""Less than a tenth more is not worth a scaling."""
-WAIT_S: Final = 60.0
-"""How long the rest waits for room. If the degradation lasts, the next event requests it again."""
-FREED_WITHIN_S: Final = 3.0
-"""How long an action waits for the room that others free. After that, only the free room is requested."""
+NODE_BUSY_PERCENT: Final = 90.0
+"""At this CPU usage a node is busy: containers without a CPU limit then compete by weight."""
+MEMORY_METRIC: Final = "memory_percent"
 
 
-def is_first(action: ScalingAction) -> bool:
-    """Whether an action is the first one for its event."""
-    return action.action_id == action_id_of(action.cause.event_id or "")
+class Finding(NamedTuple):
+    """Whether one limit is too low, and the evidence in words."""
+
+    short: bool
+    text: str
 
 
-def is_rest(action: ScalingAction) -> bool:
-    """Whether an action waits for the rest of a target. Its event already has its outcome."""
-    return action.on_shortage is OnShortage.WAIT and not action.keeps_room
+def findings(facts: Facts, event: PerfEvent, neighbours: str) -> dict[str, Finding]:
+    """A finding for CPU and for memory, and one for the weight if that is short."""
+    policy, strain, used = facts.policy, event.strain or Strain(), event.usage or Amount()
+    metrics = {one.metric for one in event.indicators if one.over} or {one.metric for one in event.indicators}
+    about_cpu = metrics != {MEMORY_METRIC}
+    throttled = (strain.cpu_throttled_percent or 0) >= policy.throttled_percent
+
+    percent, text = _use(facts, CPU_LIMIT, used)
+    text += _sign("throttled in {:.0f} % of its periods", strain.cpu_throttled_percent)
+    short = about_cpu and CPU_LIMIT in facts.limits and (percent >= policy.cpu_percent or throttled)
+    found = {CPU_LIMIT: Finding(short, text)}
+
+    # A job that is merely busy gets no weight: it would cancel that of the application that waits behind it.
+    waits = (strain.cpu_pressure_percent or 0) >= policy.pressure_percent and not throttled and for_own(event)
+    crowded = CPU_LIMIT not in facts.limits and (event.node_cpu_percent or 0) >= NODE_BUSY_PERCENT
+    if about_cpu and WEIGHT in facts.limits and (waits or crowded):
+        text = f"{facts.limits[WEIGHT]} shares"
+        text += _sign("waiting for a processor {:.0f} % of the time", strain.cpu_pressure_percent)
+        text += _sign("on a node {:.0f} % busy", event.node_cpu_percent)
+        found[WEIGHT] = Finding(True, text + (f", beside {neighbours}" if neighbours else ""))
+
+    percent, text = _use(facts, MEMORY_LIMIT, used)
+    text += _sign("waiting for memory {:.0f} % of the time", strain.memory_pressure_percent)
+    text += _sign("at its limit {} times", strain.memory_limit_hits)
+    text += _sign("{} processes killed for lack of memory", strain.oom_kills)
+    # Memory that is high but steady is not short. MonitoringServer names it when it grows towards the limit.
+    high = percent >= policy.memory_percent and (facts.high_memory_is_short or not metrics)
+    short = MEMORY_LIMIT in facts.limits and (high or MEMORY_METRIC in metrics or memory_ran_out(facts, event))
+    if event.limits is not None and event.limits.memory_limit is not None:  # such as a kill before the last raise
+        short = short and not MEMORY.exceeds(facts.limits[MEMORY_LIMIT], event.limits.memory_limit)
+    return {**found, MEMORY_LIMIT: Finding(short, text)}
 
 
-def waiting(action: ScalingAction, wait_s: float, *, keeps_room: bool = False) -> ScalingAction:
-    """A copy that waits for room. `keeps_room`: other actions free room for this one."""
-    return action.model_copy(update={"on_shortage": OnShortage.WAIT, "wait_s": wait_s, "keeps_room": keeps_room})
+def for_own(event: PerfEvent) -> bool:
+    """Whether the application misses a threshold of its own. An event without metrics is taken at its word."""
+    return not event.indicators or any(one.own and one.over for one in event.indicators)
 
 
-def part_of(action: ScalingAction, status: ScalingStatus, capacity: NodeCapacity | None) -> ScalingAction | None:
-    """A replacement action that requests only the available room; None: not worth it, or the room is unknown."""
-    if not _lacked(action, status) or capacity is None or action.current is None:
-        return None
-    free, before = rooms(capacity.available), action.current.numbers
-    wanted = {
-        name: min(value, before[name] + free.get(name, value))  # weight takes no room
-        for name, value in action.target.numbers.items()
-        if name in before
-    }
-    return _following(action, "part", wanted)
+def memory_ran_out(facts: Facts, event: PerfEvent) -> bool:
+    """Whether the kernel has proved the memory limit too low."""
+    strain = event.strain or Strain()
+    waits = (strain.memory_pressure_percent or 0) >= facts.policy.pressure_percent
+    return bool(waits or strain.memory_limit_hits or strain.oom_kills)
 
 
-def within_free_room(target: Limits, current: Limits, capacity: NodeCapacity | None) -> Limits:
-    """The target, with each raise cut to the room that is free. A raise is not cut if too little is free."""
-    free, before = rooms(capacity.available) if capacity else {}, current.numbers
-    reach = {name: before[name] + more for name, more in free.items() if name in before}
-    return target.at_most(_worthwhile(reach, current))
+def _use(facts: Facts, name: str, used: Amount) -> tuple[float, str]:
+    kind, limit = ROOMS[name], facts.limits.get(name)
+    text = f"{kind.part} {kind.show(kind.room(used))}"
+    if limit is None:
+        return 0.0, f"{text}, unlimited"
+    percent = 100 * kind.room(used) / limit
+    return percent, f"{text} of {kind.show(limit)} ({percent:.0f} %)"
 
 
-def after_lending(action: ScalingAction, missing: Amount) -> ScalingAction | None:
-    """The action that takes the room that lenders free: the target minus `missing`. None: it gains too little."""
-    lacks = rooms(missing)
-    wanted = {name: value - lacks.get(name, 0) for name, value in action.target.numbers.items()}
-    raised = _following(action, "lent", wanted)
-    return raised and waiting(raised, FREED_WITHIN_S, keeps_room=True)
-
-
-def rest_of(
-    action: ScalingAction, status: ScalingStatus, wanted: Limits, capacity: NodeCapacity | None
-) -> ScalingAction | None:
-    """The action that waits for the rest of `wanted`; None: nothing is missing, or the rest can never fit."""
-    partly = not is_first(action) and status.outcome is ActionOutcome.COMPLETED
-    short = partly or _lacked(action, status)
-    if capacity is None or action.cause.type is not CauseType.PERF or is_rest(action) or not short:
-        return None
-    most = rooms(capacity.total.less(capacity.reserved))
-    possible = {name: min(value, most.get(name, value)) for name, value in wanted.numbers.items()}
-    if partly:
-        got = (action.current or Limits()).merged(action.target)
-        action = action.model_copy(update={"current": got, "base_generation": status.generation})
-    rest = _following(action, "rest", possible)
-    return rest and waiting(rest, WAIT_S)
-
-
-def describe_part(action: ScalingAction, wanted: Limits, why: str) -> str:
-    """A text that compares a replacement action's target with the limits first wanted."""
-    whose = "with room that others lend" if action.keeps_room else "what there is"
-    return f"{whose}: {compared(action.target, 'of', wanted)}{f' ({why})' if why else ''}"
-
-
-def _lacked(action: ScalingAction, status: ScalingStatus) -> bool:
-    """Whether the action found no room, or the room that others should free did not come."""
-    expired = action.keeps_room and status.reason is Reason.EXPIRED
-    return expired or (is_first(action) and status.reason in NO_ROOM)
-
-
-def _worthwhile(wanted: Mapping[str, int], current: Limits) -> Limits:
-    """The wanted limits that are at least a tenth above the current ones."""
-    return Limits(**{name: new for name, new in wanted.items() if new >= (current.number(name) or 0) * WORTHWHILE})
-
-
-def _following(action: ScalingAction, suffix: str, wanted: Mapping[str, int]) -> ScalingAction | None:
-    """The action after a refused one. It does not wait for room. None: no limit would gain enough."""
-    target = _worthwhile(wanted, action.current or Limits())
-    action_id = request_id(action_id_of(action.cause.event_id or ""), suffix)
-    fields = {"id": action_id, "action_id": action_id, "on_shortage": OnShortage.REJECT, "keeps_room": False}
-    return None if target.empty else action.model_copy(update={**fields, "target": target})
+def _sign(text: str, value: float | None) -> str:
+    return f" {text.format(value)}" if value else ""

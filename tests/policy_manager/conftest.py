@@ -1,15 +1,15 @@
-"""Every desk is tidied up when its test is over."""
+"""Every driver is closed when its test is over."""
 
 from collections.abc import Iterator
 
 import pytest
 
-from tests.policy_manager.desk import Desk
+from tests.policy_manager.driver import PolicyDriver
 
 
 @pytest.fixture(autouse=True)
-def _desks_are_closed() -> Iterator[None]:
+def _drivers_are_closed() -> Iterator[None]:
     yield
-    for desk in Desk.in_use:
-        desk.manager.close()
-    Desk.in_use.clear()
+    for driver in PolicyDriver.in_use:
+        driver.close()
+    PolicyDriver.in_use.clear()

@@ -9,7 +9,7 @@ from components.common.pauses import Pause, TooManyPausesError, after, pause_of
 from schemas.codec import Cleared
 from schemas.enums import Reason
 from schemas.scaling import ScalingControl
-from tests.policy_manager.desk import Desk, degraded, final, state
+from tests.policy_manager.driver import PolicyDriver, degraded, final, state
 
 ALL = ScalingControl(paused=True)
 NODE = ScalingControl(paused=True, node="hpc-1")
@@ -52,17 +52,17 @@ def paused(*said: ScalingControl) -> list[str]:
         ("resuming beside a pause leaves the pause", [NODE, resume(WORKLOAD)], ["hpc-1/radio"]),
     ],
 )
-def test_after_these_words_paused_are(expectation: str, said: list[ScalingControl], found: list[str]) -> None:
+def test_after_these_words_paused_are(expectation: str, said: list[ScalingControl], found: list[str]):
     assert paused(*said) == found, expectation
 
 
-def test_words_without_effect_are_not_kept() -> None:
+def test_words_without_effect_are_not_kept():
     assert after(after((), NODE), resume(ALL)) == ()
     assert after((), resume(ONE)) == ()
     assert after(after((), ONE), ALL) == (Pause(paused=True),)
 
 
-def test_pauses_are_bounded_and_a_resume_still_works(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_pauses_are_bounded_and_a_resume_still_works(monkeypatch):
     monkeypatch.setattr(module, "PAUSES_MAX", 2)
     both = after(after((), NODE), WORKLOAD)
     with pytest.raises(TooManyPausesError, match="resume some"):
@@ -79,55 +79,55 @@ def test_pauses_are_bounded_and_a_resume_still_works(monkeypatch: pytest.MonkeyP
         (Pause(paused=True, node="hpc-1", workload="nav"), "for nav on hpc-1"),
     ],
 )
-def test_a_pause_says_what_it_is_about(pause: Pause, words: str) -> None:
+def test_a_pause_says_what_it_is_about(pause: Pause, words: str):
     assert str(pause) == words
 
 
-def test_a_paused_workload_is_not_scaled_and_others_are(tmp_path: Path) -> None:
-    desk = Desk(tmp_path)
-    desk.hear(state())
-    desk.hear(state(workload="radio"))
-    desk.pause(workload="nav")
-    outcome = desk.outcome(degraded("e-1"))
+def test_a_paused_workload_is_not_scaled_and_others_are(tmp_path: Path):
+    driver = PolicyDriver(tmp_path)
+    driver.deliver(state())
+    driver.deliver(state(workload="radio"))
+    driver.pause(workload="nav")
+    outcome = driver.outcome(degraded("e-1"))
     assert outcome.reason is Reason.PAUSED
     assert outcome.message == "automatic scaling is paused for nav everywhere"
-    desk.action(degraded("e-2", workload="radio"))
-    desk.pause(paused=False)
-    desk.action(degraded("e-3"))
+    driver.action(degraded("e-2", workload="radio"))
+    driver.pause(paused=False)
+    driver.action(degraded("e-3"))
 
 
-def test_a_pause_holds_over_a_crash(tmp_path: Path) -> None:
-    desk = Desk(tmp_path)
-    desk.pause(node="hpc-1")
-    desk.pause(node="hpc-2")
-    desk.restart()
-    desk.hear(state())
-    assert desk.outcome(degraded("e-1")).reason is Reason.PAUSED
+def test_a_pause_holds_over_a_crash(tmp_path: Path):
+    driver = PolicyDriver(tmp_path)
+    driver.pause(node="hpc-1")
+    driver.pause(node="hpc-2")
+    driver.restart()
+    driver.deliver(state())
+    assert driver.outcome(degraded("e-1")).reason is Reason.PAUSED
 
 
-def test_a_deleted_switch_pauses_nothing(tmp_path: Path) -> None:
-    desk = Desk(tmp_path)
-    desk.hear(state())
-    desk.pause(node="hpc-1")
-    assert desk.hear(Cleared(ScalingControl, {})) == []
-    desk.restart()
-    desk.hear(state())
-    desk.action(degraded("e-1"))
+def test_a_deleted_switch_pauses_nothing(tmp_path: Path):
+    driver = PolicyDriver(tmp_path)
+    driver.deliver(state())
+    driver.pause(node="hpc-1")
+    assert driver.deliver(Cleared(ScalingControl, {})) == []
+    driver.restart()
+    driver.deliver(state())
+    driver.action(degraded("e-1"))
 
 
-def test_an_action_that_runs_when_people_pause_runs_to_its_end(tmp_path: Path) -> None:
-    desk = Desk(tmp_path)
-    desk.hear(state())
-    action = desk.action(degraded("e-1"))
-    desk.pause()
-    assert desk.wait(1) == [action]
-    assert desk.outcome(final(action)).action_id == action.action_id
+def test_an_action_that_runs_when_people_pause_runs_to_its_end(tmp_path: Path):
+    driver = PolicyDriver(tmp_path)
+    driver.deliver(state())
+    action = driver.action(degraded("e-1"))
+    driver.pause()
+    assert driver.wait(1) == [action]
+    assert driver.outcome(final(action)).action_id == action.action_id
 
 
-def test_too_many_pauses_are_a_dead_letter(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_too_many_pauses_are_a_dead_letter(tmp_path: Path, monkeypatch):
     monkeypatch.setattr(module, "PAUSES_MAX", 0)
-    desk = Desk(tmp_path)
+    driver = PolicyDriver(tmp_path)
     control = ScalingControl(paused=True)
     with pytest.raises(TooManyPausesError) as caught:
-        desk.hear(control)
-    assert desk.manager.failed(control, caught.value, desk.instant) is None
+        driver.deliver(control)
+    assert driver.component.failed(control, caught.value, driver.now) is None

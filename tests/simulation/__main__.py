@@ -1,27 +1,15 @@
-"""Run seeds: `python -m tests.simulation --seed N -v` replays one, `--seeds 20000 --jobs 2` looks for trouble.
-
-`--without RULE` takes one rule of the protocol out; `--mutations` takes out each in turn, and tells what noticed.
-"""
+"""Run seeds: `python -m tests.simulation --seed N -v` replays one, `--seeds 20000 --jobs 2` looks for trouble."""
 
 import argparse
 import os
 import sys
 
-from tests.simulation import command, mutations
-from tests.simulation.rules import RULES
-from tests.simulation.rules.weave import leave_out, watch
+from tests.simulation import command
 
 
 def main() -> int:
     """Run, report, and return 1 when something is not as it must be."""
     options = _parse()
-    options.unwatched = options.unwatched or bool(options.without or options.seed)
-    if not options.unwatched:
-        watch(list(RULES.values()))
-    if options.without:
-        leave_out(RULES[options.without])
-    if options.mutations is not None:
-        return mutations.table(options)
     return command.replay(options) if options.seed else command.many(options)
 
 
@@ -32,16 +20,6 @@ def _parse() -> argparse.Namespace:
     parser.add_argument("--first", type=int, default=1, help="the first of them")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
     parser.add_argument("--keep-going", action="store_true", help="do not stop at the first violation")
-    parser.add_argument("--unwatched", action="store_true", help="do not count where rules decide")
-    parser.add_argument("--without", choices=sorted(RULES), metavar="RULE", help="without this rule")
-    parser.add_argument(
-        "--mutations",
-        nargs="*",
-        choices=[*RULES, []],  # [] is what argparse checks when none is named
-        metavar="RULE",
-        help="look for a seed that notices the absence of each rule; of all, and write the table in README.md",
-    )
-    parser.add_argument("--most", type=int, help="look in at most so many of the seeds in which a rule decided")
     parser.add_argument("--lines", type=int, default=60, help="how much history to show of a failure")
     parser.add_argument("-v", "--verbose", action="store_true", help="show the whole history")
     return parser.parse_args()

@@ -12,7 +12,6 @@ from typing import Any, Final
 
 from broker.bus import BusEvent, Connected, Delivery, Disconnected, Identity
 from schemas.codec import Frame, decode
-from tests.simulation.rules.weave import decided
 from tests.simulation.weather import Weather
 from tests.simulation.world import Violation, World
 
@@ -130,8 +129,6 @@ class Broker:
         sessions = [s for s in self.sessions.values() if s.topics.get(topic, True) and s.wants(topic)]
         for session in sessions:
             self._enqueue(session, sender, frame, retained=False)
-        if not sessions and _is_command(frame):
-            decided.add("clean-session")
 
     def acknowledged(self, session: Session, packet: int) -> None:
         """Forget a delivered message."""

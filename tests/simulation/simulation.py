@@ -19,7 +19,6 @@ from schemas.limits import Limits, mismatches
 from tests.simulation.bus import once
 from tests.simulation.faults import Faults
 from tests.simulation.rest import unrest
-from tests.simulation.rules.weave import decided
 from tests.simulation.scenes import scene_of
 from tests.simulation.scenes.stage import Scene, Stage
 from tests.simulation.system import System
@@ -48,8 +47,6 @@ class Result:
     history: tuple[Note, ...]
     steps: int
     actions: int
-    decided: frozenset[str]
-    """Rules that changed what came of them."""
 
 
 def simulate(seed: int, *, listener: Callable[[Note], None] | None = None) -> Result:
@@ -58,7 +55,6 @@ def simulate(seed: int, *, listener: Callable[[Note], None] | None = None) -> Re
     shared = Path("/dev/shm")  # noqa: S108 - a directory in memory, of which each run makes a private one
     directory = Path(tempfile.mkdtemp(prefix="piriscale-sim-", dir=shared if shared.is_dir() else None))
     world = World(seed, listener=listener)
-    decided.clear()
     _prepare()
     violation = None
     scene = scene_of(seed)
@@ -72,7 +68,7 @@ def simulate(seed: int, *, listener: Callable[[Note], None] | None = None) -> Re
         system.close()
         shutil.rmtree(directory, ignore_errors=True)
     steps, actions = system.monitor.checked, len(system.requester.asked)
-    return Result(seed, violation, tuple(world.history), steps, actions, frozenset(decided))
+    return Result(seed, violation, tuple(world.history), steps, actions)
 
 
 def _prepare() -> None:

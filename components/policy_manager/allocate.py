@@ -1,0 +1,73 @@
+"""How one resource of one node is shared. Pure."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from enum import IntEnum
+
+
+class Tier(IntEnum):
+    """The order in which capacity is given out, after the floors."""
+
+    OWN = 0
+    KEPT = 1
+    WAITING = 2
+    DEMAND = 3
+    UNUSED = 4
+
+
+@dataclass(frozen=True, kw_only=True)
+class Claim:
+    """What one workload asks of a resource. Each number is a limit, not an amount on top of another."""
+
+    name: str
+    priority: int
+    floor: int
+    """What it keeps whatever others need."""
+    own: int = 0
+    """What it needs of its baseline."""
+    kept: int = 0
+    """What only a lender can take from it."""
+    used: int = 0
+    """The part of its demand that it uses, or would use."""
+    urgent: bool = False
+    """Whether its own metric calls for that. Otherwise it is only busy."""
+    idle: int = 0
+    """The baseline of a lender that does not need it."""
+    unused: int = 0
+    """The part of its demand that it has."""
+
+    def levels(self) -> Iterator[tuple[tuple[int, ...], int]]:
+        """Each limit that it asks for, with its rank. A lower rank is served first."""
+        yield (Tier.OWN, -self.priority), self.own
+        yield (Tier.KEPT, -self.priority), self.kept
+        yield (Tier.DEMAND, -self.priority, 0 if self.urgent else 1), self.used
+        yield (Tier.DEMAND, -self.priority, 2), self.idle
+        yield (Tier.UNUSED, -self.priority), self.unused
+
+
+def allocate(capacity: int, claims: Iterable[Claim], waiting: Sequence[int] = ()) -> dict[str, int]:
+    """The limit of each workload. `waiting` has the amounts that people's actions wait for, the first first."""
+    shares: dict[str, int] = {}
+    ranks: defaultdict[tuple[int, ...], dict[str, int]] = defaultdict(dict, {(Tier.WAITING,): {}})
+    for claim in claims:
+        shares[claim.name] = claim.floor
+        for rank, level in claim.levels():
+            ranks[rank][claim.name] = level
+    free = max(0, capacity - sum(shares.values()))
+    for rank, levels in sorted(ranks.items()):
+        for amount in waiting if rank == (Tier.WAITING,) else ():
+            free -= amount if amount <= free else 0  # an action is granted whole or not at all
+        for name, more in _fairly(free, {name: level - shares[name] for name, level in levels.items()}):
+            shares[name] += more
+            free -= more
+    return shares
+
+
+def _fairly(free: int, lacks: Mapping[str, int]) -> Iterator[tuple[str, int]]:
+    """Max-min fairness: equal parts, and what a small need leaves goes to the larger ones."""
+    needs = sorted((lack, name) for name, lack in lacks.items() if lack > 0)
+    for served, (lack, name) in enumerate(needs):
+        part = min(lack, free // (len(needs) - served))
+        free -= part
+        yield name, part

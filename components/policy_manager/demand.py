@@ -1,0 +1,95 @@
+"""What a workload should have now if its node were empty. Pure."""
+
+import math
+from typing import Final, NamedTuple
+
+from components.policy_manager.facts import Facts
+from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
+from schemas.enums import CauseType
+from schemas.limits import KINDS
+from schemas.units import LARGEST_QUANTITY
+
+_TEMPORARY: Final = {CauseType.STARTUP_BOOST: "its start is over", CauseType.MODE: "the mode is over"}
+
+
+class Demand(NamedTuple):
+    """A limit, with the cause and the reason that an action for it names."""
+
+    limit: int
+    cause: CauseType
+    why: str
+
+
+def demand(facts: Facts, name: str) -> Demand:
+    """The demand for one limit. Each layer may replace the one before."""
+    found = _baseline(facts, name)
+    for layer in (_needed, _boosted, _safe, _bounded):
+        found = layer(facts, name, found)
+    return found
+
+
+def baseline(facts: Facts, name: str) -> int:
+    """Its own limit, within the bounds of the mode."""
+    return _bounded(facts, name, _baseline(facts, name)).limit
+
+
+def _baseline(facts: Facts, name: str) -> Demand:
+    account = facts.account(name)
+    if account.cause in _TEMPORARY and account.given != account.own:
+        return Demand(account.own, account.cause, _TEMPORARY[account.cause])
+    return Demand(account.own, CauseType.RESTORE, account.why or "these are its own limits")
+
+
+def _needed(facts: Facts, name: str, found: Demand) -> Demand:
+    """What its episodes have shown; `need.py` keeps that up to date."""
+    account = facts.account(name)
+    if account.need > max(found.limit, facts.limits[name]):
+        return Demand(account.need, CauseType.PERF, account.why)
+    return found._replace(limit=max(found.limit, account.need))
+
+
+def _boosted(facts: Facts, name: str, found: Demand) -> Demand:
+    startup = facts.policy.startup
+    if name == CPU_LIMIT and facts.boosted and startup is not None and startup.cpu > found.limit:
+        return Demand(startup.cpu, CauseType.STARTUP_BOOST, "it is starting")
+    return found
+
+
+def _safe(facts: Facts, name: str, found: Demand) -> Demand:
+    """Memory cannot be taken from a process."""
+    if name != MEMORY_LIMIT:
+        return found
+    limit = facts.limits[name]
+    safe = min(limit, facts.safe_memory(facts.account(name).own) or limit)
+    if safe > found.limit:
+        return found._replace(limit=safe, why=f"it has taken up to {facts.memory_peak or limit}Mi")
+    return found
+
+
+def _bounded(facts: Facts, name: str, found: Demand) -> Demand:
+    policy, (most, why) = facts.policy, ceiling(facts, name)
+    least = policy.min.number(name) or 0
+    if policy.mode is not None and found.limit < least:
+        return Demand(least, CauseType.MODE, f"the minimum in the mode {policy.mode}")
+    if found.limit <= most:
+        return found
+    if policy.mode is not None and most == policy.max.number(name) and most <= facts.limits[name]:
+        return Demand(most, CauseType.MODE, f"the maximum in the mode {policy.mode}")
+    return Demand(most, found.cause, f"{found.why}; {why}")
+
+
+def ceiling(facts: Facts, name: str) -> tuple[int, str]:
+    """The most that automatic scaling gives, and why. Only a mode cuts a limit that piriscale has not touched."""
+    policy, own, limit, show = facts.policy, facts.account(name).own, facts.limits[name], KINDS[name].show
+    bounds = [(LARGEST_QUANTITY, "")]
+    if (most := policy.ceiling.number(name)) is not None:
+        spared = name == WEIGHT or (policy.mode is None and limit == own)
+        bounds.append((max(most, own) if spared else most, f"its maximum is {show(most)}"))
+    elif name == MEMORY_LIMIT and policy.max_memory_factor is not None:
+        most = math.floor(own * policy.max_memory_factor)
+        why = f"its maximum is {show(most)}, {policy.max_memory_factor:g} × its own memory (max_memory_factor)"
+        bounds.append((max(most, limit), why))
+    if name in facts.possible:
+        most, why = facts.possible[name]
+        bounds.append((max(most, own), why))
+    return min(bounds)

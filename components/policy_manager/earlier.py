@@ -1,0 +1,101 @@
+"""Records from a journal up to version 7, or from the retained plans after a journal was lost. Pure."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from components.common.component import Instant
+from components.policy_manager.effect import Reading, Step, Verdict
+from components.policy_manager.record import LONG_AGO, Account, Episode, Record
+from schemas.allocation import WorkloadDemand
+from schemas.enums import CauseType
+from schemas.limits import ROOMS, Amount
+from schemas.performance import LOWER_IS_WORSE
+from schemas.scaling import Loan
+
+
+@dataclass
+class Earlier:
+    """One workload in a journal up to version 7, as JSON. It has limits to return to, but not the present ones."""
+
+    history: str = "{}"
+    loans: list[str] = field(default_factory=list)
+
+    def record(self, limits: Mapping[str, int], now: Instant, at: float) -> Record:
+        """The record of the workload, which has `limits` now. `at` is `now` on the journal's clock."""
+        history = {key: value for key, value in json.loads(self.history).items() if value is not None}
+        boost, restoring = history.get("temporary", {}), history.get("restoring", {})
+
+        def moment(epoch_ms: int | None) -> float:
+            return LONG_AGO if epoch_ms is None else at - max(0, now.epoch_ms - epoch_ms) / 1000
+
+        return Record(
+            accounts={name: one for name in limits if (one := self._account(history, name, limits[name]))},
+            episode=_episode(history["episode"], at) if "episode" in history else None,
+            calm_at=moment(history.get("recovered", (0, now.epoch_ms))[1]),
+            ended_at=moment(history.get("ended", (0, None))[1]),
+            doublings=restoring.get("doublings", 0),
+            burstiness=restoring.get("held_up", 0.0),
+            boosted_run=boost.get("run", ""),
+            boost_until=moment(boost["since"]) + boost["for_ms"] / 1000 if boost else LONG_AGO,
+        )
+
+    def _account(self, history: Mapping[str, Any], name: str, limit: int) -> Account | None:
+        loans = [
+            one
+            for one in map(Loan.model_validate_json, self.loans)
+            if name in ROOMS and ROOMS[name].room(one.lent)
+        ]
+        temporary = (
+            (CauseType.MODE, history.get("before_mode", {}).get(name)),
+            (CauseType.STARTUP_BOOST, history.get("temporary", {}).get("before", {}).get(name)),
+            (CauseType.LEND, max((ROOMS[name].room(one.had) for one in loans), default=None)),
+        )
+        cause, need = next(((cause, before) for cause, before in temporary if before), (CauseType.PERF, limit))
+        own = history.get("baseline", {}).get(name) or need
+        if own == need == limit:
+            return None
+        lent_to = loans[-1].borrower if loans and limit < own else None
+        return Account(own=own, given=limit, need=need, why="it was raised earlier", cause=cause, lent_to=lent_to)
+
+
+def _episode(stored: Mapping[str, Any], at: float) -> Episode:
+    def reading(step: Mapping[str, Any], value: float) -> Reading:
+        metric, used = step["metric"], Amount(**step["used"])
+        return Reading(metric=metric, value=value, lower_is_worse=metric in LOWER_IS_WORSE, used=used, at=at)
+
+    steps = (
+        Step(
+            action_id=one["action_id"],
+            event_id=one["event_id"],
+            before=reading(one, one["before"]),
+            after=None if one.get("after") is None else reading(one, one["after"]),
+            came_from=one["came_from"],
+            target=one["target"],
+            verdict=Verdict(one["verdict"]) if one.get("verdict") else None,
+        )
+        for one in stored.get("steps", ())
+        if one.get("in_force")
+    )
+    given_up = stored.get("given_up", False)
+    return Episode(episode_id=stored["episode_id"], heard_at=at, steps=tuple(steps), given_up=given_up)
+
+
+def adopted(retained: WorkloadDemand, at: float) -> Record:
+    """The record that a retained plan shows. Extra returns in steps, and what is missing returns at once."""
+    own, given = retained.baseline.numbers, retained.given.numbers
+    why = "it was raised earlier"
+    accounts = {
+        name: Account(
+            own=own[name],
+            given=given[name],
+            need=max(own[name], given[name]),
+            why=why,
+            cause=CauseType.PERF if given[name] > own[name] else CauseType.LEND,
+            lent_to=retained.workload_id if given[name] < own[name] else None,
+        )
+        for name in own.keys() & given.keys()
+        if own[name] != given[name]
+    }
+    return Record(accounts=accounts, calm_at=at, needed_own_at=at)

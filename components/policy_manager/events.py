@@ -1,0 +1,114 @@
+"""Handlers for performance events and for the statuses of actions. They only edit inputs."""
+
+from dataclasses import replace
+from typing import Final
+
+from components.policy_manager import need
+from components.policy_manager.exposition import EVENT_TO_VERIFIED
+from components.policy_manager.facts import Facts
+from components.policy_manager.fleet import Foreign, Refused, Workload
+from components.policy_manager.messages import effect_of, identity_of
+from components.policy_manager.record import Record
+from components.policy_manager.state import State, Work
+from schemas.enums import ActionOutcome, CauseType, EventOutcome, Phase, Reason
+from schemas.limits import Limits
+from schemas.performance import PerfEvent, PerfRecovered
+from schemas.scaling import ScalingAction, ScalingStatus
+
+RETRY_S: Final = (0.25, 120.0)
+"""The first and the longest delay after a refusal. It doubles each time."""
+FOREIGN_S: Final = 15.0
+"""ActionController reports on an open action at least this often."""
+
+
+def on_event(state: State, event: PerfEvent, work: Work) -> None:
+    """Change the workload's need. An event that asks for more is answered by the reconciler, any other here."""
+    workload = state.known(event.node, event.workload_id)
+    decision = _decide(state, workload, event, work.at)
+    if workload is not None:
+        work.edit(workload, decision.record)
+        workload.at_maximum = decision.reason is Reason.AT_MAXIMUM
+    if decision.judged is not None:
+        work.change.effects.append(effect_of(event, decision.judged, work.stamp()))
+    if decision.record.asks == event.event_id:
+        work.change.events.append(event)
+    else:
+        work.answer(identity_of(event), EventOutcome.NOT_REQUIRED, decision.reason, decision.message)
+
+
+def _decide(state: State, workload: Workload | None, event: PerfEvent, at: float) -> need.Decision:
+    record = workload.record if workload else Record()
+    if isinstance(event, PerfRecovered):
+        facts = state.facts(workload, at) if workload else Facts(name=event.workload_id, now=at, limits={})
+        if facts.record.episode and facts.record.episode.steps and not facts.record.episode.given_up:
+            state.sizing.cured(event.node, event.workload_id, Limits.model_validate(facts.limits))
+        return need.recovered(facts, event)
+    if workload is None or (reported := workload.reported) is None:
+        return need.Decision(record, Reason.NO_DATA, f"nothing is known of {event.workload_id} on {event.node}")
+    if (labels := reported.state.policy) is not None and labels.untouchable:
+        return need.Decision(record, Reason.UNSUPPORTED, labels.refusal(workload.name))
+    if reported.state.actual is None:
+        if event.limits is None:
+            return need.Decision(record, Reason.NO_DATA, f"the limits of {workload.name} are not known")
+        workload.reported = replace(reported, last_seen=event.limits)
+    for refused in workload.refusals.values():  # a new event is worth a new try, once the cooldown is over
+        refused.retry_at = min(refused.retry_at, refused.at + workload.policy.cooldown_s)
+    raises = (key for key, one in workload.actions.items() if one.target.at_most(one.replaced) != one.target)
+    neighbours = state.nodes[event.node].busiest(workload)
+    return need.degraded(state.facts(workload, at), event, neighbours=neighbours, raising=next(raises, None))
+
+
+def on_status(state: State, status: ScalingStatus, work: Work) -> None:
+    """Follow our own actions to their end, and people's actions."""
+    if (workload := state.known(status.node, status.workload_id)) is None:
+        return
+    action = workload.actions.get(status.action_id)
+    if action is not None and status.final:
+        facts = state.facts(workload, work.at)
+        work.end(workload, action.action_id)
+        if not action.dry_run:
+            _ended(facts, workload, action, status, work)
+            _answer(state, action, status, work)
+    elif action is None and status.cause.type in (CauseType.CLI, CauseType.EXTERNAL) and not status.dry_run:
+        _by_hand(workload, status, work)
+    else:
+        return
+    state.changed.add(status.node)
+
+
+def _ended(facts: Facts, workload: Workload, action: ScalingAction, status: ScalingStatus, work: Work) -> None:
+    """If an action failed, what still differs is tried again after a back-off."""
+    earlier = [workload.refusals.pop(name) for name in action.target.by_name.keys() & workload.refusals.keys()]
+    if status.outcome is ActionOutcome.COMPLETED:
+        work.edit(workload, need.applied(facts, action, status.generation or 0))
+        return
+    times = max((one.times for one in earlier), default=0)
+    wait_s = min(RETRY_S[0] * 2 ** min(times, 32), RETRY_S[1])
+    if status.outcome is not ActionOutcome.REJECTED:
+        wait_s = max(wait_s, facts.policy.cooldown_s)
+    refused = Refused(times + 1, work.at, work.at + wait_s, action, f"{status.reason}: {status.message}")
+    workload.refusals |= dict.fromkeys(action.target.by_name, refused)
+
+
+def _answer(state: State, action: ScalingAction, status: ScalingStatus, work: Work) -> None:
+    """The end of an action is the outcome of its event, unless that has one."""
+    decided = state.decided(action.cause.event_id) if action.cause.event_id else None
+    if decided is None or decided.outcome is not None:
+        return
+    identity = {"event_id": action.cause.event_id, "wire": decided.wire}
+    identity |= action.model_dump(include={"node", "workload_id", "action_id"})
+    work.answer(identity, EventOutcome(status.outcome or ActionOutcome.FAILED), status.reason, status.message)
+    if action.cause.type is CauseType.PERF and status.outcome is ActionOutcome.COMPLETED:
+        took_s = max(0, work.now.epoch_ms - (action.ts or 0)) / 1000
+        state.counts.durations.labels(EVENT_TO_VERIFIED).observe(took_s)
+
+
+def _by_hand(workload: Workload, status: ScalingStatus, work: Work) -> None:
+    """While a person's action is open, the workload is theirs. What it sets is the new baseline."""
+    known = workload.foreign.pop(status.action_id, Foreign(0.0, None))
+    if not status.final:
+        waits_for = status.target if status.phase is Phase.WAITING else known.waits_for
+        workload.foreign[status.action_id] = Foreign(work.at + FOREIGN_S, waits_for)
+    elif status.outcome is ActionOutcome.COMPLETED and (status.generation or 0) > workload.record.generation:
+        workload.refusals = {}
+        work.edit(workload, workload.record.without(frozenset((status.target or Limits()).by_name)))

@@ -1,0 +1,228 @@
+"""What other components report about each node and workload. It is in memory; the reports come again."""
+
+import math
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from components.common.settings import PolicySettings
+from components.policy_manager.record import CPU_LIMIT, LONG_AGO, Record
+from components.policy_manager.usage import Usage
+from schemas.allocation import WorkloadDemand
+from schemas.labels import OwnPolicy
+from schemas.limits import CPU, KINDS, ROOMS, SCALED, Amount, Limits, parse_cpuset, rooms
+from schemas.node import ContainerReport
+from schemas.resources import NodeCapacity, ResourceState
+from schemas.scaling import Loan, ScalingAction
+from schemas.units import MILLICORES_PER_CPU
+
+BEHIND_S: Final = 5.0
+"""How long a state may lag behind the final status of an action. The two come from different senders."""
+FOLLOWS_S: Final = 0.5
+"""A capacity follows the state that changed it within this time."""
+NEIGHBOURS_NAMED: Final = 3
+_NO_LIMITS: Final = Limits()
+_DEFAULT: Final = PolicySettings()
+
+
+@dataclass
+class Refused:
+    """The last refusal of a limit."""
+
+    times: int
+    at: float
+    retry_at: float
+    action: ScalingAction
+    text: str
+
+
+class Foreign(NamedTuple):
+    """Somebody else's open action."""
+
+    until: float
+    """Its final status may be lost. So it counts only while its progress is reported."""
+    waits_for: Limits | None
+
+
+@dataclass(frozen=True)
+class Reported:
+    """A workload's state, in the numbers that planning needs."""
+
+    state: ResourceState
+    last_seen: Limits = _NO_LIMITS
+    """Its limits while it ran. A job that was killed for lack of memory is raised from them."""
+
+    @cached_property
+    def desired(self) -> dict[str, int]:
+        """The scaled limits that ResourceManager enforces."""
+        return (self.state.desired or _NO_LIMITS).only(SCALED).numbers
+
+    @cached_property
+    def limits(self) -> dict[str, int]:
+        """The scaled limits that it has, or is about to have."""
+        actual = (self.state.actual or self.last_seen).only(SCALED).numbers
+        return {name: self.desired.get(name, value) for name, value in actual.items()}
+
+    @cached_property
+    def held(self) -> dict[str, int]:
+        """The capacity that it takes."""
+        actual = (self.state.actual or _NO_LIMITS).numbers
+        return {name: max(actual.get(name, 0), self.desired.get(name, 0)) for name in ROOMS}
+
+
+@dataclass(eq=False)
+class Workload:
+    """One workload: its stored record and open actions, and what is reported of it."""
+
+    node: str
+    name: str
+    labels: OwnPolicy | None = None
+    policy: PolicySettings = _DEFAULT
+    high_memory_is_short: bool = False
+    record: Record = field(default_factory=Record)
+    actions: dict[str, ScalingAction] = field(default_factory=dict)
+    reported: Reported | None = None
+    report: ContainerReport | None = None
+    peak_at: float = LONG_AGO
+    """When `report` came as the answer to a request, with its peak need of that moment."""
+    used: Amount | None = None
+    usage: Usage | None = None
+    """Only once it has an account."""
+    foreign: dict[str, Foreign] = field(default_factory=dict)
+    refusals: dict[str, Refused] = field(default_factory=dict)
+    at_maximum: bool = False
+
+    @property
+    def involved(self) -> bool:
+        """Whether there may be anything to decide. The others only hold capacity."""
+        record, policy = self.record, self.policy
+        changed = any(not one.own == one.given == one.need for one in record.accounts.values())
+        pending = record.episode or record.asks or record.growth or record.boost_until > LONG_AGO
+        return bool(changed or pending or self.actions or policy.lend or policy.mode)
+
+    def _behind(self, now: float) -> bool:
+        lags = self.reported is not None and self.reported.state.generation < self.record.generation
+        return lags and now - self.record.ended_at < BEHIND_S
+
+    def generation(self, now: float) -> int:
+        """The generation that an action is decided on."""
+        return (
+            self.reported.state.generation if self.reported and not self._behind(now) else self.record.generation
+        )
+
+    def limits(self, now: float) -> dict[str, int]:
+        """Its scaled limits. Those that an open action changes are as before it."""
+        found = dict(self.reported.limits) if self.reported else {}
+        if self._behind(now):
+            found |= {name: one.given for name, one in self.record.accounts.items() if name in found and one.cause}
+        for action in self.actions.values():
+            found |= {name: value for name, value in action.replaced.numbers.items() if name in found}
+        return found
+
+    def valid_record(self, now: float) -> Record:
+        """Its record, without what others have made void. Nothing is deleted for that: the state may be stale.
+
+        A limit that is not what piriscale gave is its owner's, whoever set it. So is one that was released.
+        """
+        record, limits, container = self.record, self.limits(now), self.report.runtime_id if self.report else ""
+        managed = limits if self.reported is None or self._behind(now) else self.reported.desired
+        void = frozenset(
+            name
+            for name, one in record.accounts.items()
+            if limits
+            and (not KINDS[name].same(one.given, limits.get(name, 0)) or (one.cause and name not in managed))
+        )
+        record = record.without(void)
+        if not container or container == record.container:
+            return record
+        if not record.container:
+            return replace(record, container=container)
+        # A new container keeps what ResourceManager gives back to it, and what its killed predecessor needed.
+        fresh = Record(accounts=record.accounts, asks=record.asks, generation=record.generation, calm_at=now)
+        return replace(fresh, container=container, boosted_run=record.boosted_run, boost_until=record.boost_until)
+
+    def holds(self, name: str, now: float) -> int:
+        """The capacity that it takes, or may take through an open action."""
+        held = self.reported.held[name] if self.reported else 0
+        if not self.actions and not self.record.accounts:
+            return held
+        asked = [action.target.number(name) or 0 for action in self.actions.values()]
+        limit = self.limits(now).get(name, 0) if self.actions or self._behind(now) else held
+        return max(limit, *asked, 0)
+
+
+@dataclass(eq=False)
+class Node:
+    """One node and its workloads."""
+
+    name: str
+    workloads: dict[str, Workload] = field(default_factory=dict)
+    capacity: NodeCapacity | None = None
+    unexplained: dict[str, int] = field(default_factory=dict)
+    """Allocated capacity that no state shows, such as the use of containers without limits. Negative with pods."""
+    state_at: float = LONG_AGO
+    """When a state arrived that `capacity` may not reflect yet."""
+    newest: str | None = None
+    """The workload that started last."""
+    asked_at: float = LONG_AGO
+    """When its agent was last asked what lenders need."""
+    demands: dict[str, WorkloadDemand] = field(default_factory=dict)
+    loans: tuple[Loan, ...] = ()
+    """Both as they are retained."""
+
+    def calibrate(self, now: float) -> None:
+        """Compare the capacity with the states, unless the two may describe different moments."""
+        busy = now - self.state_at < FOLLOWS_S or any(
+            one.actions or one.foreign for one in self.workloads.values()
+        )
+        if self.capacity is not None and not busy:
+            held = [one.reported.held for one in self.workloads.values() if one.reported]
+            allocated = rooms(self.capacity.allocated)
+            self.unexplained = {name: allocated[name] - sum(one[name] for one in held) for name in ROOMS}
+
+    def free(self, name: str, now: float) -> int | None:
+        """The capacity that nobody holds, negative if the node is overcommitted; None: not known."""
+        if self.capacity is None or name not in ROOMS:
+            return None
+        held = sum(one.holds(name, now) for one in self.workloads.values())
+        return ROOMS[name].room(self.capacity.grantable) - self.unexplained.get(name, 0) - held
+
+    def possible(self, workload: Workload) -> dict[str, tuple[int, str]]:
+        """The most that a workload could use of each resource here, and why."""
+        found = {}
+        if self.capacity is not None:
+            for name, most in rooms(self.capacity.total.less(self.capacity.reserved)).items():
+                found[name] = (most, f"{self.name} has only {KINDS[name].show(most)} for containers")
+        actual = workload.reported.state.actual if workload.reported else None
+        if actual is not None and actual.cpuset_cpus:
+            most = len(parse_cpuset(actual.cpuset_cpus)) * MILLICORES_PER_CPU
+            bound = (most, f"its cpuset has only {CPU.show(most)}")
+            found[CPU_LIMIT] = min(bound, found.get(CPU_LIMIT, bound))
+        return found
+
+    def in_full_pod(self, workload: Workload, name: str) -> bool:
+        """Whether its pod or slice counts with a limit of its own. Its members' limits then take no capacity."""
+        for parent in (workload.report and workload.report.parents) or ():
+            members = (
+                one for one in self.workloads.values() if one.report and parent in (one.report.parents or ())
+            )
+            if sum(one.reported.held[name] for one in members if one.reported) >= (
+                parent.limits.number(name) or math.inf
+            ):
+                return True
+        return False
+
+    def waiting(self, name: str, now: float) -> Iterator[tuple[str, int]]:
+        """The workloads whose people wait for capacity, and how much each lacks."""
+        for one in self.workloads.values():
+            for foreign in one.foreign.values():
+                target = foreign.waits_for.number(name) if foreign.waits_for else None
+                if target is not None and target > one.holds(name, now):
+                    yield one.name, target - one.holds(name, now)
+
+    def busiest(self, beside: Workload) -> str:
+        """The neighbours that use most CPU, in words."""
+        used = [(one.used.cpu, one.name) for one in self.workloads.values() if one.used and one is not beside]
+        named = sorted(used, reverse=True)[:NEIGHBOURS_NAMED]
+        return ", ".join(f"{name} ({CPU.show(cpu)})" for cpu, name in named if cpu * 20 >= MILLICORES_PER_CPU)

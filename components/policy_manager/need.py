@@ -1,0 +1,282 @@
+"""How events, actions and time change what a workload needs. Pure: facts in, a new record out.
+
+A degraded window raises the need. Raises that did not help, and a time of health, lower it.
+"""
+
+import math
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from components.policy_manager.demand import ceiling
+from components.policy_manager.effect import Step, Verdict, reading_of, used_by
+from components.policy_manager.facts import HEADROOM, Facts
+from components.policy_manager.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT, Episode, Growth, Record
+from components.policy_manager.shortage import Finding, findings, for_own, memory_ran_out
+from schemas.enums import CauseType, Reason
+from schemas.limits import KINDS
+from schemas.performance import PerfEvent
+from schemas.scaling import ScalingAction
+
+WORTHWHILE: Final = 0.1
+"""A limit changes by at least this share, unless a bound or the baseline calls for less."""
+UNUSED_S: Final = 5.0
+"""Extra that was not used for this long goes to whoever needs it."""
+NEEDLESS_S: Final = 5.0
+"""A memory raise was needless if the use stays steady and below the earlier limit for this long."""
+WEIGHT_AFTER_S: Final = 60.0
+"""A weight returns after this long even if `restore_after_s` is "never": nobody could take it back otherwise."""
+GROWTH_KEPT_S: Final = 600.0
+DOUBLINGS_MAX: Final = 10
+BURSTINESS_MAX: Final = 10.0
+STEPS_MAX: Final = 64
+_ROUNDING: Final = 1e-6
+"""1000 x 1.1 is 1100.0000000000002 in floating point, and must not become 1101."""
+
+
+class Decision(NamedTuple):
+    """What an event leads to. If `record.asks` names the event, the reconciler answers it."""
+
+    record: Record
+    reason: Reason | None = None
+    message: str = ""
+    judged: Step | None = None
+
+
+def degraded(facts: Facts, event: PerfEvent, *, neighbours: str = "", raising: str | None = None) -> Decision:
+    """Decide what a degradation asks for. `raising` is the open action that raises a limit, if there is one."""
+    if facts.record.asks is not None or raising is not None:
+        return Decision(
+            _heard(facts, event), Reason.COOLDOWN, f"action {raising or 'for its last event'} has not ended yet"
+        )
+    if any(account.lent_to for account in facts.record.accounts.values()):
+        return Decision(replace(facts.record, needed_own_at=facts.now, asks=event.event_id))
+    if facts.paused is not None:
+        return Decision(facts.record, Reason.PAUSED, f"automatic scaling is paused {facts.paused}")
+    if event.usage is None:
+        return Decision(facts.record, Reason.NO_DATA, f"the use of {facts.name} on {event.node} is not known")
+    facts = replace(facts, record=_heard(facts, event))
+    left_s = facts.record.ended_at + facts.policy.cooldown_s - facts.now
+    if left_s > 0 and not _measured_under(facts.limits, event):
+        return Decision(facts.record, Reason.COOLDOWN, f"{left_s:.1f} s of {facts.policy.cooldown_s:g} s are left")
+    found = findings(facts, event, neighbours)
+    short = frozenset(name for name, one in found.items() if one.short)
+    episode, judged = _judged(facts, event, still_short=bool(short))
+    episode = replace(episode, short=short, reading=reading_of(event, facts.now))
+    record = _holding(replace(facts.record, episode=episode), facts.limits, but=short)
+    facts = replace(facts, record=_with_growth(facts, record, event) if MEMORY_LIMIT in short else record)
+    return _answer(facts, event, episode, found)._replace(judged=judged)
+
+
+def _answer(facts: Facts, event: PerfEvent, episode: Episode, found: Mapping[str, Finding]) -> Decision:
+    """The first rule that applies wins."""
+    record, short, seen = facts.record, episode.short, ", ".join(one.text for one in found.values())
+    if not short and not facts.limits.keys() & {CPU_LIMIT, MEMORY_LIMIT}:
+        return Decision(record, Reason.UNLIMITED, f"nothing to raise: {seen}")
+    if episode.given_up or len(episode.in_vain) >= facts.policy.patience or (episode.in_vain and not short):
+        record = record if episode.given_up else _given_up(facts, episode)
+        short &= {MEMORY_LIMIT} if memory_ran_out(facts, event) else set()  # a kill needs no further proof
+        if not short:
+            return Decision(record, Reason.NO_EFFECT, f"{_in_vain(episode)}; now {seen}")
+    if not short:
+        return Decision(record, Reason.NO_BOTTLENECK, f"neither is short: {seen}")
+    if facts.boosted and not (short := short - {CPU_LIMIT}):
+        return Decision(record, Reason.COOLDOWN, "it has just started, and has more for a while")
+    below = [name for name in sorted(short) if facts.limits[name] < ceiling(facts, name)[0]]
+    if not below:
+        text = "; ".join(f"{found[name].text}; {ceiling(facts, name)[1]}" for name in sorted(short))
+        return Decision(record, Reason.AT_MAXIMUM, text)
+    for name in below:
+        record = _raised(replace(facts, record=record), event, name, found[name].text)
+    return Decision(replace(record, asks=event.event_id))
+
+
+def _raised(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
+    """The limit times the factor, or at once what cured the last episode."""
+    account, limit, record = facts.opened(name), facts.limits[name], facts.record
+    stepped = math.ceil(limit * facts.policy.factor - _ROUNDING)
+    need = max(stepped, account.cure, account.need, facts.policy.min.number(name) or 0)
+    bad = [
+        f"{one.metric} is {one.value:g}, {'below' if one.lower_is_worse else 'above'} {one.threshold:g}"
+        for one in event.indicators
+        if one.own and one.over
+    ]
+    why = "; ".join([*bad[:1], evidence, *(["this cured it last time"] if need == account.cure > stepped else [])])
+    on_trial = name == MEMORY_LIMIT and not memory_ran_out(facts, event) and not facts.high_memory_is_short
+    account = replace(
+        account, need=need, why=why, urgent=for_own(event), on_trial_from=limit if on_trial else None
+    )
+    if name == CPU_LIMIT:
+        used = used_by(event).cpu
+        in_bursts = 100 * used < facts.policy.cpu_percent * limit
+        record = replace(record, burstiness=min(limit / max(used, 1), BURSTINESS_MAX) if in_bursts else 0.0)
+    return record.having(**{name: account})
+
+
+def _heard(facts: Facts, event: PerfEvent) -> Record:
+    """The record with the event's episode. One that begins soon after a fall makes the next fall wait longer."""
+    record, episode = facts.record, facts.record.episode
+    if episode is None or episode.episode_id != event.episode_id:
+        episode = Episode(episode_id=event.episode_id, heard_at=facts.now)
+        if record.blame_until > LONG_AGO:
+            doublings = min(record.doublings + 1, DOUBLINGS_MAX) if facts.now < record.blame_until else 0
+            record = replace(record, doublings=doublings, blame_until=LONG_AGO)
+    episode = replace(episode, event_id=event.event_id, heard_at=facts.now)
+    return replace(record, episode=episode, needed_own_at=facts.now)
+
+
+def _measured_under(limits: Mapping[str, int], event: PerfEvent) -> bool:
+    """Whether the event shows at least these limits. Else it says nothing about them."""
+    sampled = event.limits.numbers if event.limits is not None else {}
+    both = sampled.keys() & limits.keys()
+    return bool(both) and not any(KINDS[name].exceeds(limits[name], sampled[name]) for name in both)
+
+
+def _judged(facts: Facts, event: PerfEvent, *, still_short: bool) -> tuple[Episode, Step | None]:
+    """The episode with a verdict on its last raise, and that raise if the verdict is new."""
+    episode = facts.record.episode or Episode(episode_id=event.episode_id, heard_at=facts.now)
+    if not episode.steps or episode.steps[-1].verdict is not None or episode.episode_id != event.episode_id:
+        return episode, None
+    step = episode.steps[-1].judged(event, facts.now, still_short=still_short)
+    return replace(episode, steps=(*episode.steps[:-1], step)), step if step.verdict else None
+
+
+def _given_up(facts: Facts, episode: Episode) -> Record:
+    """No more raises in this episode. With `undo`, the need is as after the last raise that helped."""
+    record = _holding(facts.record, facts.limits)
+    earlier: dict[str, int] = {}
+    for step in episode.steps if facts.policy.undo else ():
+        earlier = {} if step.verdict is Verdict.HELPED else {**step.came_from, **earlier}
+    for name in earlier.keys() & record.accounts.keys():
+        account = record.accounts[name]
+        need = min(account.need, max(earlier[name], facts.policy.min.number(name) or 0))
+        record = record.having(**{name: replace(account.needing(need, _in_vain(episode)), urgent=False, cure=0)})
+    return replace(record, episode=replace(episode, given_up=True))
+
+
+def _in_vain(episode: Episode) -> str:
+    count = "one scaling" if len(episode.in_vain) == 1 else f"{len(episode.in_vain)} scalings"
+    return f"{count} did not help: {'; '.join(map(str, episode.in_vain))}"
+
+
+def _with_growth(facts: Facts, record: Record, event: PerfEvent) -> Record:
+    used, limit, known = used_by(event).memory, facts.limits[MEMORY_LIMIT], record.growth
+    if known is None or limit < known.limits[-1]:
+        known = Growth(first_at=facts.now, first_mib=used, last_at=facts.now, last_mib=used, limits=(limit,))
+    elif limit > known.limits[-1] and used > known.last_mib:
+        known = replace(known, last_at=facts.now, last_mib=used, limits=(*known.limits[-STEPS_MAX:], limit))
+    return replace(record, growth=known)
+
+
+def _holding(record: Record, limits: Mapping[str, int], but: Iterable[str] = ()) -> Record:
+    """A record that asks for nothing more than the workload has."""
+    names = (record.accounts.keys() & limits.keys()) - set(but)
+    accounts = {name: record.accounts[name] for name in names if record.accounts[name].need > limits[name]}
+    return record.having(**{name: replace(one, need=limits[name]) for name, one in accounts.items()})
+
+
+def recovered(facts: Facts, event: PerfEvent) -> Decision:
+    """End the episode and the boost. What it has now is what cured it."""
+    record, (episode, judged) = facts.record, _judged(facts, event, still_short=False)
+    raised = {name for step in episode.steps for name in step.target} if not episode.given_up else set()
+    for name in raised & record.accounts.keys() & facts.limits.keys():
+        record = record.having(**{name: replace(record.accounts[name], cure=facts.limits[name])})
+    record = replace(_calm(facts, record) if record.episode else record, boost_until=LONG_AGO)
+    return Decision(record, None, "recovered, nothing to do", judged)
+
+
+def _calm(facts: Facts, record: Record) -> Record:
+    return replace(_holding(record, facts.limits), episode=None, calm_at=facts.now)
+
+
+def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
+    """The record after an action came into force."""
+    record, cause, before, target = facts.record, action.cause, action.replaced.numbers, action.target.numbers
+    for name in before:
+        account = replace(facts, limits=before).opened(name)
+        lent_to = cause.for_workload if cause.type is CauseType.LEND else account.lent_to
+        lends = cause.type in (CauseType.LEND, CauseType.RETURN) and target[name] < account.own
+        account = replace(account, given=target[name], cause=cause.type, lent_to=lent_to if lends else None)
+        record = record.having(**{name: account})
+    record = replace(record, ended_at=facts.now, generation=generation)
+    if record.episode is not None:
+        return replace(record, episode=_stepped(record.episode, action))
+    if cause.type is CauseType.RESTORE and cause.for_workload is not None:
+        record = replace(record, blame_until=facts.now + 2 * unused_s(record))
+    return _holding(record, target) if cause.type is not CauseType.PERF else replace(record, calm_at=facts.now)
+
+
+def _stepped(episode: Episode, action: ScalingAction) -> Episode:
+    """The episode with a raise to judge. A raise that is not judged yet grows by it; any other change voids it."""
+    steps = [step for step in episode.steps if step.verdict is not None]
+    if action.cause.type is CauseType.PERF and episode.reading is not None and not episode.given_up:
+        step = Step(
+            action_id=action.action_id,
+            event_id=action.cause.event_id or episode.event_id,
+            before=episode.reading,
+            came_from=action.replaced.numbers,
+            target=action.target.numbers,
+        )
+        for first in episode.steps[len(steps) :]:
+            came_from, target = {**step.came_from, **first.came_from}, {**first.target, **step.target}
+            step = replace(first, came_from=came_from, target=target)
+        steps.append(step)
+    return replace(episode, steps=tuple(steps[-STEPS_MAX:]))
+
+
+def unused_s(record: Record) -> float:
+    """How long extra must be unused before it goes to whoever needs it."""
+    return float(UNUSED_S * 2**record.doublings)
+
+
+def aged(facts: Facts, silent_s: float) -> Record:
+    """The record after what the passing of time calls for.
+
+    An episode ends after `silent_s` without an event: a restart of MonitoringServer ends one without a recovery.
+    """
+    record, growth = facts.record, facts.record.growth
+    if record.episode is not None and facts.now - record.episode.heard_at >= silent_s:
+        return _calm(facts, record)
+    if growth is not None and facts.now - growth.last_at > GROWTH_KEPT_S + 3 * (growth.last_at - growth.first_at):
+        return replace(record, growth=None)
+    return _needless(facts) or (record if record.episode is not None else _stepped_back(facts))
+
+
+def _needless(facts: Facts) -> Record | None:
+    """The record without a memory raise that proved needless; None: there is none."""
+    account = facts.record.accounts.get(MEMORY_LIMIT)
+    if account is None or account.on_trial_from is None or account.given <= account.on_trial_from:
+        return None
+    safe, since = facts.safe_memory(account.own), max(facts.usage.grew_at, facts.record.ended_at)
+    seen = facts.usage.memory.since(facts.now - NEEDLESS_S) is not None
+    if not seen or safe is None or safe > account.on_trial_from or facts.now - since < NEEDLESS_S:
+        return None
+    account = account.needing(account.on_trial_from, "the raise was needless: its memory is steady")
+    return replace(facts.record.having(memory_limit=replace(account, on_trial_from=None, cure=0)), growth=None)
+
+
+def _stepped_back(facts: Facts) -> Record:
+    """One step towards the baseline after a time of health: by the factor at most, as far as its use allows."""
+    record, policy = facts.record, facts.policy
+    for name, account in facts.record.accounts.items():
+        after_s = policy.restore_after_s or (WEIGHT_AFTER_S if name == WEIGHT else math.inf)
+        wait_s = after_s * 2**record.doublings
+        if account.need <= account.own or facts.now - facts.record.calm_at < wait_s:
+            continue
+        enough = _enough(facts, name, wait_s)
+        lower = max(
+            account.own, math.ceil(account.need / policy.factor), account.need if enough is None else enough
+        )
+        if lower == account.own or lower <= account.need * (1 - WORTHWHILE):
+            record = record.having(**{name: account.needing(lower, f"it was healthy for {wait_s:g} s")})
+            record = replace(record, calm_at=facts.now, blame_until=facts.now + max(wait_s, policy.cooldown_s))
+    return record
+
+
+def _enough(facts: Facts, name: str, over_s: float) -> int | None:
+    if name != MEMORY_LIMIT:
+        return facts.enough_cpu(over_s) if name == CPU_LIMIT else 0
+    peak, safe = facts.usage.memory.since(facts.now - over_s), facts.safe_memory(facts.account(name).own)
+    if peak is None or safe is None:
+        return None
+    return max(safe, int(peak * HEADROOM * 100 / facts.policy.memory_percent) + 1)

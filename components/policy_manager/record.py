@@ -1,0 +1,120 @@
+"""What is stored of one workload. Moments are seconds of the journal's clock."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import Final, Self
+
+from components.policy_manager.effect import Reading, Step, Verdict
+from schemas.enums import CauseType
+
+CPU_LIMIT: Final = "cpu_limit"
+MEMORY_LIMIT: Final = "memory_limit"
+WEIGHT: Final = "cpu_shares"
+LONG_AGO: Final = -1e12
+"""Stands for "never". JSON has no infinity."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Account:
+    """One limit that piriscale changes. It counts only while the limit is `given`: else somebody else set it."""
+
+    own: int
+    """The baseline."""
+    given: int
+    need: int
+    """What the workload's episodes have shown it to need, less what was taken back since."""
+    why: str = ""
+    """The reason for `need`."""
+    urgent: bool = False
+    """Whether the application's own metric showed the need."""
+    cure: int = 0
+    """The limit that ended its last episode."""
+    on_trial_from: int | None = None
+    """The memory limit before a raise that no kill and no pressure has proved necessary."""
+    cause: CauseType | None = None
+    """The cause of the action that set `given`; None: no action has changed it yet."""
+    lent_to: str | None = None
+    """The workload for which it was lowered below its baseline."""
+
+    def needing(self, need: int, why: str) -> Self:
+        """A copy with another need."""
+        return self if need == self.need else replace(self, need=need, why=why)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Episode:
+    """The open episode of degradation."""
+
+    episode_id: str
+    event_id: str = ""
+    """Its newest event."""
+    heard_at: float
+    short: frozenset[str] = frozenset()
+    """The limits that its newest event found too low."""
+    reading: Reading | None = None
+    """What the next raise is compared with."""
+    steps: tuple[Step, ...] = ()
+    given_up: bool = False
+
+    @property
+    def in_vain(self) -> tuple[Step, ...]:
+        """The raises that did not help."""
+        return tuple(step for step in self.steps if step.verdict is Verdict.DID_NOT)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Growth:
+    """Memory that ran short under one limit after another."""
+
+    first_at: float
+    first_mib: int
+    last_at: float
+    last_mib: int
+    limits: tuple[int, ...]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Record:
+    """The stored inputs of one workload."""
+
+    accounts: Mapping[str, Account] = field(default_factory=dict)
+    container: str = ""
+    """The id of the container that the episode and the cooldown belong to."""
+    episode: Episode | None = None
+    asks: str | None = None
+    """The event that the reconciler has yet to answer, by an action or an outcome."""
+    calm_at: float = LONG_AGO
+    """When it recovered, or last stepped back."""
+    blame_until: float = LONG_AGO
+    """A degradation before this moment is blamed on taking its extra back."""
+    doublings: int = 0
+    """How often that happened in a row. Each time doubles the wait before extra is taken back."""
+    burstiness: float = 0.0
+    """Its CPU limit ÷ its use when its bursts were last throttled; 0: they were not."""
+    growth: Growth | None = None
+    needed_own_at: float = LONG_AGO
+    """When it last needed its baseline, as a lender."""
+    boosted_run: str = ""
+    boost_until: float = LONG_AGO
+    ended_at: float = LONG_AGO
+    """When its last action came into force."""
+    generation: int = 0
+    """The generation of that action."""
+    proposed: Mapping[str, int] = field(default_factory=dict)
+    """The target of its last dry run, while it is only observed."""
+
+    def having(self, **accounts: Account) -> Self:
+        """A copy with these accounts."""
+        return replace(self, accounts={**self.accounts, **accounts})
+
+    def without(self, names: frozenset[str]) -> Self:
+        """A copy after somebody else has set these limits: they are the workload's own now."""
+        if not names:
+            return self
+        return replace(
+            self,
+            accounts={name: one for name, one in self.accounts.items() if name not in names},
+            episode=None,
+            growth=None if MEMORY_LIMIT in names else self.growth,
+            boost_until=LONG_AGO if CPU_LIMIT in names else self.boost_until,
+        )

@@ -1,0 +1,136 @@
+"""Handlers for what others report, and for what people switch. They only edit inputs."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Final
+
+from components.common.pauses import after
+from components.policy_manager.earlier import adopted
+from components.policy_manager.fleet import Reported, Workload
+from components.policy_manager.record import LONG_AGO
+from components.policy_manager.state import State, Work
+from components.policy_manager.usage import Usage
+from schemas.allocation import WorkloadDemand
+from schemas.codec import Cleared
+from schemas.limits import Limits
+from schemas.metrics import ContainerMetrics
+from schemas.node import ContainerReport, NodeSnapshot, StatusReply
+from schemas.resources import NodeCapacity, ResourceState
+from schemas.scaling import NodeLoans, ScalingControl, VehicleMode
+
+YOUNG_MS: Final = 5000
+"""A container gets no boost if it is older than this when its agent reports it."""
+
+
+def on_state(state: State, reported: ResourceState, work: Work) -> None:
+    """Note a workload's limits."""
+    key = (reported.node, reported.workload_id)
+    if (workload := state.workload(*key)) is None:
+        return
+    node, before = state.touched(workload), workload.reported
+    last_seen = before.state.actual or before.last_seen if before else Limits()
+    workload.reported, node.state_at = Reported(reported, last_seen), work.at
+    if before is None or before.state.policy != reported.policy:
+        state.look_up(workload, reported.policy)
+    if reported.actual is not None and (before is None or before.state.actual is None):
+        node.newest, workload.refusals = workload.name, {}
+    if limits := workload.limits(work.at):
+        if key in state.earlier:
+            work.edit(workload, state.earlier[key].record(limits, work.now, work.at))
+        accounts = workload.valid_record(work.at).accounts
+        own = {name: accounts[name].own if name in accounts else limit for name, limit in limits.items()}
+        state.sizing.baseline(*key, Limits.model_validate(own))
+
+
+def on_capacity(state: State, capacity: NodeCapacity, _work: Work) -> None:
+    """Note a node's capacity."""
+    if node := state.node(capacity.node):
+        node.capacity, node.state_at = capacity, LONG_AGO
+        state.changed.add(node.name)
+
+
+def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
+    """Note what containers use. The reconciler looks at that each second."""
+    state.sizing.sample(metrics, state.settings.mode, work.now)
+    for use in metrics.containers:
+        if workload := state.known(metrics.node, use.workload_id):
+            workload.used = use.usage
+            if workload.record.accounts:
+                workload.usage = workload.usage or Usage()
+                workload.usage.add(use.usage, work.at)
+
+
+def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
+    """Note which containers there are, and boost those that start. Only their node's clock tells their age."""
+    for workload, report in _take(state, snapshot.node, snapshot.containers):
+        run, startup = f"start-{report.runtime_id[:12]}-{report.started_at}", workload.policy.startup
+        young = report.running and 0 <= (snapshot.ts or 0) - report.started_at <= YOUNG_MS
+        if young and startup is not None and run != workload.record.boosted_run:
+            record = workload.valid_record(work.at)
+            work.edit(workload, replace(record, boosted_run=run, boost_until=work.at + startup.for_s))
+
+
+def on_agent_reply(state: State, reply: StatusReply, work: Work) -> None:
+    """Note what lenders need."""
+    for workload, _ in _take(state, reply.node, reply.containers if reply.success else ()):
+        workload.peak_at = work.at
+
+
+def _take(state: State, node: str, reports: Iterable[ContainerReport]) -> list[tuple[Workload, ContainerReport]]:
+    found = [(one, report) for report in reports if (one := state.workload(node, report.workload_id))]
+    for workload, report in found:
+        before, workload.report = workload.report, report
+        if before is not None and before.runtime_id != report.runtime_id:
+            workload.usage, workload.refusals = None, {}
+        if report.policy != workload.labels:
+            state.look_up(workload, report.policy)
+        state.touched(workload)
+    return found
+
+
+def on_demand(state: State, retained: WorkloadDemand, work: Work) -> None:
+    """Note a retained plan, so that it is deleted if it is not ours any more. A new journal adopts it."""
+    workload = state.workload(retained.node, retained.workload_id)
+    if workload is not None and workload.name not in state.nodes[workload.node].demands:
+        state.touched(workload).demands[workload.name] = retained
+        if work.now.monotonic < state.adopts_until and not workload.record.accounts:
+            work.edit(workload, adopted(retained, work.at))
+
+
+def on_loans(state: State, retained: NodeLoans, _work: Work) -> None:
+    """Note retained loans, so that they are deleted if they have ended."""
+    if (node := state.node(retained.node)) and not node.loans:
+        node.loans = retained.loans
+        state.changed.add(node.name)
+
+
+def on_control(state: State, control: ScalingControl, work: Work) -> None:
+    """Pause or resume automatic scaling."""
+    if (pauses := after(state.pauses, control)) != state.pauses:
+        work.change.pauses = pauses
+
+
+def on_mode(state: State, message: VehicleMode, work: Work) -> None:
+    """Use the policies of a mode of the vehicle."""
+    if message.mode != state.mode:
+        work.change.mode = message.mode
+
+
+def on_cleared(state: State, item: Cleared, work: Work) -> None:
+    """A retained message was deleted."""
+    node = state.nodes.get(item.values.get("node", ""))
+    if item.message is ResourceState and node and (workload := node.workloads.get(item.values["workload_id"])):
+        # Its record stays: ResourceManager remembers the limits of a container that is gone, too.
+        workload.reported = workload.used = workload.usage = None
+        state.touched(workload)
+    elif item.message is NodeCapacity and node is not None:
+        node.capacity = None
+        if not any(one.reported for one in node.workloads.values()):  # another machine may take its name
+            state.forget(node, work, before=work.at)
+            work.out += state.sizing.forget_node(node.name)
+    elif item.message is VehicleMode and state.mode is not None:
+        work.change.mode = ""
+        work.change.notices.append(f"mode {state.mode} ended: control/mode was deleted")
+    elif item.message is ScalingControl and state.pauses:
+        work.change.pauses = ()
+        work.change.notices.append("automatic scaling resumed: control/scaling was deleted")
