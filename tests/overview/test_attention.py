@@ -301,7 +301,10 @@ def test_a_label_that_cannot_be_read_is_named_with_the_reason() -> None:
         update={"policy": OwnPolicy(unreadable={"piriscale.cpu-max": "'lots' is not a CPU quantity"})}
     )
     texts = [need.text for need in attention(seen(told))]
-    assert "cam · hpc-1 · its label piriscale.cpu-max cannot be read: 'lots' is not a CPU quantity" in texts
+    assert (
+        "cam · hpc-1 · its label piriscale.cpu-max cannot be read: 'lots' is not a CPU quantity; its CPU limit is not changed"
+        in texts
+    )
 
 
 def test_a_sender_whose_metrics_measure_nothing_is_named() -> None:

@@ -137,7 +137,7 @@ def _adapters(overview: Overview) -> Iterable[Need]:
     adapters = overview.instances(Role.METRICS_ADAPTER)
     for node in sorted(overview.sources, key=natural):
         if overview.sources[node].sources and (node not in adapters or away(adapters[node])):
-            text = f"the metrics_adapter of {node} is {presence_of(adapters.get(node)).word}: nobody reads its sources"
+            text = f"the metrics_adapter of {node} is {presence_of(adapters.get(node)).word}: no source is read"
             yield Need(text, Level.BAD, f"adapter {node}", node, why="no metrics_adapter")
 
 
