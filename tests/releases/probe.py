@@ -10,7 +10,7 @@ import inspect
 import json
 import pkgutil
 import sys
-import textwrap
+from functools import cache
 from pathlib import Path
 
 from pydantic_core import to_jsonable_python
@@ -32,7 +32,7 @@ def defined(patterns):
 
 def _names_in(module):
     names, loaded = [], importlib.import_module(module)
-    for node in ast.parse(inspect.getsource(loaded)).body:
+    for node in _statements(module):
         if isinstance(node, ast.FunctionDef | ast.ClassDef):
             names.append(node.name)
         elif isinstance(node, ast.Assign | ast.AnnAssign):
@@ -67,11 +67,15 @@ def _members(kind):
     return sorted(name for name in names if not name.startswith(("_", "model_")))
 
 
+@cache
+def _statements(module):
+    return ast.parse(inspect.getsource(importlib.import_module(module))).body
+
+
+@cache
 def _assigned_to_self(kind):
-    try:
-        nodes = ast.walk(ast.parse(textwrap.dedent(inspect.getsource(kind))))
-    except OSError:  # a class that a function made
-        return []
+    classes = (one for one in _statements(kind.__module__) if getattr(one, "name", None) == kind.__name__)
+    nodes = (node for one in classes for node in ast.walk(one))
     stored = (node for node in nodes if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store))
     return [node.attr for node in stored if getattr(node.value, "id", None) == "self"]
 

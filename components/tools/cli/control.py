@@ -16,7 +16,7 @@ from components.tools.cli.options import Configured, Node, Scope, Workload
 from components.tools.overview.words import joined, listed
 from schemas.codec import HEAD_BYTES, Cleared, Decoded
 from schemas.enums import ConnectionState
-from schemas.message import is_name
+from schemas.message import Message, is_name
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus, DeadLetter
 from schemas.resources import NodeCapacity, ResourceState
@@ -30,7 +30,7 @@ ANSWER_WITHIN_S: Final = 10.0
 AGAIN_S: Final = 0.5
 REPUBLISH_WITHIN_S: Final = 1.0
 """Within this time a running component publishes again what was deleted."""
-_RETAINED_OF_A_NODE: Final = (
+_RETAINED_OF_A_NODE: Final[tuple[type[Message], ...]] = (
     *(NodeInfo, NodeSnapshot, NodeCapacity, ResourceState, ComponentStatus),
     *(topic.message for topic in TOPICS if topic.retained and "node" in topic.fields),
 )
