@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, ConfigDict, Field, model_validator
 
-from components.common.broker_settings import Section
+from components.common.quantities import Section
 from schemas.message import Name
 from schemas.topics import lookup
 

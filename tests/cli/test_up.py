@@ -277,3 +277,23 @@ def test_where_another_broker_remembers_nothing_is_temporary(alone: Configuratio
     refused = alone.cli("up", "--temporary")
     assert refused.exit_code == 2
     assert "leave broker.url out" in refused.stderr
+
+
+def test_observing_survives_a_reload(tmp_path: Path) -> None:
+    with configuration(tmp_path).child("up", "--observe") as child:
+        for number in (signal.SIGHUP, signal.SIGTERM):
+            table = list(iter(lambda: child.read_line().strip(), "Ctrl-C ends it."))
+            assert any(line.startswith("observing") for line in table)
+            child.send(number)
+        assert child.finish() == 0
+
+
+def test_run_reaches_the_broker_that_its_flag_names(tmp_path: Path) -> None:
+    settings = configuration(tmp_path)
+    assert settings.cli("run", "metrics-adapter", "--broker-url", "broker:1883").exit_code == 2
+    with running_broker() as broker:
+        url = f"mqtt://127.0.0.1:{broker.port}"
+        with settings.child(
+            "run", "metrics-adapter", "--broker-url", url, "--metrics-port", str(settings.metrics_port)
+        ):
+            until(lambda: get(settings.metrics_port, "/healthz") == (200, "ok\n"), "connected")

@@ -1,6 +1,7 @@
 """`sources`: where metrics_adapter reads metrics, and what a URL offers."""
 
 import json
+import re
 from collections.abc import Iterator
 from typing import Annotated, Any
 
@@ -129,4 +130,11 @@ def _show_offers(url: str, workload: str, *, as_json: bool) -> None:
     rows = [(offer.name, offer.type, offer.read_as, ", ".join(offer.labels)) for offer in offers]
     probed = f"no metrics there, but it can be probed: it answered in {1000 * answer.took_s:.1f} ms"
     show_table(console(), "", ("METRIC", "TYPE", "READ AS", "LABELS"), rows, none=probed)
-    print("\n[[source]]", *(f"{key} = {json.dumps(value)}" for key, value in entry.items()), sep="\n")
+    print("\n[[source]]", *(f"{key} = {_toml(value)}" for key, value in entry.items()), sep="\n")
+
+
+def _toml(value: str | float) -> str:
+    """A value as TOML, in ASCII: a name from an endpoint must not control the terminal."""
+    if not isinstance(value, str):
+        return repr(value)
+    return '"' + re.sub(r'[^ -~]|["\\]', lambda char: f"\\U{ord(char[0]):08X}", value) + '"'

@@ -152,6 +152,8 @@ def _serve(
     announce: bool,
 ) -> int:
     """Build the components, start them, wait for the end, and stop them. Returns the exit code."""
+    for warning in settings.warnings:
+        _log.warning("configuration: %s", warning)
     options = options_of(settings.broker, component_identity(roles[0], settings.node_agent.node))
     statistics = _statistics(settings) if Role.MONITORING_SERVER in roles else None
     certificates: dict[str, Path] = {}

@@ -1,0 +1,67 @@
+"""`piriscale sources`: what a URL offers can be pasted, and each source shows its value or its error."""
+
+import json
+
+import pytest
+
+from components.common.settings import load_settings
+from tests.cli.system import NODE, configuration, until
+from tests.metrics_adapter.endpoint import ok, serving
+
+PAGE = b"""# TYPE go_goroutines gauge
+go_goroutines 7
+# TYPE infer_duration_us summary
+infer_duration_us_sum{model="a"} 10
+infer_duration_us_count{model="a"} 1
+"""
+
+
+@pytest.mark.parametrize(
+    ("body", "listed", "keys"),
+    [
+        (PAGE, "go_goroutines", {"metric": "infer_duration_us", "as_": "latency_ms", "scale": 0.001}),
+        (b'[{"process_name": "a\\"\\u001b[2J\\ud83d\\ude97"}]', "process", {"process": 'a"\x1b[2J\U0001f697'}),
+        (b"<html>Hello</html>", "can be probed", {"kind": "probe"}),
+    ],
+)
+def test_what_a_url_offers_is_listed_with_a_source_that_can_be_pasted(tmp_path, body, listed, keys):
+    settings = configuration(tmp_path)
+    with serving(ok(body)) as (url, _):
+        shown = settings.cli("sources", url.removeprefix("http://"), "--workload", "nav").stdout
+    table, head, entry = shown.partition("[[source]]")
+    assert listed in table and "\x1b" not in shown
+    settings.path.write_text(head + entry, encoding="utf-8")
+    (source,) = load_settings(settings.path).source
+    assert (source.workload, source.address) == ("nav", url)
+    assert {key: getattr(source, key) for key in keys} == keys
+
+
+def test_a_url_that_cannot_be_read_says_why(tmp_path):
+    settings = configuration(tmp_path)
+    with serving(b"HTTP/1.0 404 Not Found\r\n\r\n") as (url, _):
+        missing, wrong = settings.cli("sources", url), settings.cli("sources", "file:///etc/hosts")
+    assert (missing.exit_code, wrong.exit_code) == (1, 2)
+    assert "HTTP 404" in missing.stderr
+
+
+def test_each_source_shows_its_value_or_its_error(tmp_path):
+    settings = configuration(tmp_path)
+
+    def listed():
+        result = settings.cli("sources", "--json")
+        return (
+            {} if result.exit_code else {one["workload_id"]: one for one in json.loads(result.stdout)["sources"]}
+        )
+
+    with serving(ok(PAGE)) as (url, _):
+        with settings.path.open("a", encoding="utf-8") as file:
+            for workload, metric in (("sim-1", "go_goroutines"), ("sim-2", "go_routines"), ("typo", "m")):
+                file.write(f'[[source]]\nworkload = "{workload}"\nprometheus = "{url}"\nmetric = "{metric}"\n')
+        with settings.child("up") as child:
+            until(lambda: "value" in listed().get("sim-1", {}), "a value")
+            until(lambda: "error" in listed()["sim-2"], "an error")
+            found, table = listed(), settings.cli("sources", "--workload", "sim-2").stdout
+            assert child.end() == 0
+    assert (found["sim-1"]["node"], found["sim-1"]["value"]) == (NODE, 7)
+    assert "no container named typo" in found["typo"]["error"]
+    assert "no metric go_routines, but go_goroutines" in table and "sim-1" not in table
