@@ -121,14 +121,14 @@ def test_without_a_broker_a_command_says_so_at_once_and_what_to_do(
     assert time.monotonic() - began < 5
 
 
-def test_tls_without_a_trusted_file_is_a_mistake(tmp_path: Path) -> None:
+def test_tls_with_a_missing_file_is_a_mistake(tmp_path: Path) -> None:
     path = tmp_path / "piriscale.toml"
-    path.write_text("[broker]\nurl = 'mqtts://127.0.0.1:8883'\n")
+    path.write_text("[broker]\nurl = 'mqtts://127.0.0.1:8883'\ntls.ca_file = '/none.pem'\n")
 
     result = Configuration(path, 1).cli("status")
 
     assert result.exit_code == 2
-    assert "ca_file" in result.stderr
+    assert "/none.pem" in result.stderr
 
 
 def test_a_password_file_that_cannot_be_read_is_a_mistake(tmp_path: Path) -> None:
