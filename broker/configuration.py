@@ -19,6 +19,8 @@ MEMORY_MAX: Final = 256 * 1024 * 1024
 A client whose message does not fit is disconnected. Nothing else limits the QoS 0 backlog of a slow subscriber."""
 CONNECTIONS_MAX: Final = 1000
 """Per listener, including idle connections. So guests cannot use up the connections of components."""
+GONE_IN_3: Final = ("acl_file", "password_file", "per_listener_settings")
+"""Options that we write. Mosquitto 2.1 deprecates them, and 3.0 will not have them."""
 
 
 @dataclass(frozen=True)
@@ -62,16 +64,19 @@ class MosquittoConfiguration:
     tls: ServerTls | None = None
     extra: tuple[str, ...] = ()
     """More lines, for settings that have no field here, such as a bridge or a plugin."""
+    socket: Path | None = None
+    """A Unix socket to listen on as well. Its clients have the same rights as those of the port."""
 
     def __post_init__(self) -> None:
-        if self._anonymous and not is_loopback(self.bind):
+        if self.anonymous and not is_loopback(self.bind):
             raise ValueError(
                 f"a broker on {self.bind} is open to the network, so it needs a password file, or TLS that "
                 "requires certificates"
             )
 
     @property
-    def _anonymous(self) -> bool:
+    def anonymous(self) -> bool:
+        """Whether every client may do everything."""
         return self.password_file is None and not (self.tls and self.tls.require_certificate)
 
     def text(self, data_dir: Path, user: str | None = None) -> str:
@@ -83,15 +88,17 @@ class MosquittoConfiguration:
             "acl_file": self.acl_file,
         }
         files = [f"{option} {value}" for option, value in given.items() if value is not None]
-        packet = f"max_packet_size {OPEN_PACKET_MAX if self._anonymous else PACKET_MAX}"
+        packet = f"max_packet_size {OPEN_PACKET_MAX if self.anonymous else PACKET_MAX}"
         return "\n".join([*self._listener(), *_STORE, packet, *files, *_LOG, *self.extra, ""])
 
     def _listener(self) -> list[str]:
+        on_socket = [f"listener 0 {self.socket}", f"max_connections {CONNECTIONS_MAX}"] if self.socket else []
         lines = [
             "# Written by piriscale; changes are lost when it writes again.",
+            *on_socket,
             f"listener {self.port} {self.bind}",
             f"max_connections {CONNECTIONS_MAX}",
-            f"allow_anonymous {'true' if self._anonymous else 'false'}",
+            f"allow_anonymous {'true' if self.anonymous else 'false'}",
             "set_tcp_nodelay true",
         ]
         return [*lines, *(self.tls.lines() if self.tls is not None else ())]

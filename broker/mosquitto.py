@@ -14,6 +14,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -38,7 +39,10 @@ LOG_CHECK_S: Final = 60.0
 LOG_TAIL_LINES: Final = 5
 
 _UNREAD: Final = "Error: Couldn't open database."
-"""Mosquitto's last log line when it cannot read its database."""
+"""Mosquitto logs this when it cannot read its database."""
+SOCKET: Final = Path("socket", "mqtt.sock")
+"""Below the broker's directory. It has a folder of its own to mount, because each start makes a new socket."""
+_SOCKET_BYTES_MAX: Final = 107
 _USERS: Final = ("mosquitto", "nobody")
 _PLACES: Final = ("/usr/sbin", "/usr/local/sbin", "/usr/local/bin")
 
@@ -70,8 +74,11 @@ class ManagedBroker:
         self.port = configuration.port
         self.problem: str | None = "not started"
         """A description of the current problem, or None while the broker runs."""
-        self._configuration = configuration
         self._directory = directory.absolute()
+        self.socket = configuration.socket or (_socket_in(self._directory) if configuration.anonymous else None)
+        """Its Unix socket, for containers without a network; None: it has none."""
+        self._configuration = replace(configuration, socket=self.socket)
+        self._log_from = 0
         self._command: list[str] = []
         self._lock = threading.Lock()
         self._stopping = threading.Event()
@@ -115,7 +122,11 @@ class ManagedBroker:
         account = account_for(self._directory) if os.geteuid() == 0 else None
         user, group = (account.pw_uid, account.pw_gid) if account is not None else (os.geteuid(), os.getegid())
         for path in (data, *data.iterdir()):
-            os.chown(path, user, group)
+            os.chown(path, user, group, follow_symlinks=False)
+        if self.socket == self._directory / SOCKET:
+            self.socket.parent.mkdir(exist_ok=True)
+            self.socket.parent.chmod(0o755)
+            os.chown(self.socket.parent, user, group)
         written.write_text(self._configuration.text(data, "root"), encoding="utf-8")  # the leash sets the user
         ids = (os.getpid(), user, group)
         self._command = [sys.executable, "-I", "-S", leash.__file__, *map(str, ids), program, "-c", str(written)]
@@ -140,29 +151,44 @@ class ManagedBroker:
 
     def _run_once(self) -> None:
         """Run Mosquitto once, until it ends. `problem` then says why. Raises OSError. Leaves no process."""
+        saved = self._directory / "data" / "mosquitto.db"
+        spare = _spare_of(saved)
         process = self._spawn()
         if process is None:
             return
         try:
             self.problem = self._await_answer(process)
             if self.problem is None:
+                spare.unlink(missing_ok=True)
+                self._open_socket()
                 self._settled.set()
                 self._await_end(process)
                 self.problem = f"it ended with exit code {process.wait()}{self._log_tail()}"
         finally:
             _end(process)
-        saved = self._directory / "data" / "mosquitto.db"
-        if self.problem.endswith(_UNREAD) and saved.exists():
+        if spare.exists() and _UNREAD in self._logged():
             # The database may be too large for the memory limit. Our components republish what matters.
             _log.error("mosquitto starts without its saved messages; their file is set aside: %s", self.problem)
-            saved.replace(saved.with_suffix(".unusable"))
+            spare.replace(saved.with_suffix(".unusable"))
+            saved.unlink(missing_ok=True)
             self._run_once()
+
+    def _open_socket(self) -> None:
+        """Let a container's every user connect, as every user may to the port. Mosquitto allows its group only."""
+        if self.socket == self._directory / SOCKET:
+            descriptor = os.open(self.socket, os.O_PATH | os.O_NOFOLLOW)  # the folder is the broker's, not ours
+            try:
+                if stat.S_ISSOCK(os.fstat(descriptor).st_mode):
+                    Path(f"/proc/self/fd/{descriptor}").chmod(0o666)
+            finally:
+                os.close(descriptor)
 
     def _spawn(self) -> subprocess.Popen[bytes] | None:
         self._trim_log()
         with self._lock, self.log_file.open("ab") as log:
             if self._stopping.is_set():
                 return None
+            self._log_from = log.tell()
             self._process = subprocess.Popen(
                 self._command,
                 stdin=subprocess.DEVNULL,
@@ -207,9 +233,37 @@ class ManagedBroker:
         except OSError as error:
             _log.warning("%s cannot be moved aside: %s", self.log_file, error)
 
+    def _logged(self) -> str:
+        """What the last Mosquitto has logged."""
+        return self.log_file.read_bytes()[self._log_from :].decode(errors="replace")
+
     def _log_tail(self) -> str:
         lines = self.log_file.read_text(encoding="utf-8", errors="replace").splitlines()[-LOG_TAIL_LINES:]
         return f"; the end of {self.log_file}:\n" + "\n".join(lines) if lines else ""
+
+
+def _socket_in(directory: Path) -> Path | None:
+    path = directory / SOCKET
+    if len(bytes(path)) > _SOCKET_BYTES_MAX or any(each.isspace() for each in str(path)):
+        _log.warning(
+            "the broker has no Unix socket: %s has a space, or more than %d bytes; set another [broker] data_dir",
+            path,
+            _SOCKET_BYTES_MAX,
+        )
+        return None
+    return path
+
+
+def _spare_of(saved: Path) -> Path:
+    """A second name for the database, if there is one. Mosquitto 2.1 replaces a file that it cannot read."""
+    spare = saved.with_suffix(".spare")
+    spare.unlink(missing_ok=True)
+    if saved.exists():
+        try:
+            spare.hardlink_to(saved)
+        except OSError:  # not every file system has links
+            shutil.copy(saved, spare)
+    return spare
 
 
 def account_for(directory: Path) -> pwd.struct_passwd | None:

@@ -32,6 +32,7 @@ GUESTS_PORT: Final = 8884
 GUESTS_RULES: Final = "guests.json"
 DYNAMIC_SECURITY: Final = "mosquitto_dynamic_security.so"
 """This plugin comes with Mosquitto and is on the linker's search path."""
+FOR_MOSQUITTO_2: Final = "This is for Mosquitto 2.x: version 3.0 drops per_listener_settings and acl_file."
 _ADDRESS: Final = re.compile(r"[A-Za-z0-9._:%-]+")
 _PREFIX: Final = re.compile(r"([A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*)?")
 _FILES: Final = (CA_FILE, "cert.pem", "key.pem", GUESTS_FILE)
@@ -108,7 +109,8 @@ class SecuredBroker:
     @property
     def text(self) -> str:
         """Text of mosquitto.conf."""
-        return f"per_listener_settings true\n{self.configuration.text(self.folder / 'data', self.owner)}"
+        rest = self.configuration.text(self.folder / "data", self.owner)
+        return f"per_listener_settings true\n# {FOR_MOSQUITTO_2}\n{rest}"
 
     def write(self, certificates: Path) -> Path:
         """Write all files, with the broker's certificate from an authority's directory. Returns mosquitto.conf.

@@ -4,10 +4,11 @@ from pathlib import Path
 from typing import Annotated, Any, Final, NamedTuple
 from urllib.parse import SplitResult, unquote, urlsplit
 
-from pydantic import BaseModel, ConfigDict, Field, model_validator
+from pydantic import Field, model_validator
 
 from broker.ejabberd import user_of
 from broker.options import BrokerOptions, Transport
+from components.common.quantities import Section as Section  # noqa: PLC0414 - it was defined here
 from schemas.message import Wire
 from schemas.topics import RESERVED, reserved_text
 
@@ -30,12 +31,6 @@ _SCHEMES: Final = {
     "wss": _Scheme("websockets", 443, tls=True),
     "unix": _Scheme("unix", 0),
 }
-
-
-class Section(BaseModel):
-    """A part of the configuration: unknown keys are mistakes."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
 
 class TlsSettings(Section):

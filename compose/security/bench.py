@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from broker.mosquitto import find_mosquitto
 from broker.secured import GUESTS_PORT, PORT
+from broker.access import PER_NODE
 from components.node_agent.podman.private import PrivatePodman, PrivatePodmanError, missing
 from components.tools.cli.assembly import ROLES, WITH_DATABASE
 from components.tools.cli.demo.applications import child, free_port, last_lines
@@ -25,7 +26,7 @@ BROKER_ADDRESS: Final = f"{_NETWORK}.1"
 ADDRESSES: Final = {"hpc-1": f"{_NETWORK}.11", "hpc-2": f"{_NETWORK}.12"}
 NODES: Final = tuple(ADDRESSES)
 WORKLOAD: Final = "navigation"
-CONTROL_PLANE: Final = tuple(role for role in ROLES if role != "node_agent")
+CONTROL_PLANE: Final = tuple(role for role in ROLES if role not in PER_NODE)
 ENGINEER: Final = "cli/engineer"
 READY_WITHIN_S: Final = 90.0
 PROGRAM: Final = str(Path(sys.executable).with_name("piriscale"))

@@ -26,8 +26,8 @@ def test_a_message_above_message_size_limit_is_named_and_costs_no_connection(sta
 
 @pytest.mark.slow
 def test_an_idle_client_follows_the_brokers_keep_alive(started):
-    with running_broker(MosquittoConfiguration(extra=("max_keepalive 5",))) as broker:
+    with running_broker(MosquittoConfiguration(extra=("max_keepalive 10",))) as broker:
         client = started.client(broker, UNIT, BrokerOptions(keepalive_s=60))
         client.wait_connected()
-        time.sleep(15)  # Mosquitto drops a silent client after 7.5 s, and looks every 5 s
+        time.sleep(23)  # Mosquitto drops a silent client after 15 s, and looks every 5 s
         assert not client.disconnections

@@ -246,6 +246,22 @@ class TestLiving:
             assert managed.problem is None
         assert saved.with_suffix(".unusable").read_bytes() == b"no store of messages"
 
+    def test_a_damaged_database_is_kept_although_mosquitto_2_1_replaces_it(self, tmp_path, monkeypatch) -> None:
+        """The script does what 2.1.2 does when it cannot read the file: it saves an empty one, and logs on."""
+        saved, program = tmp_path / "data" / "mosquitto.db", tmp_path / "mosquitto"
+        program.write_text(
+            f'#!/bin/sh\ngrep -qs damaged {saved} || exec {mosquitto.find_mosquitto()} "$@"\n'
+            f'echo "Error: Couldn\'t open database."; echo terminating; echo Saving in-memory database\n'
+            f"echo empty > {saved}.new; mv {saved}.new {saved}; exit 1\n"
+        )
+        program.chmod(0o755)
+        monkeypatch.setattr(mosquitto, "find_mosquitto", lambda: str(program))
+        saved.parent.mkdir()
+        saved.write_bytes(b"damaged")
+        with WatchedBroker(tmp_path, MosquittoConfiguration(port=free_port())) as managed:
+            assert managed.problem is None
+        assert saved.with_suffix(".unusable").read_bytes() == b"damaged"
+
     def test_it_is_started_again_as_soon_as_that_is_possible(self, managed: WatchedBroker) -> None:
         place, pid = managed.log_file.parent, managed.pid
         assert pid is not None

@@ -9,13 +9,14 @@ import pytest
 
 from broker.configuration import MosquittoConfiguration
 from broker.limits import BrokerLimits
-from broker.mosquitto import find_mosquitto
+from broker.mosquitto import SOCKET, find_mosquitto
 from broker.options import BrokerOptions
 from broker.probe import Probe
 from components.common.broker_settings import BrokerSettings
 from components.tools.cli.doctor.broker import check_promises, judge
 from components.tools.cli.doctor.checks import Level
 from components.tools.cli.doctor.mosquitto_conf import check_configuration, running_at
+from tests.broker.scripted import ScriptedBroker
 from tests.cli.findings import all_ok, only_wrong
 from tests.cli.system import until
 from tests.fixtures.broker import RunningBroker, free_port, has_mosquitto, running_broker
@@ -169,3 +170,23 @@ def test_of_a_broker_elsewhere_it_is_said_what_cannot_be_seen() -> None:
 )
 def test_promises_that_mosquitto_cannot_be_told_to_make(limits: BrokerLimits, remedy: str) -> None:
     assert remedy in only_wrong(judge(limits)).remedy
+
+
+@pytest.mark.parametrize(("expiry_s", "says"), [(0, "keeps no session"), (300, "less than an hour")])
+def test_a_broker_that_forgets_sessions(expiry_s: int, says: str) -> None:
+    broker = ScriptedBroker()
+    try:
+        broker.connack = bytes.fromhex("20 08 00 00 05 11") + expiry_s.to_bytes(4)
+        assert says in only_wrong(check_promises(BrokerSettings(url=f"mqtt://127.0.0.1:{broker.port}"))).text
+    finally:
+        broker.close()
+
+
+def test_the_configuration_is_found_behind_a_unix_socket(broker: RunningBroker) -> None:
+    assert all_ok(check_configuration(str(broker.directory / SOCKET), 0))
+
+
+def test_options_that_mosquitto_3_drops_are_named() -> None:
+    with told("acl_file /dev/null") as broker:
+        (found,) = check_configuration(broker.host, broker.port)
+    assert "3.0 drops acl_file" in found.text

@@ -72,6 +72,8 @@ topic write deadletter/policy_manager
 topic write perf/effect
 topic write node/+/status/get
 topic write scaling/loans/+
+topic write scaling/demand/+/+
+topic write scaling/recommendation/+/+
 """
 
 

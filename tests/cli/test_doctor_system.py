@@ -17,9 +17,11 @@ from components.tools.cli.doctor.system import OF_AGENT, System, check_system, j
 from schemas.codec import encode
 from schemas.enums import SyncState
 from schemas.message import Message
-from schemas.metrics import AppMetrics, NodeMetrics
+from schemas.metrics import NodeMetrics
 from schemas.operations import ComponentStatus
+from schemas.performance import Watched, WorkloadHealth
 from schemas.resources import ResourceState
+from schemas.sources import NodeSources, SourceStatus
 from tests.cli.findings import all_ok, only_wrong
 from tests.cli.fleet import use, well
 from tests.cli.system import until
@@ -172,15 +174,24 @@ def test_one_message_that_was_late_is_no_wrong_clock() -> None:
     assert all_ok(judge(heard(*said, now_ms=100_000)))
 
 
-def test_an_application_with_a_threshold_that_says_nothing_is_named() -> None:
+def test_silence_of_an_application_is_told_only_when_monitoring_server_says_so() -> None:
+    """One that publishes every 15 s is silent for all the seconds that doctor listens."""
     latency: dict[str, object] = {"workload": "cam*", "latency_ms": 100}
-    silent = heard(use(NODE, cam=100, nav=100), thresholds=(latency,))
-    speaks = heard(
-        use(NODE, cam=100), AppMetrics(node=NODE, workload_id="cam", latency_ms=4), thresholds=(latency,)
-    )
+    watched = Watched(metric="latency_ms", threshold=100, fresh=True, interval_s=15)
+    slow = WorkloadHealth(node=NODE, workload_id="cam", watched=(watched,))
+    silent = slow.model_copy(update={"attention": "no latency_ms arrives; publish it on metrics/hpc-1/app/cam"})
 
-    assert [one.text for one in judge(silent)] == ["cam on hpc-1 has a threshold, but no metrics arrive from it"]
-    assert all_ok(judge(speaks))
+    assert all_ok(judge(heard(use(NODE, cam=100), slow, thresholds=(latency,))))
+    (found,) = judge(heard(use(NODE, cam=100), silent, thresholds=(latency,)))
+    assert (found.level, "publish it on metrics/hpc-1/app/cam" in found.text) == (Level.NOTE, True)
+
+
+def test_a_source_without_a_value_is_told_with_its_address_and_cause() -> None:
+    source = SourceStatus(
+        workload_id="cam", kind="topic", address="collectd/x", metric="fps", error="no number at a.b; mend path"
+    )
+    (found,) = judge(heard(NodeSources(node=NODE, sources=(source,))))
+    assert "collectd/x gives no fps: no number at a.b; mend path" in found.text
 
 
 def test_a_full_broker_and_what_it_keeps_are_named() -> None:

@@ -1,6 +1,7 @@
 """The broker of compose.yaml keeps messages as the one that `piriscale up` starts: both are written down apart."""
 
 import subprocess
+import tempfile
 import time
 from pathlib import Path
 
@@ -93,6 +94,41 @@ def test_a_real_mosquitto_takes_the_locked_one_and_a_piece_of_ones_own(tmp_path:
     assert "rror" not in told
 
 
+def shipped(folder: Path, main: str, piece: str | None, port: int) -> list[str]:
+    """The command for a shipped configuration with a piece in conf.d, all moved into a folder."""
+    require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
+    places = {
+        "/etc/piriscale/broker": folder / "broker",
+        "/etc/mosquitto/conf.d": folder / "conf.d",
+        "/var/lib/mosquitto": folder,
+        "/run/mosquitto": folder,
+        "listener 1883 127.0.0.1": "listener 1883",
+        "listener 1883": f"listener {port} 127.0.0.1",
+    }
+    (folder / "conf.d").mkdir()
+    folder.chmod(0o777)
+    for source, target in ((main, "mosquitto.conf"), (piece, "conf.d/piece.conf")):
+        text = (MOSQUITTO / source).read_text(encoding="utf-8") if source else ""
+        for place, here in places.items():
+            text = text.replace(place, str(here))
+        (folder / target).write_text(text)
+    return [find_mosquitto(), "-c", str(folder / "mosquitto.conf")]
+
+
+@pytest.mark.parametrize(("main", "piece"), [("local.conf", None), ("mosquitto.conf", "open/listener.conf")])
+def test_the_shipped_configuration_listens_on_a_port_and_on_a_socket(main: str, piece: str | None) -> None:
+    port = free_port()
+    with (
+        tempfile.TemporaryDirectory() as name,
+        subprocess.Popen(shipped(Path(name), main, piece, port)) as process,
+    ):
+        try:
+            await_entry(BrokerOptions(port=port))
+            await_entry(BrokerOptions(f"{name}/mqtt.sock", 0, transport="unix"))
+        finally:
+            process.terminate()
+
+
 def test_nothing_else_is_set_in_one_of_them_only() -> None:
     """Two brokers with different options are two systems, of which one was tried."""
-    assert sorted(COMPOSED) == sorted(MANAGED)
+    assert sorted(COMPOSED) == sorted(MANAGED) == sorted(options((MOSQUITTO / "local.conf").read_text()))

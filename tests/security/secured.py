@@ -18,7 +18,7 @@ from paho.mqtt.client import Client, MQTTMessage
 from paho.mqtt.enums import CallbackAPIVersion, MQTTProtocolVersion
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
-from broker.access import GUESTS, Principal
+from broker.access import GUESTS, UNCONFIGURED, ApplicationTopics, Principal
 from broker.certificates import BenchAuthority
 from broker.mosquitto import find_mosquitto
 from broker.secured import owner_of, secured_broker
@@ -70,6 +70,7 @@ def secured(
     hosts: tuple[str, ...] = ("127.0.0.1", "localhost"),
     bind: str = "127.0.0.1",
     topic_prefixes: tuple[str, ...] = ("",),
+    applications: ApplicationTopics = UNCONFIGURED,
 ) -> Iterator[Secured]:
     """A broker that knows these identities; `unknown` get certificates, but no rights."""
     require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
@@ -90,6 +91,7 @@ def secured(
             bind=bind,
             topic_prefixes=topic_prefixes,
             owner=owner_of(into),
+            applications=applications,
         )
         written = broker.write(authority.directory)
         for name in (*unknown, OBSERVER):

@@ -22,11 +22,11 @@ def until(condition: Callable[[], bool], what: str) -> None:
 class Stage:
     """A shell with its bus in reach."""
 
-    def __init__(self, probe: Probe) -> None:
+    def __init__(self, probe: Probe, **more) -> None:
         self.probe = probe
         self.ended = threading.Event()
         self.buses: list[RecordingBus] = []
-        self.shell = Shell(lambda _post: probe, self._connect, on_end=self.ended.set)
+        self.shell = Shell(lambda _post: probe, self._connect, on_end=self.ended.set, **more)
 
     def _connect(self, identity: Identity, deliver: Callable[[BusEvent], None]) -> RecordingBus:
         self.buses.append(RecordingBus(identity, deliver))
@@ -42,8 +42,8 @@ class Stage:
 
 
 @contextmanager
-def running(probe: Probe) -> Iterator[Stage]:
-    stage = Stage(probe)
+def running(probe: Probe, **more) -> Iterator[Stage]:
+    stage = Stage(probe, **more)
     stage.shell.start()
     try:
         until(lambda: stage.shell.up, "connected")

@@ -206,3 +206,12 @@ def test_when_a_certificate_ends_is_shown_of_each_component_that_has_one(tmp_pat
     found = [(s.name, s.labels, s.value) for s in samples if "certificate" in s.name]
     ends = float(int(issued.until.timestamp()))
     assert found == [("piriscale_certificate_expires_timestamp_seconds", {"component": "node_agent"}, ends)]
+
+
+@pytest.mark.parametrize(("path", "problems", "status"), [("/healthz", [], 200), ("/healthz", ["x"], 503), ("/metrics", [], 200)])
+def test_head_gets_the_headers_of_get_and_no_body(path: str, problems: list[str], status: int) -> None:
+    with serving(problems=problems) as url, socket.create_connection(("127.0.0.1", urlsplit(url).port)) as raw:
+        raw.sendall(f"HEAD {path} HTTP/1.0\r\n\r\n".encode())
+        with raw.makefile("rb") as answer:
+            head, _, body = answer.read().partition(b"\r\n\r\n")
+    assert (int(head.split()[1]), b"Content-Length: " in head, body) == (status, True, b"")

@@ -124,13 +124,20 @@ class _Handler(BaseHTTPRequestHandler):
     sys_version = ""
 
     def do_GET(self) -> None:
+        self.wfile.write(self._begin_answer())
+
+    def do_HEAD(self) -> None:
+        self._begin_answer()
+
+    def _begin_answer(self) -> bytes:
+        """Send status and headers. Returns the body."""
         path, accept = self.path.partition("?")[0], self.headers.get("Accept", "")
         status, body, content_type = self.server.answer(self.request, path, accept)
         self.send_response(status)
         self.send_header("Content-Type", content_type)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
-        self.wfile.write(body)
+        return body
 
     def log_message(self, *_: Any) -> None:
         """Log nothing: there may be a scrape every second."""

@@ -4,7 +4,7 @@ import gc
 import logging
 import queue
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Final
 
@@ -45,16 +45,22 @@ class Process:
         configuration: str | None = None,
         new_log: Callable[[], Log | None] = lambda: None,
         also: Callable[[], str | None] = lambda: None,
+        warnings: Sequence[str] = (),
     ) -> None:
         """`metrics_port` 0 takes a free one, None serves nothing. `also` reports trouble outside the components.
 
-        `configuration`: the hash of the rules by which the components work.
+        `configuration`: the hash of the rules by which the components work. `warnings`: doubts about them.
         `new_log` makes the log of one component's messages. `collectors` add further metrics.
         Raises PortTakenError.
         """
         self.shells: list[Shell] = []
         self._new_shell = partial(
-            Shell, connect=connect, topic_prefix=topic_prefix, wire=wire, configuration=configuration
+            Shell,
+            connect=connect,
+            topic_prefix=topic_prefix,
+            wire=wire,
+            configuration=configuration,
+            warnings=warnings,
         )
         self._new_log = new_log
         self._also = also

@@ -5,7 +5,7 @@ import logging
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Final
 
@@ -68,6 +68,7 @@ class Shell:
         configuration: str | None = None,
         log: Log | None = None,
         on_end: Callable[[], None] = lambda: None,
+        warnings: Sequence[str] = (),
     ) -> None:
         self.fatal: str | None = None
         self.renewal: str | None = None
@@ -81,6 +82,8 @@ class Shell:
         self._wire = wire
         boot_id = component.boot_id or clock().epoch_ms
         self._status = OwnStatus(component.role, component.instance, boot_id, component.machine, configuration)
+        if warnings and component.role is Role.POLICY_MANAGER:  # all read the same file, so one of them tells
+            self._status.doubts = f"configuration: {'; '.join(warnings)}"
         self.bus = connect(identity_of(component, self._status, wire, topic_prefix), self._arrived)
         self._calls = Calls(lambda result: self._turn(self._returned, result), component.calls_at_once)
         self._dispatcher = Dispatcher(component, self.bus, self._status, self._calls.begin, wire=wire, log=log)

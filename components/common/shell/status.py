@@ -65,6 +65,8 @@ class OwnStatus:
         """Why this component gave up its name for good to another machine, in words."""
         self.contest: str | None = None
         """Describes the rival that may still hold the name."""
+        self.doubts: str | None = None
+        """What is doubtful in the configuration. It is published with what the component misreads."""
         self._problems: dict[str, str | None] = {}
         """Problem texts, by field of the status."""
         self._held_at = inf
@@ -104,6 +106,8 @@ class OwnStatus:
 
     def report(self, field: Literal["problem", "noisy", "misread"], text: str | None) -> None:
         """Note what is wrong, to be published in this field of the status; None: nothing."""
+        if field == "misread" and self.doubts:
+            text = f"{text[: PROBLEM_MAX // 2]}; {self.doubts}" if text else self.doubts
         text = text and text[:PROBLEM_MAX]
         if text != self._problems.get(field):
             self._problems[field] = text

@@ -9,11 +9,21 @@ from typing import Annotated, Final
 import typer
 from rich.console import Console
 
-from broker.access import COMPONENTS, GUESTS, Principal, with_adapters
+from broker.access import COMPONENTS, GUESTS, ApplicationTopics, Principal, SourceTopic, with_adapters
 from broker.certificates import BROKER, DAYS, BenchAuthority, CertificateError, Issued, issued_in
 from broker.ejabberd import ejabberd_text
-from broker.secured import GUESTS_PORT, GUESTS_RULES, PORT, SecuredBroker, owner_of, secured_broker
+from broker.secured import (
+    FOR_MOSQUITTO_2,
+    GUESTS_PORT,
+    GUESTS_RULES,
+    PORT,
+    SecuredBroker,
+    owner_of,
+    secured_broker,
+)
+from components.common.settings import Settings
 from components.tools.cli.errors import CliError, UsageError
+from components.tools.cli.options import Configured
 from components.tools.cli.screen import console, show_table
 from schemas.topics import Role
 
@@ -113,6 +123,7 @@ def broker_config(
         list[str] | None, typer.Argument(metavar="[IDENTITY]", help="Further identities, certified elsewhere.")
     ] = None,
     *,
+    settings: Configured,
     into: Annotated[Path | None, typer.Option(help="Folder to write; default: DIRECTORY/broker.")] = None,
     port: Annotated[int, typer.Option(min=1, max=65_535, help="Port for components and people.")] = PORT,
     guests_port: Annotated[
@@ -131,15 +142,21 @@ def broker_config(
         bool, typer.Option("--ejabberd", help="Print the access rules for ejabberd, write nothing.")
     ] = False,
 ) -> None:
-    """Write mosquitto.conf and the access rules."""
+    """Write mosquitto.conf and the access rules.
+
+    With -c the rules also allow the topics of its sources, and bare numbers for the metrics of its thresholds.
+    """
     more = [_principal(each) for each in identity or ()]
     prefixes = tuple(topic_prefix or [""])
     fields = {"port": port, "guests_port": guests_port, "bind": bind, "topic_prefixes": prefixes}
     try:
         folder = (into or directory / BROKER).absolute()
-        broker = secured_broker(directory, more, into=folder, owner=owner_of(folder), **fields)
+        applications = _applications(settings)
+        broker = secured_broker(
+            directory, more, into=folder, owner=owner_of(folder), applications=applications, **fields
+        )
         if ejabberd:
-            sys.stdout.write(ejabberd_text(broker.principals, broker.topic_prefixes[0]))
+            sys.stdout.write(ejabberd_text(broker.principals, broker.topic_prefixes[0], applications))
         elif show:
             sys.stdout.write(f"{broker.text}\n# --- {folder / 'acl'}\n{broker.acl}")
             sys.stdout.write(f"\n# --- {folder / GUESTS_RULES}\n{broker.guests}\n")
@@ -147,6 +164,14 @@ def broker_config(
             _explain(broker, broker.write(directory))
     except (ValueError, OSError) as error:
         raise CliError(str(error)) from error
+
+
+def _applications(settings: Settings) -> ApplicationTopics:
+    """Raises ValueError for a source's topic that cannot stand in an access rule."""
+    return ApplicationTopics(
+        tuple(name for each in settings.monitoring.thresholds for name in (*each.above, *each.below)),
+        tuple(SourceTopic(each.topic, each.workload, each.node) for each in settings.source if each.topic),
+    )
 
 
 def _explain(broker: SecuredBroker, written: Path) -> None:
@@ -166,3 +191,4 @@ def _explain(broker: SecuredBroker, written: Path) -> None:
         print(f"it will run as root: the user mosquitto cannot read {broker.folder}; use --into FOLDER")
     print(f"start it: mosquitto -c {written}; if it runs already, reload it: kill -HUP its process id")
     print("after you add an application or a bridge, restart it")
+    print(FOR_MOSQUITTO_2)

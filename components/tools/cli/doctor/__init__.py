@@ -12,6 +12,7 @@ from components.tools.cli.doctor.certificates import check_certificates
 from components.tools.cli.doctor.checks import Check, Finding, Level, run_all
 from components.tools.cli.doctor.mosquitto_conf import check_configuration
 from components.tools.cli.doctor.podman import check_podman, read_cgroups
+from components.tools.cli.doctor.retained import check_retained
 from components.tools.cli.doctor.rights import check_rights, ourselves
 from components.tools.cli.doctor.storage import check_storage
 from components.tools.cli.doctor.system import check_system
@@ -42,6 +43,7 @@ def doctor(
     on_the_bus = [
         Check("rights", lambda: check_rights(settings, roles), _HANGS),
         Check("limits", lambda: check_promises(ours), _HANGS),
+        Check("retained", lambda: check_retained(ours), _HANGS),
         Check("cluster", lambda: check_cluster(ours), _HANGS),
         Check("storing", lambda: check_configuration(*ours.addresses[0]), _HANGS),
         Check("system", lambda: check_system(settings, ours), _HANGS),
@@ -70,4 +72,6 @@ def _report(found: Sequence[Finding]) -> None:
             screen.print(f"  {'':<8} → {one.remedy}", soft_wrap=True)
     wrong = sum(one.level is Level.WRONG for one in found)
     verdict = f"{wrong} to mend" if wrong else "everything that is needed works"
+    if notes := sum(one.level is Level.NOTE for one in found):
+        verdict += f"; {notes} to look at (•)"
     screen.print(verdict, style="bold red" if wrong else "bold green")

@@ -41,7 +41,12 @@ _NEEDED: Final[tuple[tuple[Callable[[BrokerLimits], bool], str, str], ...]] = (
         f"set max_packet_size {PACKET_MAX}",
     ),
     (
-        lambda broker: (broker.session_expiry_s or SESSION_S_MIN) >= SESSION_S_MIN,
+        lambda broker: broker.session_expiry_s != 0,
+        "keeps no session: requests for a component that is away are lost",
+        "let it keep sessions for a day",
+    ),
+    (
+        lambda broker: not 0 < (broker.session_expiry_s or 0) < SESSION_S_MIN,
         "keeps sessions for less than an hour: requests for a component that is away longer are lost",
         "let it keep sessions for a day",
     ),

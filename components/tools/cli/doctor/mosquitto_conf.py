@@ -9,7 +9,7 @@ from typing import Final
 
 import psutil
 
-from broker.configuration import is_loopback
+from broker.configuration import GONE_IN_3, is_loopback
 from broker.mosquitto import listeners
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
 from schemas.codec import MESSAGE_BYTES_MAX
@@ -53,7 +53,12 @@ def judge(file: Path | None, options: Options) -> list[Finding]:
     for option, (default, least, means) in _LEAST.items():
         if 0 < (value := _number(options, option, default)) < least:
             found.append(wrong(f"{option} is {value}: {means}", f"set {option} to {least} or more {how}"))
-    return found or [ok(f"{file} keeps messages over a restart, and enough of them")]
+    return found or [ok(f"{file} keeps messages over a restart, and enough of them{_ageing(options)}")]
+
+
+def _ageing(options: Options) -> str:
+    used = [option for option in GONE_IN_3 if option in options]
+    return f"; stay with Mosquitto 2.x, since 3.0 drops {', '.join(used)}" if used else ""
 
 
 def _number(options: Options, option: str, default: int) -> int:
@@ -64,10 +69,19 @@ def _number(options: Options, option: str, default: int) -> int:
 def running_at(host: str, port: int) -> tuple[Path | None, Options] | None:
     """File and options of the Mosquitto that listens there; None: none does, or it is hidden from this user."""
     with suppress(psutil.Error, OSError):
-        for process in listeners(port) if _is_here(host) else ():
+        for process in _listening(host, port):
             if process.name() == "mosquitto":
                 return _read(process.cmdline(), Path(process.cwd()))
     return None
+
+
+def _listening(host: str, port: int) -> Iterator[psutil.Process]:
+    """Without a port, `host` is the path of a Unix socket."""
+    if not port:
+        sockets = psutil.net_connections("unix")
+        yield from (psutil.Process(one.pid) for one in sockets if str(one.laddr) == host and one.pid)
+    elif _is_here(host):
+        yield from listeners(port)
 
 
 def _is_here(host: str) -> bool:

@@ -10,7 +10,6 @@ from broker.access import BROKER_MEMORY, rights_of
 from broker.bus import Delivery, Subscription
 from broker.configuration import MEMORY_MAX
 from components.common.broker_settings import BrokerSettings
-from components.common.labelled import thresholds_for
 from components.common.settings import Settings
 from components.tools.cli.connection import Session, now_ms
 from components.tools.cli.doctor.checks import Finding, Level, note, ok, wrong
@@ -21,7 +20,7 @@ from components.tools.overview.attention import attention
 from components.tools.overview.overview import Overview
 from schemas.enums import ConnectionState
 from schemas.message import Message
-from schemas.metrics import AppMetrics, NodeMetrics
+from schemas.metrics import NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus
 from schemas.resources import NodeCapacity, ResourceState
@@ -31,8 +30,9 @@ LISTEN_S: Final = 5.0
 OFF_S_MAX: Final = 10.0
 """If two clocks differ by more, ages and histories mislead, and certificates may seem not valid yet."""
 FULL: Final = MEMORY_MAX * 3 // 4
-SILENT_MAX: Final = 10
-"""Silent applications that are named."""
+WORKLOADS_NAMED: Final = 20
+_OF_INPUT: Final = ("label ", "samples ", "source ")
+"""The keys of a workload's needs that are about its set-up: a label, a threshold without samples, a source."""
 OF_AGENT: Final = (NodeInfo, NodeSnapshot, NodeMetrics)
 """The messages that a ready agent publishes without being asked."""
 _MIB: Final = 2**20
@@ -110,15 +110,18 @@ def judge(system: System) -> list[Finding]:
 
 
 def _judge_picture(system: System) -> Iterator[Finding]:
-    """What `status` says needs attention, except what is about single workloads."""
+    """What `status` says needs attention; of single workloads only what is wrong with their set-up."""
     if not system.may_receive(ComponentStatus):
         return
     if not system.overview.components:
         yield note("no component has published on this broker", "piriscale up starts all of them")
         return
-    for one in attention(system.overview, now_ms()):
-        if one.workload is None or one.key.startswith("label"):
-            yield Finding(Level.WRONG if one.level is events.Level.BAD else Level.NOTE, one.text)
+    needs = attention(system.overview, now_ms())
+    of_input = [one for one in needs if one.workload is not None and one.key.startswith(_OF_INPUT)]
+    for one in (*(one for one in needs if one.workload is None), *of_input[:WORKLOADS_NAMED]):
+        yield Finding(Level.WRONG if one.level is events.Level.BAD else Level.NOTE, one.text)
+    if len(of_input) > WORKLOADS_NAMED:
+        yield note(f"{len(of_input) - WORKLOADS_NAMED} more about workloads", "piriscale status --needs")
     for topic, sender in sorted(system.forged.items()):
         remedy = "stop that client; certificates keep it out: `piriscale broker-config`"
         yield wrong(
@@ -127,7 +130,7 @@ def _judge_picture(system: System) -> Iterator[Finding]:
 
 
 def _judge_silence(system: System) -> Iterator[Finding]:
-    """Agents and applications that should publish, and are silent."""
+    """Agents that are silent. An application may be just slow, so MonitoringServer judges its silence."""
     overview = system.overview
     for (component, node), status in sorted(overview.components.items()):
         if component == Role.NODE_AGENT and status.state is ConnectionState.READY:
@@ -138,14 +141,6 @@ def _judge_silence(system: System) -> Iterator[Finding]:
                 yield note(
                     text, "see its log: it may hang. Or Mosquitto silently withholds these topics from this user"
                 )
-    if not system.may_receive(AppMetrics):
-        return
-    for node, name in sorted(overview.measures.uses.keys() - overview.measures.apps.keys())[:SILENT_MAX]:
-        state = overview.workloads.get((node, name))
-        threshold = thresholds_for(system.settings.in_mode(overview.mode), name, state.policy if state else None)
-        if threshold and (threshold.latency_ms or threshold.throughput_min):
-            remedy = f"let its application publish on metrics/{node}/app/{name}"
-            yield note(f"{name} on {node} has a threshold, but no metrics arrive from it", remedy)
 
 
 def _judge_clocks(system: System) -> Iterator[Finding]:
