@@ -26,13 +26,16 @@ IDENTITIES: Final = {
 CONTRACT: Final = """
 metrics/a/node                      A,ADM       MS
 metrics/b/node                      B,ADM       MS
-metrics/a/containers                A,ADM       MS,PM
+metrics/a/containers                A,ADM       MS,PM,MA
 metrics/b/containers                B,ADM       MS,PM
 metrics/ghost/node                  ADM         MS
 metrics/a/app/nav                   ECU,NAV,MA,ADM MS
 metrics/a/app/map                   ECU,MA,ADM  MS
 metrics/b/app/nav                   ADM         MS
 metrics/a/app/cam                   MA,ADM      MS
+metrics/a/app/nav/fps               ECU,NAV,ADM MS
+metrics/a/app/nav/unknown           ADM         MS
+metrics/a/app/cam/fps               ADM         MS
 perf/degraded                       MS          PM
 perf/recovered                      MS          PM
 perf/outcome                        PM          MS

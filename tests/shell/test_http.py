@@ -208,7 +208,9 @@ def test_when_a_certificate_ends_is_shown_of_each_component_that_has_one(tmp_pat
     assert found == [("piriscale_certificate_expires_timestamp_seconds", {"component": "node_agent"}, ends)]
 
 
-@pytest.mark.parametrize(("path", "problems", "status"), [("/healthz", [], 200), ("/healthz", ["x"], 503), ("/metrics", [], 200)])
+@pytest.mark.parametrize(
+    ("path", "problems", "status"), [("/healthz", [], 200), ("/healthz", ["x"], 503), ("/metrics", [], 200)]
+)
 def test_head_gets_the_headers_of_get_and_no_body(path: str, problems: list[str], status: int) -> None:
     with serving(problems=problems) as url, socket.create_connection(("127.0.0.1", urlsplit(url).port)) as raw:
         raw.sendall(f"HEAD {path} HTTP/1.0\r\n\r\n".encode())
