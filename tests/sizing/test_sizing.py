@@ -48,12 +48,20 @@ def test_bursts_count_although_they_were_never_throttled(latency_ms, least, most
     assert least <= told.recommended.cpu_limit <= most
 
 
-@pytest.mark.parametrize(("cpu", "throttled", "latency_ms", "least"), [(50, 100, 150, 100), (20, 75, 50, 200)])
+@pytest.mark.parametrize(("cpu", "throttled", "latency_ms", "least"), [(50, 100, 150, 100), (20, 55, 50, 200)])
 def test_a_container_held_at_its_limit_gets_at_least(cpu, throttled, latency_ms, least):
     app = Observed(latency_ms=latency_ms)
     told = app.run(60, cpu=cpu, cpu_throttled_percent=throttled, limits=Limits(cpu_limit=50))
     assert least <= told.recommended.cpu_limit <= 1.1 * least
     assert told.message.startswith("at least 0.")
+
+
+def test_fast_samples_show_a_burst_from_its_beginning_to_its_end():
+    app, tight = Observed(latency_ms=100), Limits(cpu_limit=50)
+    for _ in range(30):
+        app.run(0.6, cpu=50, cpu_throttled_percent=100, every_s=0.1, limits=tight)
+        told = app.run(0.5, cpu=0, cpu_throttled_percent=0, every_s=0.1, limits=tight)
+    assert 300 <= told.recommended.cpu_limit <= 330
 
 
 def test_the_cpu_of_a_start_counts_only_until_more_is_known():

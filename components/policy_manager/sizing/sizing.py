@@ -139,13 +139,14 @@ class Sizing:
             self._changed(key)
         if run.span.limit != use.limits.cpu_limit:  # throttling tells a need only together with its limit
             self._close_span(key, record, run)
+            run.span = Span(use.limits.cpu_limit)
         run.span.add(use, at - run.sampled)
         run.sampled = at
         if run.span.seconds >= SPAN_S:
             self._close_span(key, record, run)
 
     def _close_span(self, key: Key, record: Record, run: _Run) -> None:
-        span, run.span = run.span, Span()
+        span, run.span = run.span, Span(run.span.limit, run.span.unfinished)
         if span.seconds < SPAN_S / 3:
             return
         need, usage = span.need(self._latency_ms(*key) if span.work else None), record.usage
