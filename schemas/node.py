@@ -8,14 +8,14 @@ from pydantic import ConfigDict, Field
 from schemas.enums import Reason, SnapshotTrigger, UpdateState
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits, MiB, RepeatedLimits
-from schemas.message import Count, Frozen, Id, Message, Name, Reply, Request, Text
+from schemas.message import Count, Frozen, Id, Message, Name, Order, Reply, Request, Text
 from schemas.resources import Attempt, Fence
 
 MODEL_LABEL: Final = "io.pullpiri.annotations.model"
 """Pullpiri's label with the name of the model that a container belongs to."""
 
 
-class UpdateRequest(Request, Limits):
+class UpdateRequest(Request, Order, Limits):
     """Give a running container these limits (UpdateResourcesRequest). Absent limits stay as they are.
 
     ActionController always sets generation, boot_id and runtime_id. A request without them is a manual change.
@@ -23,6 +23,7 @@ class UpdateRequest(Request, Limits):
 
     model_config = ConfigDict(extra="ignore")
     identity: ClassVar[tuple[str, ...]] = ("id", "node", "workload_id")
+    restraints: ClassVar[tuple[str, ...]] = ("generation", "runtime_id", "deadline_ms")
 
     node: Name
     workload_id: Name

@@ -7,12 +7,13 @@ from typing import Any, Final
 
 from components.common.component import CallFailed, Component, Instant, Output
 from components.common.labelled import policy_for
+from components.common.policy_settings import PolicySettings
 from components.common.settings import Settings
 from components.node_agent.commands import Commands
 from components.node_agent.labels import own_policy
 from components.node_agent.observe import Observation, Observer
 from components.node_agent.reporter import Reporter
-from components.node_agent.runtime import ContainerRuntime, ContainersChanged, RuntimeFound, RuntimeLost
+from components.node_agent.runtime import Container, ContainerRuntime, ContainersChanged, RuntimeFound, RuntimeLost
 from components.node_agent.sampling import Bursts, Sampler
 from components.node_agent.snapshots import DEBOUNCE_S, Snapshots, StatusRequests
 from components.node_agent.store import IntentStore
@@ -71,6 +72,9 @@ class NodeAgent(Component):
         self.renewal: str | None = None
         self._may_restart_at = math.inf
         self._lost: str | None = None
+        self._settings = settings
+        self._policies: dict[tuple[str, str], PolicySettings] = {}
+        """By container id and name. There may be thousands of policies to search."""
 
         stamp = itertools.count(1).__next__
         observer = Observer(runtime, stamp, clock)
@@ -79,7 +83,7 @@ class NodeAgent(Component):
         self._commands = Commands(
             mine.node, boot_id, procedure, settling, changed=self._changed, settled=self._settled
         )
-        self._bursts = Bursts(observer, lambda one: policy_for(settings, one.name, own_policy(one.labels)).lend)
+        self._bursts = Bursts(observer, lambda one: self._policy(one).lend)
         self._reporter = Reporter(
             self._commands.fence_of, self._commands.turns.was_busy, settings.broker.wire, self._bursts.most
         )
@@ -88,7 +92,7 @@ class NodeAgent(Component):
             here, observer, self._reporter, mine.sync_interval_s, self._seen_all, self._commands.unseen
         )
         self._status_requests = StatusRequests(here, observer, self._reporter)
-        self._sampler = Sampler(mine, observer, self._reporter, node_use, self._seen)
+        self._sampler = Sampler(mine, observer, self._reporter, node_use, self._seen, self._observed)
         self._info = Info(here, runtime, mine.sync_interval_s, self._snapshots.start)
         self.handlers = {
             UpdateRequest: self._commands.request,
@@ -151,6 +155,15 @@ class NodeAgent(Component):
     def _answer_bad(self, bad: BadRequest, _now: Instant) -> list[Output]:
         return [self._commands.bad(bad) if bad.request is UpdateRequest else self._status_requests.bad(bad)]
 
+    def _policy(self, container: Container) -> PolicySettings:
+        key = (container.id, container.name)
+        if key not in self._policies:
+            self._policies[key] = policy_for(self._settings, container.name, own_policy(container.labels))
+        return self._policies[key]
+
+    def _observed(self, container: Container) -> bool:
+        return self._settings.policy_manager.observe or self._policy(container).observe
+
     # News from the runtime.
 
     def _containers_changed(self, notice: ContainersChanged, now: Instant) -> list[Output]:
@@ -181,6 +194,8 @@ class NodeAgent(Component):
         if seen.complete:
             self._commands.seen(seen.containers)
             self._reporter.seen(seen)
+            there = self._policies.keys() & {(one.id, one.name) for one in seen.containers}
+            self._policies = {key: self._policies[key] for key in there}
         return self._info.seen_total(seen.total, now)
 
     def _seen(self, seen: Observation, now: Instant) -> list[Output]:

@@ -1,8 +1,7 @@
 """The usage, recent peaks and strain of containers, computed from the kernel's counters."""
 
-import threading
 from collections import deque
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final
 
 from components.node_agent.runtime import NOT_COUNTED, Container, Counters, Enforced
@@ -18,7 +17,6 @@ YOUNGEST_AGE_MS: Final = 2000
 """A younger container's average reflects only its start, and can exceed what the machine has."""
 REMEMBERED_S: Final = 60.0
 """How long an observation counts for the recent peak."""
-CONTAINERS_MAX: Final = 20_000
 YOUNG_MS: Final = 5000
 """For a container this young, everything in its counters counts as recent."""
 _COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "oom_kills")
@@ -93,37 +91,25 @@ class MemoryUse:
     """The most ever in use, with all that is reclaimable; 0: the kernel does not report it."""
 
 
-@dataclass(slots=True)
-class _Peaks:
-    highest: int = 0
-    largest: Highest = field(default_factory=Highest)
-
-
 class RecentPeaks:
-    """The recent peak memory of containers. Memory that was in use a moment ago may be needed again at once.
+    """The recent peak memory of one run. Memory that was in use a moment ago may be needed again at once.
 
     On cgroup v2 the kernel kills processes that exceed a lowered limit, even a moment later, and systemd then ends
     the whole container. So a minute of observations is kept. Peaks between observations, or before the first, show
-    in the kernel's high-water mark, if it has one. Thread-safe, and bounded.
+    in the kernel's high-water mark, if it has one.
     """
 
     def __init__(self) -> None:
-        self._runs: dict[tuple[str, int], _Peaks] = {}
-        self._lock = threading.Lock()
+        self._highest = 0
+        self._largest = Highest()
 
-    def seen(self, run: tuple[str, int], use: MemoryUse, now: float) -> int:
-        """Note the usage of a run (container id and pid) at `now`, seconds. Returns the recent peak, bytes."""
-        with self._lock:
-            peaks = self._runs.pop(run, None) or _Peaks()
-            needed = use.used
-            if use.highest > peaks.highest:  # a new peak; how much of it was reclaimable is unknown
-                needed = max(needed, use.highest - use.reclaimable)
-                peaks.highest = use.highest
-            most = peaks.largest.add(needed, now)
-            self._runs[run] = peaks
-            if len(self._runs) > CONTAINERS_MAX:
-                del self._runs[next(iter(self._runs))]
-            return max(most, use.used + use.unwritten)
+    def seen(self, use: MemoryUse, now: float) -> int:
+        """Note the usage at `now`, seconds. Returns the recent peak, bytes."""
+        needed = use.used
+        if use.highest > self._highest:  # a new peak; how much of it was reclaimable is unknown
+            needed = max(needed, use.highest - use.reclaimable)
+            self._highest = use.highest
+        return max(self._largest.add(needed, now), use.used + use.unwritten)
 
 
 @dataclass(slots=True)

@@ -59,12 +59,12 @@ class Observer:
     clock: Callable[[], float]
 
     def all(self, *, fresh: bool) -> Observation:
-        """Every container. Unless `fresh`, the runtime is asked only if its last list turns out to be stale.
+        """Every container. With `fresh`, nothing that is remembered counts: the net for changes without a notice.
 
         If the runtime cannot be asked, the containers that were seen last are still read from the kernel.
         """
         try:
-            observation, stale = self._read(self.runtime.containers(fresh=fresh))
+            observation, stale = self._read(self.runtime.containers(fresh=fresh), exact=fresh)
             return self.some(self.runtime.containers(fresh=True)) if stale and not fresh else observation
         except ContainerRuntimeError as error:
             problem = f"cannot tell which containers there are: {error}"
@@ -82,22 +82,23 @@ class Observer:
 
     def some(self, containers: Iterable[Container]) -> Observation:
         """These containers, as they were seen last. One that is gone has no reading."""
-        return self._read(containers)[0]
+        return self._read(containers, exact=False)[0]
 
     def one(self, workload: str) -> Observation:
         """One container, by exact name or full id."""
-        observation = self.some([self.runtime.resolve(workload)])
+        observation, _ = self._read([self.runtime.resolve(workload)], exact=True)
         if observation.problem is not None:
             raise QueryFailedError(observation.problem)
         return observation
 
-    def _read(self, containers: Iterable[Container]) -> tuple[Observation, bool]:
+    def _read(self, containers: Iterable[Container], *, exact: bool) -> tuple[Observation, bool]:
         """Read each live container. Also returns whether any was dead although the runtime listed it as alive."""
         seq, at = self.stamp(), self.clock()
         samples, stale, problem = [], False, None
+        read = self.runtime.read if exact else self.runtime.sample
         for container in containers:
             try:
-                sample = ContainerSample(container, self.runtime.read(container) if container.alive else None)
+                sample = ContainerSample(container, read(container) if container.alive else None)
             except NotRunningError:
                 state = ContainerState.RESTARTING if container.restarts else ContainerState.STOPPED
                 stale, sample = True, ContainerSample(replace(container, state=state))

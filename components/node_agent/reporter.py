@@ -1,6 +1,6 @@
 """Turns observations into reports of containers, cut to the size that a message may have."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, TypeVar
 
@@ -18,6 +18,8 @@ from schemas.resources import Fence
 
 ENVELOPE_BYTES: Final = 4096
 """Room for all fields of a message besides its containers."""
+PEAK_ABOVE: Final = 1.1
+"""A memory peak is reported if it is this far above the usage, apart from rounding."""
 
 Part = TypeVar("Part", ContainerReport, ContainerUse)
 
@@ -99,10 +101,12 @@ class Reporter:
         read = {"actual": reading.limits, "usage": usage, "peak": peak, "parents": reading.groups or None}
         return report.model_copy(update=read)
 
-    def uses(self, seen: Observation, epoch_ms: int) -> list[tuple[ContainerUse, ...]]:
+    def uses(
+        self, seen: Observation, epoch_ms: int, cpu_peaks: Mapping[str, int]
+    ) -> list[tuple[ContainerUse, ...]]:
         """Usage, limits and pressure of living containers, in as few batches as the message size allows."""
         uses = [
-            self._use(sample.container, sample.reading, seen.at, epoch_ms)
+            self._use(sample.container, sample.reading, seen.at, epoch_ms, cpu_peaks.get(sample.container.id))
             for sample in seen.samples
             if sample.reading is not None
         ]
@@ -124,14 +128,19 @@ class Reporter:
             messages.append(ContainerMetrics(node=node, containers=(use,)))
         return messages
 
-    def _use(self, container: Container, reading: Enforced, at: float, epoch_ms: int) -> ContainerUse:
+    def _use(
+        self, container: Container, reading: Enforced, at: float, epoch_ms: int, cpu_peak: int | None
+    ) -> ContainerUse:
         strain = self._strain.strain(container, reading.counters, at, epoch_ms, reading.limits.memory_limit)
+        usage, needed = self._usage.usage(container, reading, at, epoch_ms), reading.memory_needed
         return ContainerUse(
             workload_id=container.name,
             runtime_id=container.id,
-            usage=self._usage.usage(container, reading, at, epoch_ms),
+            usage=usage,
             limits=reading.limits,
-            **dict(strain),
+            cpu_peak=cpu_peak or None,
+            memory_peak=needed if needed > usage.memory * PEAK_ABOVE + 1 else None,
+            **vars(strain),
         )
 
     def _batches(self, uses: list[ContainerUse]) -> list[tuple[ContainerUse, ...]]:
@@ -144,6 +153,8 @@ class Reporter:
     def _fitting(self, parts: Sequence[Part], wire: Wire | None = None) -> Sequence[Part]:
         """The first parts that fit into one message. JSON needs more room; None: the configured format."""
         room = MESSAGE_BYTES_MAX - ENVELOPE_BYTES
+        if len(pack({"": [part.model_dump(exclude_none=True) for part in parts]}, wire or self._wire)) <= room:
+            return parts
         for number, part in enumerate(parts):
             room -= len(pack(part.model_dump(exclude_none=True), wire or self._wire)) + 1
             if room < 0:

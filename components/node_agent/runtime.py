@@ -135,6 +135,8 @@ class Enforced:
     counters: Counters = NOT_COUNTED
     groups: tuple[Parent, ...] = ()
     """The parent cgroups with limits that all their members share, the outermost first."""
+    memory_high: int | None = None
+    """Above this many MiB the kernel throttles it (`memory.high`). `limits` shows no more than this."""
 
     @property
     def memory_needed(self) -> int:
@@ -185,7 +187,7 @@ class ContainersChanged:
     limits_only: bool = False
     """Only limits were changed, by us or by others."""
     urgent: bool = False
-    """A container started. It may need its limits within a moment."""
+    """A container started, or somebody else wrote a limit: the correction should not wait."""
 
 
 @dataclass(frozen=True)
@@ -285,6 +287,10 @@ class ContainerRuntime(Protocol):
 
     def read(self, container: Container) -> Enforced:
         """What the kernel enforces now. Raises NotRunningError, or QueryFailedError."""
+
+    def sample(self, container: Container) -> Enforced:
+        """As `read`, but cheaper. Limits that somebody else has just written may show only after their notice."""
+        return self.read(container)
 
     def read_quickly(self, container: Container, *, memory: bool = False) -> QuickReading:
         """The earliest signs that a limit is too low. Much cheaper than `read`. `memory`: read memory too."""

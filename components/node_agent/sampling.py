@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import chain
-from typing import Final
+from typing import Final, NamedTuple
 
 from components.common.component import Instant, Output
 from components.common.settings import NodeAgentSettings
@@ -41,7 +41,11 @@ HALF: Final = 0.5
 SIGN_PERCENT: Final = 1.0
 """This much throttling or memory pressure is a sign of shortage. CPU pressure needs ten times as much."""
 
-_Readings = Mapping[str, QuickReading]
+
+class _Check(NamedTuple):
+    at: float
+    readings: Mapping[str, QuickReading]
+    """By container id."""
 
 
 @dataclass(slots=True)
@@ -78,8 +82,10 @@ class Sampler:
         reporter: Reporter,
         node_use: Callable[[str], NodeMetrics],
         seen: Take[Observation],
+        observed: Callable[[Container], bool],
     ) -> None:
-        """`seen` receives each regular observation."""
+        """`seen` receives each regular observation. `observed` containers are checked even without a limit."""
+        self._observed = observed
         self._node, self._interval_s = settings.node, settings.metrics_interval_s
         self._observer = observer
         self._reporter = reporter
@@ -88,7 +94,9 @@ class Sampler:
         self._running: dict[str, Container] = {}
         self._limited: tuple[Container, ...] = ()
         """The containers that may reach a limit before the next regular observation."""
-        self._readings: _Readings = {}
+        self._checked = _Check(0.0, {})
+        self._cpu_peaks: dict[str, int] = {}
+        """The most millicores between two checks since the last regular sample, by id."""
         self._memory: dict[str, _Memory] = {}
         self._fast: dict[str, _Sampled] = {}
         self._rests: dict[str, float] = {}
@@ -123,14 +131,17 @@ class Sampler:
         if seen is None:
             return [node, *killed]
         still = self._reporter.still_running(seen)
-        batches = self._reporter.uses(still, now.epoch_ms)
+        batches = self._reporter.uses(still, now.epoch_ms, self._cpu_peaks)
+        self._cpu_peaks = {}
         read = [(sample.container, sample.reading) for sample in still.samples if sample.reading is not None]
         self._memory = {
             one.id: _Memory(kernel.memory_bytes, limit)
             for one, kernel in read
             if 0 < (limit := (kernel.limits.memory_limit or 0) * BYTES_PER_MIB) <= kernel.memory_bytes / HALF
         }
-        self._limited = tuple(one for one, kernel in read if kernel.limits.cpu_limit or one.id in self._memory)
+        self._limited = tuple(
+            one for one, kernel in read if kernel.limits.cpu_limit or one.id in self._memory or self._observed(one)
+        )
         self._running = {container.id: container for container, _ in read}
         self._rests = {key: until for key, until in self._rests.items() if until > now.monotonic}
         self._track(chain.from_iterable(batches), now.monotonic)
@@ -151,30 +162,39 @@ class Sampler:
         fast = tuple(one.container for one in self._fast.values()) if sample else ()
         checked, fills = self._limited if check else (), self._memory.keys()
 
-        def read() -> tuple[Observation | None, _Readings, Sequence[OomKills]]:
+        def read() -> tuple[Observation | None, _Check, Sequence[OomKills]]:
             runtime = self._observer.runtime
             readings = {one.id: runtime.read_quickly(one, memory=one.id in fills) for one in checked}
-            return (self._observer.some(fast), readings, runtime.oom_kills()) if fast else (None, readings, ())
+            found = _Check(self._observer.clock(), readings)
+            return (self._observer.some(fast), found, runtime.oom_kills()) if fast else (None, found, ())
 
         return self._between.poll(read, lambda found, now: self._publish_some(*found, now))
 
     def _publish_some(
-        self, seen: Observation | None, readings: _Readings, kills: Sequence[OomKills], now: Instant
+        self, seen: Observation | None, check: _Check, kills: Sequence[OomKills], now: Instant
     ) -> list[Output]:
         """Publish the fast samples, and decide which containers are sampled fast from now on."""
         at, metrics = now.monotonic, list[Output](self._reporter.kills(self._node, kills))
         if seen is not None:
-            for batch in self._reporter.uses(self._reporter.still_running(seen), now.epoch_ms):
+            for batch in self._reporter.uses(self._reporter.still_running(seen), now.epoch_ms, {}):
                 self._track(batch, at)
                 metrics += [ContainerMetrics(node=self._node, containers=batch)] if batch else []
-        for key, reading in readings.items():
-            before, memory = self._readings.get(key, reading), self._memory.get(key)
+        if check.readings:
+            self._compare(check, at)
+        self._leave(at)
+        return metrics
+
+    def _compare(self, check: _Check, at: float) -> None:
+        """Learn from two checks in a row who is short, and how much CPU each took."""
+        last, self._checked = self._checked, check
+        for key, reading in check.readings.items():
+            before, memory = last.readings.get(key, reading), self._memory.get(key)
             fills = memory is not None and memory.fills(before.memory_bytes, reading.memory_bytes)
             if (reading.throttled > before.throttled or fills) and key in self._running:
                 self._enter(self._running[key], Limits(), at)
-        self._readings = readings or self._readings
-        self._leave(at)
-        return metrics
+            if 0 < before.cpu_time_us < reading.cpu_time_us and check.at - last.at >= FAST_S:
+                millicores = round((reading.cpu_time_us - before.cpu_time_us) / (check.at - last.at) / 1000)
+                self._cpu_peaks[key] = max(millicores, self._cpu_peaks.get(key, 0))
 
     def _track(self, uses: Iterable[ContainerUse], at: float) -> None:
         """Begin or prolong the fast sampling of containers that show a shortage."""

@@ -159,7 +159,11 @@ class UpdateProcedure:
             return replace(seen, success=True, message=message)
         margin_mib = 0 if _keeps_own_memory(container, order.target) else self._margin_mib
         refusal = refuse_target(order.target, changes, present, self._runtime.host(), margin_mib)
-        if refusal := refusal or self._runtime.refuse_changes(container, changes):
+        if (
+            refusal := _refuse_held(container, changes)
+            or refusal
+            or self._runtime.refuse_changes(container, changes)
+        ):
             return seen.failed(refusal)
         try:
             self._intents.begin(container.id, self._runtime.origin)
@@ -289,6 +293,15 @@ def refuse_container(container: Container, runtime_id: str | None) -> Refusal | 
     return None
 
 
+def _refuse_held(container: Container, changes: Limits) -> Refusal | None:
+    """Refuse to change a limit whose bound cannot be read from the container's labels."""
+    own = own_policy(container.labels)
+    if held := sorted(own.held & changes.by_name.keys() if own else ()):
+        text = f"{held[0]} of {container.name} stays as it is: a label with its bound is unreadable; correct it"
+        return Refusal(Reason.UNSUPPORTED, text)
+    return None
+
+
 def refuse_target(
     target: Limits, changes: Limits, present: Enforced, host: Host, margin_mib: int
 ) -> Refusal | None:
@@ -299,7 +312,7 @@ def refuse_target(
     for name, wanted in target.by_name.items():
         if name in changes.by_name or KINDS[name].within:  # a limit that others cap may change with them
             refuse = CGROUP_KINDS[name].refuse
-            if refusal := _refuse_too_much(name, wanted, present, host) or refuse(target, present, margin_mib):
+            if refusal := refuse(target, present, margin_mib) or _refuse_too_much(name, wanted, present, host):
                 return refusal
     return None
 

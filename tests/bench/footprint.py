@@ -1,4 +1,4 @@
-"""Memory, CPU and start of each component: idle, and with many containers."""
+"""Memory, CPU and start of each component: idle, and all in one process."""
 
 import subprocess
 import sys
@@ -9,7 +9,6 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from components.node_agent.podman.private import PrivatePodman
 from tests.bench.baselines import cpu_seconds, resident_mib
 from tests.bench.plant import plant
 from tests.bench.report import Report, quantile
@@ -26,7 +25,7 @@ NODE: Final = "footprint-1"
 def run(scale: Scale, progress: Progress) -> Report:
     """Each thing after the other, since they would disturb each other."""
     report = Report("footprint")
-    steps = (_help, _idle, _whole, _agents)
+    steps = (_help, _idle, _whole)
     for step in progress.each(steps, "footprint"):
         step(scale, report)
     return report
@@ -67,7 +66,7 @@ def _idle(scale: Scale, report: Report) -> None:
 
 def _whole(scale: Scale, report: Report) -> None:
     """All components in one process, as `piriscale up` runs them, with 20 containers and metrics each second."""
-    with running_broker() as broker, _one_process(broker, "up", {"simulated_containers": 20}) as (pid, client):
+    with running_broker() as broker, one_process(broker, "up", {"simulated_containers": 20}) as (pid, client):
         client.await_message("component/resource_manager/main", lambda b: b["state"] == "ready", timeout_s=60)
         client.await_message(f"metrics/{NODE}/containers", timeout_s=60)
         seconds = scale.of(20, short=2)
@@ -79,39 +78,8 @@ def _whole(scale: Scale, report: Report) -> None:
         report.add("up, 20 containers: threads", threads, "", most=12, absolute=True)
 
 
-def _agents(scale: Scale, report: Report) -> None:
-    """An agent beside a real Podman, with metrics each second."""
-    seconds = scale.of(30, short=3)
-    with (
-        tempfile.TemporaryDirectory(prefix="ps-bench-", dir="/tmp") as name,
-        PrivatePodman(Path(name) / "podman") as podman,
-        running_broker() as broker,
-        _one_process(broker, "run", {"runtime": "podman", "podman_url": podman.url}) as (pid, client),
-    ):
-        made = 0
-        for count in (scale.of(20, short=2), scale.of(110, short=4)):
-            while made < count:
-                made += 1
-                podman.run(f"box-{made}", "sleep", "100000", cpus=0.01, memory_mib=16)
-            _measure_agent(pid, client, count, seconds, report)
-
-
-def _measure_agent(pid: int, client: ForeignClient, count: int, seconds: int, report: Report) -> None:
-    client.await_message(
-        f"metrics/{NODE}/containers", lambda b: len(b["containers"]) == count, since=client.mark(), timeout_s=60
-    )
-    before = cpu_seconds(pid)
-    time.sleep(seconds)
-    spent = (cpu_seconds(pid) - before) / seconds * 100
-    goals: tuple[dict[str, Any], dict[str, Any]] = ({}, {})
-    if count == 20:
-        goals = ({"most": 1.5, "absolute": True}, {"most": 40, "absolute": True})
-    report.add(f"node_agent, {count} containers: CPU of a core", spent, "%", **goals[0])
-    report.add(f"node_agent, {count} containers: memory", resident_mib(pid), "MiB", **goals[1])
-
-
 @contextmanager
-def _one_process(
+def one_process(
     broker: RunningBroker, command: str, agent: Mapping[str, Any]
 ) -> Iterator[tuple[int, ForeignClient]]:
     """`piriscale up`, or `run node_agent`, as a child."""
@@ -133,7 +101,9 @@ def _one_process(
                 [PROGRAM, *arguments, "-c", str(configuration)], stdin=subprocess.DEVNULL, stdout=log, stderr=log
             )
         try:
-            with ForeignClient(broker.port, subscribe=("component/#", "metrics/#")) as client:
+            with ForeignClient(
+                broker.port, subscribe=("component/#", "metrics/#", "resources/state/#", "scaling/status")
+            ) as client:
                 yield process.pid, client
         finally:
             process.terminate()

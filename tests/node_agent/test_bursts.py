@@ -1,14 +1,14 @@
 """What a container that may lend takes at once: a mean over a second tells nothing of it."""
 
 from schemas.limits import Amount, Limits
-from tests.node_agent.driver import Driver
+from tests.node_agent.driver import AgentDriver
 
 LIMITS = Limits(cpu_limit=1000, memory_limit=100)
 IDLE = Amount(cpu=10, memory=40)
 
 
-def driver() -> Driver:
-    made = Driver()
+def driver() -> AgentDriver:
+    made = AgentDriver()
     made.runtime.add("lender", LIMITS, usage=IDLE, labels={"piriscale.lend": "true"})
     made.runtime.add("other", LIMITS, usage=IDLE)
     return made.start()

@@ -30,7 +30,7 @@ def test_a_cached_list_is_not_reported_as_complete_while_podman_is_down(monkeypa
     """An event removes its container from the cache. Others would conclude that the container is gone."""
     runtime, service = PodmanRuntime("unix:///nowhere", 1.0), Service()
     runtime._catalog._rest = cast("Any", service)
-    monkeypatch.setattr(runtime, "read", lambda _: Enforced(Limits()))
+    monkeypatch.setattr(runtime._kernel, "read", lambda *_, **__: Enforced(Limits()))
     observer = Observer(runtime, lambda: 1, lambda: 0.0)
     assert observer.all(fresh=False).complete
 

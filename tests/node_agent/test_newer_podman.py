@@ -74,6 +74,46 @@ def test_the_full_set_is_said_where_podman_replaces(make: Make, version: str) ->
     ]
 
 
+def test_device_rates_and_the_rarer_memory_settings_are_repeated_where_podman_replaces(make):
+    podman, runtime = make("5.2.5")
+    podman.stored = {
+        "Memory": 64 * MIB,
+        "MemorySwappiness": 0,
+        "OomKillDisable": True,
+        "CgroupConf": {"memory.oom.group": "1"},
+        "BlkioDeviceReadBps": [{"Path": "/dev/null", "Rate": 4096}],
+        "BlkioWeightDevice": [{"Path": "/dev/zero", "Weight": 300}],
+    }
+    runtime.update(runtime.resolve("app"), Limits(cpu_limit=2000))
+    (body,) = podman.bodies
+    assert body["memory"] == OLD_MEMORY | {"swappiness": 0, "disableOOMKiller": True}
+    assert body["unified"] == {"memory.oom.group": "1"}
+    assert body["blockIO"] == {
+        "throttleReadBpsDevice": [{"major": 1, "minor": 3, "rate": 4096}],
+        "weightDevice": [{"major": 1, "minor": 5, "weight": 300}],
+    }
+
+
+def test_an_update_that_would_lose_the_rate_of_an_unseen_device_is_not_sent(make):
+    podman, runtime = make("5.2.5")
+    podman.stored["BlkioDeviceWriteIOps"] = [{"Path": "/dev/unseen", "Rate": 10}]
+    with pytest.raises(RuntimeRefusedError, match=r"/dev/unseen.*upgrade"):
+        runtime.update(runtime.resolve("app"), Limits(cpu_limit=2000))
+    assert podman.bodies == []
+
+
+@pytest.mark.parametrize("level", [SYSTEMD, "machine.slice"])
+def test_memory_high_is_the_limit_in_force_and_a_raise_above_it_is_refused(make, level):
+    podman, runtime = make("5.4.2")
+    podman.tree.cgroup(level, memory__high=str(48 * MIB))
+    podman.tree.cgroup(SYSTEMD, memory__events="high 5\nmax 0\noom_kill 0")
+    procedure = UpdateProcedure(runtime, MemoryStore(), lambda: 1, margin_mib=32, clock=lambda: 0.0)
+    result = procedure.run(UpdateOrder("app", Limits(memory_limit=128), deadline=10.0))
+    assert (result.reason, result.actual.memory_limit, podman.bodies) == (Reason.PARENT_LIMIT, 48, [])
+    assert "MemoryHigh=" in result.message
+    assert runtime.read(result.container).counters.memory_limit_hits == 5
+
+
 def test_refused_values_are_taken_back_with_the_old_ones(make: Make) -> None:
     podman, runtime = make("5.4.2")
     podman.refuse_all = 1

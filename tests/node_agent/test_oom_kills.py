@@ -10,7 +10,7 @@ from components.node_agent.runtime import Container, ContainersChanged, Containe
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics
 from schemas.node import NodeSnapshot
-from tests.node_agent.driver import Driver
+from tests.node_agent.driver import AgentDriver
 from tests.node_agent.live import LiveAgent
 from tests.node_agent.test_strain import told
 from tests.node_agent.updater import wait_for
@@ -118,12 +118,12 @@ def test_nothing_is_claimed_of_a_death_that_nobody_watched():
 
 
 def test_a_killed_job_that_is_gone_stands_in_a_snapshot_before_its_kill_and_then_leaves():
-    driver = Driver()
+    driver = AgentDriver()
     driver.runtime.add("job", Limits(memory_limit=64), usage=Amount(cpu=100, memory=60))
     driver.start().advance(2.5, run=True)
     driver.runtime.oom_kill("job")
     driver.runtime.remove("job")
-    driver.give(ContainersChanged())
+    driver.handle(ContainersChanged())
     snapshot, metrics = driver.advance(0.2, run=True)
     assert [(one.running, one.exit_code, one.oom_killed) for one in snapshot.containers] == [(False, 137, True)]
     assert [(use.oom_kills, use.usage) for use in metrics.containers] == [(1, Amount(memory=60))]

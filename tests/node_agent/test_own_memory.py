@@ -4,7 +4,7 @@ import pytest
 
 from schemas.enums import Reason
 from schemas.limits import Amount, Limits
-from tests.node_agent.driver import Driver
+from tests.node_agent.driver import AgentDriver
 from tests.node_agent.updater import used_mib, wait_for
 
 
@@ -13,7 +13,7 @@ from tests.node_agent.updater import used_mib, wait_for
     [(85, 100, None), (85, 110, None), (85, 99, Reason.BELOW_USAGE), (101, 100, Reason.BELOW_USAGE)],
 )
 def test_only_limits_below_its_own_need_the_margin(used, wanted, reason):
-    driver = Driver()
+    driver = AgentDriver()
     driver.runtime.add("app", Limits(memory_limit=100), usage=Amount(memory=used))
     driver.runtime.set_limits("app", Limits(memory_limit=200))
     assert driver.start().update(driver.request(memory_limit=wanted)).reason is reason

@@ -16,7 +16,7 @@ from schemas.enums import Reason
 from schemas.limits import Limits
 from schemas.node import ContainerReport
 from tests.fixtures.podman import Box, FaultyPodman
-from tests.node_agent.driver import Driver
+from tests.node_agent.driver import AgentDriver
 from tests.node_agent.live import LiveAgent
 from tests.node_agent.test_cgroups import CONTAINER, ID, PID, V2_ALL, V2_FREE, crun_with_systemd, unified
 from tests.node_agent.updater import Updater, wait_for
@@ -28,17 +28,17 @@ class TestSimulated:
     """Time moves when told."""
 
     @pytest.fixture
-    def crashing(self) -> Driver:
-        driver = Driver()
+    def crashing(self) -> AgentDriver:
+        driver = AgentDriver()
         driver.runtime.add("app", FIRST)
         driver.start()
         driver.runtime.crash("app")
         return driver
 
-    def report(self, driver: Driver) -> ContainerReport:
+    def report(self, driver: AgentDriver) -> ContainerReport:
         return driver.status("app").containers[0]
 
-    def test_it_is_told_as_running_and_restarting_and_without_limits(self, crashing: Driver) -> None:
+    def test_it_is_told_as_running_and_restarting_and_without_limits(self, crashing: AgentDriver) -> None:
         report = self.report(crashing)
         assert (report.running, report.restarting, report.actual) == (True, True, None)
         crashing.runtime.restart("app")
@@ -46,7 +46,7 @@ class TestSimulated:
         assert (report.running, report.restarting) == (True, None)
         assert report.actual is not None
 
-    def test_the_update_waits_for_its_start(self, crashing: Driver) -> None:
+    def test_the_update_waits_for_its_start(self, crashing: AgentDriver) -> None:
         began = crashing.clock.seconds
         world, sleep = crashing.runtime, crashing.runtime._sleep
 
@@ -61,12 +61,12 @@ class TestSimulated:
         assert crashing.limits().memory_limit == 256
         assert 2 < crashing.clock.seconds - began < 2.1
 
-    def test_until_its_deadline_and_then_it_may_be_tried_again(self, crashing: Driver) -> None:
+    def test_until_its_deadline_and_then_it_may_be_tried_again(self, crashing: AgentDriver) -> None:
         reply = crashing.update(crashing.command(5, memory_limit=256, deadline_ms=3000))
         assert reply.reason is Reason.RUNTIME_TIMEOUT
         assert "app restarts by itself, and no run lasted" in reply.message
 
-    def test_one_that_is_stopped_for_good_meanwhile_does_not_run(self, crashing: Driver) -> None:
+    def test_one_that_is_stopped_for_good_meanwhile_does_not_run(self, crashing: AgentDriver) -> None:
         sleep = crashing.runtime._sleep
 
         def stops(seconds: float) -> None:
@@ -78,7 +78,9 @@ class TestSimulated:
         assert crashing.update(crashing.command(5, memory_limit=256)).reason is Reason.NOT_RUNNING
         assert crashing.clock.seconds - began < 1
 
-    def test_one_that_ends_right_after_it_was_given_its_limits_is_given_them_again(self, crashing: Driver) -> None:
+    def test_one_that_ends_right_after_it_was_given_its_limits_is_given_them_again(
+        self, crashing: AgentDriver
+    ) -> None:
         crashing.runtime.restart("app")
         resolve = crashing.runtime.resolve
         crashing.runtime.resolve = lambda workload: replace(resolve(workload), restarts=True)  # type: ignore[method-assign]
@@ -87,7 +89,9 @@ class TestSimulated:
         reply = crashing.update(crashing.command(5, memory_limit=256))
         assert (reply.success, lives) == (True, []), reply.message
 
-    def test_one_that_died_though_the_runtime_does_not_know_yet_is_tried_again(self, crashing: Driver) -> None:
+    def test_one_that_died_though_the_runtime_does_not_know_yet_is_tried_again(
+        self, crashing: AgentDriver
+    ) -> None:
         crashing.runtime.restart("app")
         resolve, update, deaths = crashing.runtime.resolve, crashing.runtime.update, [1, 2]
         crashing.runtime.resolve = lambda workload: replace(resolve(workload), restarts=True)  # type: ignore[method-assign]
@@ -104,7 +108,7 @@ class TestSimulated:
 
     @pytest.mark.parametrize("restarts", [False, True])
     def test_one_that_ended_while_it_was_looked_at_is_not_told_to_run_unless_it_starts_by_itself(
-        self, crashing: Driver, *, restarts: bool
+        self, crashing: AgentDriver, *, restarts: bool
     ) -> None:
         crashing.runtime.restart("app")
         resolve = crashing.runtime.resolve
@@ -120,7 +124,7 @@ class TestSimulated:
 
     @pytest.mark.parametrize("lives_again", [False, True])
     def test_one_that_dies_in_the_update_is_updated_at_its_next_start(
-        self, crashing: Driver, *, lives_again: bool
+        self, crashing: AgentDriver, *, lives_again: bool
     ) -> None:
         world, update = crashing.runtime, crashing.runtime.update
         world.restart("app")
@@ -149,7 +153,9 @@ class TestSimulated:
         assert (reply.success, deaths) == (True, []), reply.message
         assert crashing.limits().memory_limit == 256
 
-    def test_one_that_has_started_again_before_it_is_read_back_is_updated_again(self, crashing: Driver) -> None:
+    def test_one_that_has_started_again_before_it_is_read_back_is_updated_again(
+        self, crashing: AgentDriver
+    ) -> None:
         """The refusal was about the run that died, not about the present one."""
         world, deaths = crashing.runtime, [1, 2]
         world.restart("app")

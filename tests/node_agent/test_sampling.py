@@ -8,15 +8,15 @@ from components.common.component import CallFailed
 from components.node_agent.sampling import AT_ONCE_MAX, LONGEST_S, REST_S, _Memory, shows_shortage
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
-from tests.node_agent.driver import Driver
+from tests.node_agent.driver import AgentDriver
 
 LIMITED = Limits(cpu_limit=200, memory_limit=100)
 IDLE = Amount(cpu=10, memory=10)
 BUSY = Amount(cpu=2000, memory=10)
 
 
-def driver(containers: int = 3, **settings: Any) -> Driver:
-    made = Driver(**settings)
+def driver(containers: int = 3, **settings: Any) -> AgentDriver:
+    made = AgentDriver(**settings)
     for number in range(containers):
         made.runtime.add(f"app-{number}", LIMITED, usage=IDLE)
     made.start()
@@ -24,11 +24,11 @@ def driver(containers: int = 3, **settings: Any) -> Driver:
     return made
 
 
-def samples(made: Driver, seconds: float) -> list[list[str]]:
+def samples(made: AgentDriver, seconds: float) -> list[list[str]]:
     """Who is in each batch that is said in this time."""
-    before = len(made.said)
+    before = len(made.published)
     made.advance(seconds, run=True)
-    batches = [message for message in made.said[before:] if isinstance(message, ContainerMetrics)]
+    batches = [message for message in made.published[before:] if isinstance(message, ContainerMetrics)]
     return [[use.workload_id for use in batch.containers] for batch in batches]
 
 
@@ -60,11 +60,11 @@ def test_one_whose_memory_fills_is_seen_before_it_is_at_its_limit(begun_s: float
     made = driver(containers=0)
     made.runtime.add("app-1", Limits(memory_limit=32), usage=Amount(memory=4))
     made.advance(begun_s, run=True)
-    said = len(made.said)
+    said = len(made.published)
     for tenth in range(28):
         made.runtime.set_usage("app-1", Amount(memory=4 + tenth))
         made.advance(0.1, run=True)
-    batches = [message for message in made.said[said:] if isinstance(message, ContainerMetrics)]
+    batches = [message for message in made.published[said:] if isinstance(message, ContainerMetrics)]
     over = [use for batch in batches for use in batch.containers if use.usage.memory > 0.8 * 32]
     assert len(over) >= 3, "as many samples as a decision takes"
 
@@ -87,7 +87,7 @@ def test_a_closer_look_tells_the_use_of_that_short_while() -> None:
     made = driver()
     made.runtime.set_usage("app-1", BUSY)
     made.advance(1.5, run=True)
-    last = next(m for m in reversed(made.said) if isinstance(m, ContainerMetrics) and len(m.containers) == 1)
+    last = next(m for m in reversed(made.published) if isinstance(m, ContainerMetrics) and len(m.containers) == 1)
     assert last.containers[0].usage.cpu == 200
     assert last.containers[0].cpu_throttled_percent == 100
 
@@ -134,9 +134,9 @@ def test_a_look_that_fails_by_a_bug_is_not_the_last() -> None:
     made = driver()
     made.runtime.set_usage("app-1", BUSY)
     made.advance(0.3)
-    (call,) = [call for call in made.waiting if call.name == "fast sample"]
-    made.waiting.remove(call)
-    made.give(CallFailed(call, ZeroDivisionError("oops")))
+    (call,) = [call for call in made.calls if call.name == "fast sample"]
+    made.calls.remove(call)
+    made.handle(CallFailed(call, ZeroDivisionError("oops")))
     assert alone(samples(made, 1)) > 5
 
 

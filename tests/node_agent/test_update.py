@@ -9,18 +9,18 @@ from components.node_agent.store import StoreError
 from components.node_agent.update import Updated, UpdateOrder, UpdateProcedure, judge, steps
 from schemas.enums import Reason
 from schemas.limits import Amount, Limits
+from tests.fixtures.driver import Clock
 from tests.fixtures.simulated import Fault, FaultyRuntime
 from tests.fixtures.store import MemoryStore
-from tests.node_agent.driver import Clock
 
 FIRST = Limits(cpu_limit=500, memory_limit=256)
 
 
-class Bench:
-    """One container, and everything that the procedure touches."""
+class App:
+    """One container and the procedure that updates it, without an agent around it."""
 
     def __init__(self) -> None:
-        self.clock = Clock()
+        self.clock = Clock(1000.0)
         self.runtime = FaultyRuntime(sleep=self.clock.sleep, clock=self.clock, epoch_ms=self.clock.epoch_ms)
         self.runtime.add("app", FIRST, usage=Amount(cpu=100, memory=100))
         self.store = MemoryStore()
@@ -39,8 +39,8 @@ class Bench:
 
 
 @pytest.fixture
-def bench() -> Bench:
-    return Bench()
+def app() -> App:
+    return App()
 
 
 @pytest.mark.parametrize(
@@ -54,124 +54,124 @@ def bench() -> Bench:
     ],
 )
 def test_the_kernel_decides_and_the_numbers_are_told(
-    bench: Bench, fault: Fault, reason: Reason, partial: bool, left: Limits
+    app: App, fault: Fault, reason: Reason, partial: bool, left: Limits
 ) -> None:
-    bench.runtime.fault("app", fault)
-    result = bench.update(cpu_limit=2000, memory_limit=512)
+    app.runtime.fault("app", fault)
+    result = app.update(cpu_limit=2000, memory_limit=512)
     assert (result.success, result.reason, result.partial) == (False, reason, partial)
     assert "cpu_limit 2000m desired, 500m in force" in result.message
     assert result.actual is not None
-    assert result.actual.only({"cpu_limit", "memory_limit"}) == left == bench.limits
+    assert result.actual.only({"cpu_limit", "memory_limit"}) == left == app.limits
 
 
-def test_only_a_broken_connection_leaves_the_intent(bench: Bench) -> None:
+def test_only_a_broken_connection_leaves_the_intent(app: App) -> None:
     for fault in (Fault.FAIL, Fault.LIE, Fault.PARTIAL, Fault.UNAVAILABLE):
-        bench.runtime.fault("app", fault)
-        assert not bench.update(cpu_limit=2000, memory_limit=512).broken
-        assert list(bench.store.pending()) == []
-    bench.runtime.fault("app", Fault.HANG)
-    assert bench.update(cpu_limit=2000, memory_limit=600).broken
-    assert len(bench.store.pending()) == 1
+        app.runtime.fault("app", fault)
+        assert not app.update(cpu_limit=2000, memory_limit=512).broken
+        assert list(app.store.pending()) == []
+    app.runtime.fault("app", Fault.HANG)
+    assert app.update(cpu_limit=2000, memory_limit=600).broken
+    assert len(app.store.pending()) == 1
 
 
-def test_the_intent_is_there_while_the_runtime_is_called(bench: Bench) -> None:
+def test_the_intent_is_there_while_the_runtime_is_called(app: App) -> None:
     seen: list[int] = []
 
     class Watching(MemoryStore):
         def begin(self, container_id: str, origin: str) -> None:
             super().begin(container_id, origin)
-            seen.append(bench.runtime.updates)
+            seen.append(app.runtime.updates)
 
-    bench.procedure = bench.with_store(Watching())
-    bench.update(cpu_limit=2000)
+    app.procedure = app.with_store(Watching())
+    app.update(cpu_limit=2000)
     assert seen == [0]
 
 
-def test_no_intent_no_write(bench: Bench) -> None:
+def test_no_intent_no_write(app: App) -> None:
     class Full(MemoryStore):
         def begin(self, container_id: str, origin: str) -> None:
             raise StoreError("disk full")
 
-    bench.procedure = bench.with_store(Full())
-    result = bench.update(cpu_limit=2000)
-    assert (result.reason, bench.limits, bench.runtime.updates) == (Reason.STORAGE_ERROR, FIRST, 0)
+    app.procedure = app.with_store(Full())
+    result = app.update(cpu_limit=2000)
+    assert (result.reason, app.limits, app.runtime.updates) == (Reason.STORAGE_ERROR, FIRST, 0)
     assert "disk full" in result.message
 
 
-def test_a_slow_disk_does_not_make_a_late_write(bench: Bench) -> None:
+def test_a_slow_disk_does_not_make_a_late_write(app: App) -> None:
     class Slow(MemoryStore):
         def begin(self, container_id: str, origin: str) -> None:
             super().begin(container_id, origin)
-            bench.clock.sleep(20)
+            app.clock.sleep(20)
 
     store = Slow()
-    bench.procedure = bench.with_store(store)
-    result = bench.update(cpu_limit=2000)
-    assert (result.reason, bench.limits) == (Reason.RUNTIME_TIMEOUT, FIRST)
+    app.procedure = app.with_store(store)
+    result = app.update(cpu_limit=2000)
+    assert (result.reason, app.limits) == (Reason.RUNTIME_TIMEOUT, FIRST)
     assert list(store.pending()) == []
 
 
-def test_a_refusal_tells_what_is_in_force(bench: Bench) -> None:
-    result = bench.update(memory_limit=110)
+def test_a_refusal_tells_what_is_in_force(app: App) -> None:
+    result = app.update(memory_limit=110)
     assert result.reason is Reason.BELOW_USAGE
     assert result.actual is not None
     assert (result.actual.memory_limit, result.wrote) == (256, False)
     assert result.seq == 1
 
 
-def test_memory_is_not_lowered_below_use_and_margin_but_to_it(bench: Bench) -> None:
-    assert bench.update(memory_limit=131).reason is Reason.BELOW_USAGE
-    assert bench.update(memory_limit=132).success
+def test_memory_is_not_lowered_below_use_and_margin_but_to_it(app: App) -> None:
+    assert app.update(memory_limit=131).reason is Reason.BELOW_USAGE
+    assert app.update(memory_limit=132).success
 
 
-def test_memory_may_be_raised_however_much_is_in_use(bench: Bench) -> None:
+def test_memory_may_be_raised_however_much_is_in_use(app: App) -> None:
     """A container at its limit is just the one that needs more."""
-    bench.runtime.set_usage("app", Amount(cpu=100, memory=256))
-    assert bench.update(memory_limit=270).success
+    app.runtime.set_usage("app", Amount(cpu=100, memory=256))
+    assert app.update(memory_limit=270).success
 
 
 @pytest.mark.parametrize("more", [Limits(cpu_limit=450), Limits(memory_limit=250), Limits(cpuset_cpus="0-1")])
-def test_more_than_pod_or_slice_allow_is_refused(bench: Bench, more: Limits) -> None:
-    bench.runtime.set_parents("app", Limits(cpu_limit=400, memory_limit=200, cpuset_cpus="0"))
-    assert bench.limits == Limits(cpu_limit=400, memory_limit=200), "what binds is in force"
-    result = bench.update(**more.model_dump(exclude_none=True))
-    assert (result.reason, bench.runtime.updates) == (Reason.PARENT_LIMIT, 0)
+def test_more_than_pod_or_slice_allow_is_refused(app: App, more: Limits) -> None:
+    app.runtime.set_parents("app", Limits(cpu_limit=400, memory_limit=200, cpuset_cpus="0"))
+    assert app.limits == Limits(cpu_limit=400, memory_limit=200), "what binds is in force"
+    result = app.update(**more.model_dump(exclude_none=True))
+    assert (result.reason, app.runtime.updates) == (Reason.PARENT_LIMIT, 0)
 
 
-def test_the_last_stamp_is_newer_than_the_write(bench: Bench) -> None:
-    assert bench.update(cpu_limit=2000).seq == 2
+def test_the_last_stamp_is_newer_than_the_write(app: App) -> None:
+    assert app.update(cpu_limit=2000).seq == 2
 
 
-def test_same_values_do_not_call_even_when_in_use_above_them(bench: Bench) -> None:
-    bench.runtime.set_usage("app", Amount(cpu=100, memory=250))
-    result = bench.update(memory_limit=256)
+def test_same_values_do_not_call_even_when_in_use_above_them(app: App) -> None:
+    app.runtime.set_usage("app", Amount(cpu=100, memory=250))
+    result = app.update(memory_limit=256)
     assert (result.success, result.message) == (True, "app already has memory_limit 256Mi; nothing to do")
-    assert bench.runtime.updates == 0
+    assert app.runtime.updates == 0
 
 
-def test_what_is_near_enough_is_told_as_it_is_in_force(bench: Bench) -> None:
+def test_what_is_near_enough_is_told_as_it_is_in_force(app: App) -> None:
     """Told "already has 505m", a person would look for 505m in the container, and find 500m."""
-    result = bench.update(cpu_limit=505, memory_limit=256)
+    result = app.update(cpu_limit=505, memory_limit=256)
     assert result.success
     assert result.message == (
         "app already has cpu_limit 500m, memory_limit 256Mi, which counts as the cpu_limit 505m asked for; "
         "nothing to do"
     )
-    assert bench.runtime.updates == 0
+    assert app.runtime.updates == 0
 
 
-def test_a_second_writer_of_the_same_container_is_turned_away(bench: Bench) -> None:
+def test_a_second_writer_of_the_same_container_is_turned_away(app: App) -> None:
     """A last net below the agent's own turns: by id, whatever name it was asked for under."""
     inner: list[Updated] = []
 
     class Again(MemoryStore):
         def begin(self, container_id: str, origin: str) -> None:
-            inner.append(bench.procedure.run(UpdateOrder(container_id, Limits(cpu_limit=900), 1e9)))
+            inner.append(app.procedure.run(UpdateOrder(container_id, Limits(cpu_limit=900), 1e9)))
 
-    bench.procedure = bench.with_store(Again())
-    assert bench.update(cpu_limit=2000).success
+    app.procedure = app.with_store(Again())
+    assert app.update(cpu_limit=2000).success
     assert inner[0].reason is Reason.OVERLOADED
-    assert bench.limits.cpu_limit == 2000
+    assert app.limits.cpu_limit == 2000
 
 
 UNLIMITED = Limits()
@@ -226,3 +226,10 @@ def test_rounding_of_the_kernel_is_no_failure() -> None:
     target = Limits(cpu_limit=903, memory_limit=513)
     result = judge(target, target, None, DONE, Limits(cpu_limit=910, memory_limit=512))
     assert result.success
+
+
+def test_a_limit_whose_bound_is_unreadable_stays_and_others_change(app):
+    app.runtime.add("app", FIRST, labels={"piriscale.memory-max": "plenty"})
+    assert app.update(memory_limit=512).reason is Reason.UNSUPPORTED
+    assert app.update(cpu_limit=600, memory_limit=256).success
+    assert app.limits == Limits(cpu_limit=600, memory_limit=256)

@@ -4,6 +4,7 @@ import logging
 import platform
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -12,14 +13,16 @@ from components.common.component import Refusal
 from components.node_agent.podman.catalog import Catalog
 from components.node_agent.podman.deaths import OomDeaths
 from components.node_agent.podman.events import EventWatcher
-from components.node_agent.podman.kernel import Kernel, no_file, put_back
+from components.node_agent.podman.kernel import Kernel, put_back
 from components.node_agent.podman.kinds import CGROUP_KINDS, OwnValues, Resources
 from components.node_agent.podman.orphans import Orphans
+from components.node_agent.podman.reading import no_file
 from components.node_agent.podman.rest import PodmanRest, before, full_set, resources_for, version_in
 from components.node_agent.runtime import (
     Container,
     ContainerRuntime,
     ContainerRuntimeError,
+    ContainersChanged,
     Enforced,
     Host,
     Notice,
@@ -60,13 +63,15 @@ class PodmanRuntime(ContainerRuntime):
         self._watcher: EventWatcher | None = None
 
     def watch(self, notify: Callable[[Notice], None]) -> None:
-        """Subscribe to Podman's events."""
+        """Subscribe to Podman's events, and to the kernel's about limits."""
+        self._kernel.watches.start(lambda: notify(ContainersChanged(limits_only=True, urgent=True)))
         self._watcher = EventWatcher(self._rest, self._catalog, self._deaths, notify)
 
     def close(self) -> None:
         """End watching, close connections."""
         if self._watcher is not None:
             self._watcher.stop()
+        self._kernel.watches.close()
         self._rest.close()
 
     # An update.
@@ -78,9 +83,10 @@ class PodmanRuntime(ContainerRuntime):
     def update(self, container: Container, changes: Limits) -> None:
         """Raise the CPU limit in the kernel, make one REST call, then write the limits that Podman lacks."""
         known = changes.only([name for name, kind in CGROUP_KINDS.items() if kind.oci])
-        if not known.empty:
-            self._update_through_podman(container, known)
-        self._kernel.write_directly(container, changes)
+        with self._kernel.updating(container):
+            if not known.empty:
+                self._update_through_podman(container, known)
+            self._kernel.write_directly(container, changes)
 
     def _update_through_podman(self, container: Container, changes: Limits) -> None:
         """Have Podman make the changes. If that fails, undo what was written to the kernel beforehand."""
@@ -147,7 +153,10 @@ class PodmanRuntime(ContainerRuntime):
 
     def lift(self, container: Container, names: frozenset[str]) -> None:
         """Lift limits directly in the kernel: some Podman versions turn a quota of -1 into 1 %."""
-        self._kernel.lift(container, names)
+        if names:
+            self._kernel.lift(container, names)
+            with suppress(ContainerRuntimeError):  # so that the next sample shows it
+                self.read(container)
 
     def await_start(self, container: Container, within_s: float) -> Container:
         """Poll until the container runs. During a start, Podman answers as soon as the start is done."""
@@ -197,7 +206,9 @@ class PodmanRuntime(ContainerRuntime):
 
     def containers(self, *, fresh: bool) -> Sequence[Container]:
         """All containers, stopped ones too."""
-        return self._catalog.listed(fresh=fresh)
+        containers = self._catalog.listed(fresh=fresh)
+        self._kernel.keep_only(containers)
+        return containers
 
     def cached(self) -> Sequence[Container]:
         """The containers that were seen last."""
@@ -220,6 +231,12 @@ class PodmanRuntime(ContainerRuntime):
     def read(self, container: Container) -> Enforced:
         """What the kernel enforces on the container."""
         reading = self._kernel.read(container)
+        self._deaths.read(container, reading)
+        return reading
+
+    def sample(self, container: Container) -> Enforced:
+        """The same, without reading what is known to be unchanged."""
+        reading = self._kernel.read(container, exact=False)
         self._deaths.read(container, reading)
         return reading
 

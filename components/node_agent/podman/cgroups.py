@@ -136,14 +136,9 @@ class Cgroups:
         self._found[key] = _Found(memberships, began, placement)
         return placement
 
-    def last_of(self, container: Container) -> Placement | None:
-        """The container's last found placement, without reading anything; None: it was not found before."""
-        known = self._found.get((container.id, container.pid))
-        return None if known is None else known.placement
-
-    def forget(self, container: Container) -> None:
-        """Forget the container's placement, so that it is looked up again."""
-        self._found.pop((container.id, container.pid), None)
+    def forget(self, run: tuple[str, int]) -> None:
+        """Forget the placement of a run (container id and pid), so that it is looked up again."""
+        self._found.pop(run, None)
 
     def alive(self, container: Container) -> bool:
         """Whether the container's first process runs, and is still the container's."""

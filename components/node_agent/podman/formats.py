@@ -26,6 +26,7 @@ class V1:
     version = 1
     memory_file = "memory.usage_in_bytes"
     """Memory in use, with page cache."""
+    cpu_time_file = "cpuacct.usage"
     tasks_file = "tasks"
     no_limit = "-1"
     """What is written to a file of CPU or memory to lift its limit."""
@@ -45,6 +46,10 @@ class V1:
         """Memory limit."""
         return _bounded(read_text(f"{directory}/memory.limit_in_bytes"))
 
+    def memory_high(self, directory: str) -> int | None:
+        """Cgroup v1 has no limit that throttles."""
+        return None
+
     def memory_and_swap(self, directory: str) -> tuple[int | None, bool]:
         """Limit of memory and swap together, and whether the kernel accounts for swap at all."""
         text = _text(f"{directory}/memory.memsw.limit_in_bytes")
@@ -60,9 +65,9 @@ class V1:
         highest = int(_text(f"{directory}/memory.max_usage_in_bytes") or 0)
         return MemoryUse(max(0, used - reclaimable), reclaimable, highest=highest)
 
-    def cpu_time_us(self, directory: str) -> int:
-        """CPU time used since the cgroup was made."""
-        return int(read_text(f"{directory}/cpuacct.usage")) // 1000
+    def cpu_time_us(self, text: str) -> int:
+        """CPU time used since the cgroup was made, from the text of `cpu_time_file`."""
+        return int(text) // 1000
 
     def counters(self, cpu: Sequence[str], memory: str) -> Counters:
         """The counters of throttling, limit hits and OOM kills; `cpu` are all levels that may have a quota."""
@@ -90,6 +95,7 @@ class V2:
 
     version = 2
     memory_file = "memory.current"
+    cpu_time_file = "cpu.stat"
     tasks_file = "cgroup.threads"
     no_limit = "max"
 
@@ -112,6 +118,10 @@ class V2:
         """Memory limit."""
         return number(f"{directory}/memory.max")
 
+    def memory_high(self, directory: str) -> int | None:
+        """Above this the kernel throttles the cgroup, whatever its limit is. systemd's `MemoryHigh=` sets it."""
+        return number(f"{directory}/memory.high")
+
     def memory_and_swap(self, directory: str) -> tuple[int | None, bool]:
         """Limit of memory and swap together. The kernel's file has only the swap."""
         swap = number(file := f"{directory}/memory.swap.max")
@@ -126,9 +136,9 @@ class V2:
         highest = int(_text(f"{directory}/memory.peak") or 0)  # since Linux 5.19
         return MemoryUse(max(0, used - reclaimable), reclaimable, unwritten, highest)
 
-    def cpu_time_us(self, directory: str) -> int:
+    def cpu_time_us(self, text: str) -> int:
         """CPU time."""
-        return _fields(_text(f"{directory}/cpu.stat") or "").get("usage_usec", 0)
+        return _fields(text.strip()).get("usage_usec", 0)
 
     def counters(self, cpu: Sequence[str], memory: str) -> Counters:
         """The counters of v1, and pressure if the kernel has PSI."""
@@ -140,7 +150,7 @@ class V2:
             cpu_throttled_us=stat.get("throttled_usec"),
             cpu_pressure_us=_waited_us(f"{cpu[-1]}/cpu.pressure"),
             memory_pressure_us=_waited_us(f"{memory}/memory.pressure"),
-            memory_limit_hits=events.get("max"),
+            memory_limit_hits=events["max"] + events.get("high", 0) if "max" in events else None,
             oom_kills=events.get("oom_kill"),
         )
 

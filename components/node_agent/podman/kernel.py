@@ -4,24 +4,21 @@ import errno
 import logging
 import os
 import threading
-import time
-from collections.abc import Mapping
-from contextlib import suppress
-from dataclasses import replace
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import Final
 
 from components.common.component import Refusal
-from components.node_agent.meters import MemoryUse, RecentPeaks
-from components.node_agent.podman.cgroups import Cgroups, Levels, Placement, read_text
-from components.node_agent.podman.formats import V1, V2, Format, number, throttling
-from components.node_agent.podman.kinds import CGROUP_KINDS, CONTROLLERS, CgroupKind, OwnValues, Resources
-from components.node_agent.podman.runqueue import RunQueue
+from components.node_agent.podman.cgroups import Cgroups, Placement, read_text
+from components.node_agent.podman.formats import V1, V2, Format, number
+from components.node_agent.podman.kinds import CGROUP_KINDS, CONTROLLERS, OwnValues, Resources
+from components.node_agent.podman.reading import NO_CGROUP, RunReader
+from components.node_agent.podman.watches import Watch, Watches
 from components.node_agent.podman.weights import Weights
 from components.node_agent.runtime import (
-    DEFAULT_PERIOD_US,
-    NOT_COUNTED,
     Container,
     Enforced,
     Host,
@@ -31,36 +28,16 @@ from components.node_agent.runtime import (
     RuntimeRefusedError,
 )
 from schemas.enums import Reason
-from schemas.limits import KINDS, ROOMS, Amount, Limits, parse_cpuset
-from schemas.node import Parent
+from schemas.limits import KINDS, Amount, Limits, parse_cpuset
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
 _log = logging.getLogger(__name__)
 
-PARENT_ID_MAX: Final = 256
 CGROUPS_MAX: Final = 1000
 """At most this many cgroups inside a container are checked."""
-CACHE_LEFT: Final = 0.1
-"""With page cache of this share of its memory limit, a container can still make room."""
-_NO_LEVELS: Final = Levels((), ())
-
-NO_CGROUP: Final = (
-    "the container has no cgroup of its own; create it without --cgroups=disabled, "
-    "and rootless ones on a machine with cgroup v2"
-)
 
 Written = dict[str, str]
 """The old contents of files, in the order in which the files were written."""
-
-
-def no_file(kind: CgroupKind) -> str:
-    """Why a limit cannot be changed where its file is absent, and what to do."""
-    if kind.since:
-        return f"needs Linux {'.'.join(map(str, kind.since))} or newer, and cgroups that the agent may write to"
-    return (
-        f"the cgroup controller {kind.controller} is not delegated here; for rootless Podman: "
-        "`systemctl edit user@.service`, add [Service] Delegate=cpu cpuset io memory pids, and log in again"
-    )
 
 
 class Kernel:
@@ -75,8 +52,9 @@ class Kernel:
         self.cgroups = Cgroups(root, CONTROLLERS)
         self.weights = Weights()
         self._form: Format = V1() if self.cgroups.version == 1 else V2(self.weights)
-        self._peaks = RecentPeaks()
-        self._queues: dict[tuple[str, int], RunQueue] = {}
+        self.watches = Watches()
+        self._readers: dict[tuple[str, int], RunReader] = {}
+        """By container id and pid."""
         self._lock = threading.Lock()
 
     # The machine.
@@ -111,70 +89,58 @@ class Kernel:
 
     # Reading a container.
 
-    def read(self, container: Container) -> Enforced:
-        """The limits in force now: the minimum from its own cgroup up to the root."""
-        placement = self.cgroups.of(container)
+    def read(self, container: Container, *, exact: bool = True) -> Enforced:
+        """The limits in force now, and the use. Unless `exact`, what is known to be unchanged is not read."""
         try:
-            seen = self._read(container, placement)
+            known = None if exact else self._readers.get((container.id, container.pid))
+            if known is not None and (seen := known.unchanged()) is not None:
+                return seen
+            placement = self.cgroups.of(container)
+            seen = self._reader(container, placement).read(exact=exact)
         except (OSError, ValueError) as error:
-            self.cgroups.forget(container)
+            self.cgroups.forget((container.id, container.pid))
             raise _named(container, error) from error
         if self.cgroups.of(container) != placement:  # files that were gone read as "unlimited"
             raise NotRunningError(f"{container.name} has just stopped")
         return seen
 
-    def _read(self, container: Container, placement: Placement) -> Enforced:
-        form, cpu, memory = self._form, placement.levels["cpu"], placement.levels["memory"]
-        parents, limits = {}, {}
-        for name, kind in CGROUP_KINDS.items():
-            levels = placement.levels.get(kind.controller, _NO_LEVELS)
-            parents[name] = kind.binds(kind.read(form, level) for level in levels.above if kind.inherited)
-            limits[name] = kind.binds((kind.binds(kind.read(form, level) for level in levels.own), parents[name]))
-        quotas = [form.quota(level) for level in cpu.own] or [(None, DEFAULT_PERIOD_US)]
-        use, cpu_time, counters = MemoryUse(0), 0, NOT_COUNTED
-        if cpu.own and memory.own:
-            use = form.memory_use(memory.own[-1], lambda: self._machine_memory("SReclaimable"))
-            most = limits["memory_limit"]
-            left = most is not None and use.reclaimable >= CACHE_LEFT * most * BYTES_PER_MIB
-            counters = replace(form.counters(cpu.own, memory.own[-1]), cache_left=left)
-            cpu_time = form.cpu_time_us(placement.levels.get("cpuacct", cpu).own[-1])
-            if counters.cpu_pressure_us is None:
-                counters = replace(counters, cpu_pressure_us=self._waited_us(container, cpu.own[0]))
-        return Enforced(
-            limits=Limits(**limits),
-            parents=Limits(**parents),
-            period_us=next((period for quota, period in quotas if quota), quotas[0][1]),
-            memory_bytes=use.used,
-            cpu_time_us=cpu_time,
-            unchangeable=_unchangeable(placement),
-            peak_bytes=self._peaks.seen((container.id, container.pid), use, time.monotonic()),
-            counters=counters,
-            groups=_groups(form, placement),
-        )
-
-    def _waited_us(self, container: Container, directory: str) -> int | None:
+    def _reader(self, container: Container, placement: Placement) -> RunReader:
         run = (container.id, container.pid)
         with self._lock:
-            queue = self._queues.pop(run, None)
-            self._queues[run] = queue or RunQueue(str(self._root / "proc"), f"{directory}/{self._form.tasks_file}")
-            if len(self._queues) > CGROUPS_MAX:
-                del self._queues[next(iter(self._queues))]
-            return self._queues[run].waited_us(time.monotonic())
+            known = self._readers.get(run)
+            if known is not None and known.placement == placement:
+                return known
+            slab = partial(self._machine_memory, "SReclaimable")
+            self._readers[run] = RunReader(self._form, placement, self.watches, str(self._root / "proc"), slab)
+            if known is not None:
+                self.watches.remove(known.watch)
+            return self._readers[run]
 
     def read_quickly(self, container: Container, *, memory: bool) -> QuickReading:
         """The earliest signs of shortage, in the fewest reads. Empty for a container that was never read."""
-        placement = self.cgroups.last_of(container)
-        if placement is None:
-            return QuickReading()
-        levels = placement.levels
+        reader = self._readers.get((container.id, container.pid))
         try:
-            return QuickReading(
-                throttled=throttling(levels["cpu"].own).get("nr_throttled", 0),
-                cpu_time_us=self._form.cpu_time_us(levels.get("cpuacct", levels["cpu"]).own[-1]),
-                memory_bytes=number(f"{levels['memory'].own[-1]}/{self._form.memory_file}") or 0 if memory else 0,
-            )
-        except (OSError, ValueError, IndexError):  # it is gone, or has no cgroup of its own
+            return QuickReading() if reader is None else reader.read_quickly(memory=memory)
+        except (OSError, ValueError):  # it is gone
             return QuickReading()
+
+    def keep_only(self, containers: Iterable[Container]) -> None:
+        """Forget all other runs."""
+        with self._lock:
+            for run in self._readers.keys() - {(one.id, one.pid) for one in containers}:
+                self.watches.remove(self._readers.pop(run).watch)
+                self.cgroups.forget(run)
+
+    @contextmanager
+    def updating(self, container: Container) -> Iterator[None]:
+        """Meanwhile, writes to the container's limits are the agent's own, and no news."""
+        reader = self._readers.get((container.id, container.pid))
+        watch = Watch() if reader is None else reader.watch
+        watch.expected = True
+        try:
+            yield
+        finally:
+            watch.expected = False
 
     def own_values(self, container: Container) -> OwnValues:
         """The values that the OCI runtime wrote for the container."""
@@ -288,33 +254,6 @@ def _write(texts: Mapping[str, str]) -> Written:
         put_back(before)
         raise
     return before
-
-
-def _groups(form: Format, placement: Placement) -> tuple[Parent, ...]:
-    """The cgroups above a container with a limit that takes room, the outermost first."""
-    found: dict[str, dict[str, int]] = {}
-    for name in ROOMS:
-        kind = CGROUP_KINDS[name]
-        above = placement.levels[kind.controller].above
-        for level in above:
-            if (limit := kind.read(form, level)) is not None:
-                found.setdefault(level.removeprefix(above[-1]), {})[name] = limit
-    return tuple(Parent(id=path[-PARENT_ID_MAX:], limits=Limits(**found[path])) for path in sorted(found, key=len))
-
-
-def _unchangeable(placement: Placement) -> dict[str, str]:
-    """Limits that have no file to be written to, and why. Raises FileNotFoundError when the cgroup is gone."""
-    missing = {}
-    for limit, kind in CGROUP_KINDS.items():
-        files = list(kind.own(placement).values())
-        if kind.controller not in placement.levels:
-            missing[limit] = no_file(kind)
-        elif not files:
-            missing[limit] = NO_CGROUP
-        elif not os.access(files[0], os.F_OK if kind.oci else os.W_OK):
-            Path(files[0]).parent.stat()
-            missing[limit] = no_file(kind)
-    return missing
 
 
 def _named(container: Container, error: OSError | ValueError) -> NotRunningError | QueryFailedError:

@@ -57,6 +57,8 @@ class CgroupKind:
     """Its name in cgroup v1. In v2 it is the first word of the file."""
     files: tuple[str, str]
     """The file names in cgroup v1 and v2. Where the file is absent the limit cannot be changed."""
+    beside: tuple[tuple[str, ...], tuple[str, ...]] = ((), ())
+    """Other files that change the limit in force, in cgroup v1 and v2."""
     since: tuple[int, ...] = ()
     """The first Linux version that has this limit."""
 
@@ -146,8 +148,20 @@ def _higher_quota(form: Format, directory: str, wanted: int) -> str | None:
 
 
 def _memory_limit(form: Format, directory: str) -> int | None:
-    limit = form.memory(directory)
+    limit = least((form.memory(directory), form.memory_high(directory)))
     return None if limit is None else max(1, limit // BYTES_PER_MIB)
+
+
+def _above_high(target: Limits, present: Enforced, _margin_mib: int) -> Refusal | None:
+    """Podman cannot change `memory.high`, and a limit above it would have no effect."""
+    wanted, high = target.memory_limit or 0, present.memory_high
+    if high is None or not MEMORY.exceeds(wanted, high):
+        return None
+    text = (
+        f"memory_limit {MEMORY.show(wanted)} is more than the {MEMORY.show(high)} of memory.high, above which the "
+        "kernel throttles the container; raise or remove that first (MemoryHigh= of its unit, or --cgroup-conf)"
+    )
+    return Refusal(Reason.PARENT_LIMIT, text)
 
 
 def _below_use(target: Limits, present: Enforced, margin_mib: int) -> Refusal | None:
@@ -215,6 +229,7 @@ CGROUP_KINDS: Final[Mapping[str, CgroupKind]] = MappingProxyType(
         "cpu_limit": CgroupKind(
             controller="cpu",
             files=("cpu.cfs_quota_us", "cpu.max"),
+            beside=(("cpu.cfs_period_us",), ()),
             value=_cpu_limit,
             binds=least,
             created=_created_cpu,
@@ -227,10 +242,11 @@ CGROUP_KINDS: Final[Mapping[str, CgroupKind]] = MappingProxyType(
         "memory_limit": CgroupKind(
             controller="memory",
             files=("memory.limit_in_bytes", "memory.max"),
+            beside=((), ("memory.high",)),
             value=_memory_limit,
             binds=least,
             created=lambda host: int(host.get("Memory") or 0) // BYTES_PER_MIB,
-            refuse=_below_use,
+            refuse=lambda *asked: _above_high(*asked) or _below_use(*asked),
             oci=_with_swap,
             exact=_exact_memory,
         ),

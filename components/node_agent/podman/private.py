@@ -117,18 +117,22 @@ class PrivatePodman:
             raise PrivatePodmanError(f"podman {' '.join(arguments)}: {complaint}")
         return done.stdout.decode().strip()
 
+    def spawn(self, *arguments: str, stdout: int) -> subprocess.Popen[bytes]:
+        """Start podman with these arguments. All its output goes to `stdout`. The caller ends it."""
+        return subprocess.Popen(
+            self._command(*arguments),
+            env=self._environment(),
+            cwd=self.directory,
+            stdin=subprocess.DEVNULL,
+            stdout=stdout,
+            stderr=subprocess.STDOUT,
+        )
+
     def start_service(self) -> None:
         """Start the REST service, and wait until it listens. Raises PrivatePodmanError."""
         self.socket.unlink(missing_ok=True)
         with (self.directory / "service.log").open("ab") as log:
-            self._service = subprocess.Popen(
-                self._command("system", "service", "--time", "0", self.url),
-                env=self._environment(),
-                cwd=self.directory,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-            )
+            self._service = self.spawn("system", "service", "--time", "0", self.url, stdout=log.fileno())
         give_up = time.monotonic() + START_TIMEOUT_S
         while not self.socket.exists():
             if self._service.poll() is not None or time.monotonic() > give_up:

@@ -47,10 +47,19 @@ _STORED: Final = {
     "CpuRealtimePeriod": ("cpu", "realtimePeriod"),
     "CpuRealtimeRuntime": ("cpu", "realtimeRuntime"),
     "MemoryReservation": ("memory", "reservation"),
+    "OomKillDisable": ("memory", "disableOOMKiller"),
     "PidsLimit": ("pids", "limit"),
     "BlkioWeight": ("blockIO", "weight"),
 }
 """Fields of Podman's HostConfig, and their places in the OCI resources."""
+_STORED_BY_DEVICE: Final = {
+    "BlkioWeightDevice": ("weightDevice", "Weight"),
+    "BlkioDeviceReadBps": ("throttleReadBpsDevice", "Rate"),
+    "BlkioDeviceWriteBps": ("throttleWriteBpsDevice", "Rate"),
+    "BlkioDeviceReadIOps": ("throttleReadIOPSDevice", "Rate"),
+    "BlkioDeviceWriteIOps": ("throttleWriteIOPSDevice", "Rate"),
+}
+"""Lists of devices in the HostConfig: their places in the OCI `blockIO`, and the key of each value."""
 
 
 def default_url() -> str:
@@ -92,13 +101,34 @@ def before(changed: Limits, own: OwnValues, shown: Limits, host: Host) -> Resour
 
 
 def full_set(body: Resources, own: OwnValues, stored: Mapping[str, Any]) -> Resources:
-    """`body`, completed with all other values that are in force or stored. Zeros are left out.
+    """`body`, completed with all other values that are in force or stored.
 
     `stored` is the HostConfig of `inspect`, for versions that forget what is not sent; else empty.
+    Raises RuntimeRefusedError if something that is stored cannot be repeated.
     """
-    kept = [{part: {key: stored.get(field)}} for field, (part, key) in _STORED.items()]
-    whole = _merged([*kept, *_exact(CGROUP_KINDS, own), body])
-    return _merged({part: {key: value}} for part in whole for key, value in whole[part].items() if value)
+    kept: list[Resources] = [{part: {key: stored.get(field)}} for field, (part, key) in _STORED.items()]
+    for field, (key, value) in _STORED_BY_DEVICE.items():
+        devices = [{**_numbers_of(one["Path"]), value.lower(): one[value]} for one in stored.get(field) or ()]
+        kept.append({"blockIO": {key: devices}})
+    whole = _merged([*kept, {"unified": stored.get("CgroupConf") or {}}, *_exact(CGROUP_KINDS, own), body])
+    said: list[Resources] = [{part: {key: value}} for part in whole for key, value in whole[part].items() if value]
+    # A swappiness that is not set shows as -1, or as 0 if nothing about memory is set.
+    swappiness = stored.get("MemorySwappiness", -1)
+    if swappiness is not None and swappiness >= (0 if stored.get("Memory") else 1):
+        said.append({"memory": {"swappiness": swappiness}})
+    return _merged(said)
+
+
+def _numbers_of(path: str) -> dict[str, int]:
+    """The numbers of a device. Podman shows its path, but takes only numbers."""
+    try:
+        device = Path(path).stat().st_rdev
+    except OSError as error:
+        raise RuntimeRefusedError(
+            f"an update by Podman 5.1 to 5.3 would forget the container's limits for {path}, which the agent "
+            f"cannot see ({error.strerror}); let it see that device, or upgrade to Podman 5.4"
+        ) from error
+    return {"major": os.major(device), "minor": os.minor(device)}
 
 
 def _exact(names: Iterable[str], own: OwnValues) -> list[Resources]:
