@@ -40,6 +40,7 @@ services:
       - ./mosquitto/mosquitto.conf:/etc/mosquitto/mosquitto.conf:ro
       - ./mosquitto/open:/etc/mosquitto/conf.d:ro
       - broker:/var/lib/mosquitto
+      - socket:/run/mosquitto             # for a container without a network: -v piriscale-socket:/run/mqtt:ro
 
   resource-manager:
     <<: *piriscale
@@ -155,6 +156,8 @@ networks:
 
 volumes:
   broker:
+  socket:
+    name: ${PIRISCALE_SOCKET_VOLUME:-piriscale-socket}
   resource-manager:
   action-controller:
   policy-manager:

@@ -100,13 +100,4 @@ def _purpose(own: OwnPolicy, thresholds: Mapping[str, Threshold]) -> str:
 
 def _thresholds(settings: Settings, workload: str, own: OwnPolicy | None) -> dict[str, Threshold]:
     found = thresholds_for(settings, workload, own)
-    if found is None:
-        return {}
-    above = {LATENCY: found.latency_ms, **found.above}
-    below = {THROUGHPUT: found.throughput_min, FPS: found.fps_min, **found.below}
-    return {
-        metric: Threshold(value, below=side is below)
-        for side in (above, below)
-        for metric, value in side.items()
-        if value is not None
-    }
+    return {metric: Threshold(value, below) for metric, value, below in found.own} if found else {}

@@ -24,10 +24,12 @@ from schemas.metrics import ContainerUse
 
 HURRY_S: Final = 2.0
 """How long a probe hurries. It is bounded, because an overloaded application needs no more requests."""
-HURRIED_INTERVAL_S: Final = 0.09
-"""Just below two ticks, and out of step with the kernel's CPU period."""
+HURRIED_INTERVAL_S: Final = 0.04
+"""Each tick. Requests that are 0.1 s apart would all meet the same phase of the kernel's CPU period."""
+LOAD_MAX: Final = 0.1
+"""The share of the time that a healthy endpoint may spend on hurried requests. More would make it slow."""
 OPEN_MAX: Final = 3
-"""Requests overlap while the probe hurries, so that slow answers do not slow it down."""
+"""Hurried requests to an endpoint that was once fast overlap, so that slow answers do not slow the probe."""
 OVERDUE_S: Final = 0.25
 """A request that began while all was well is a bad sample when it is this much beyond the threshold."""
 AT_LIMIT: Final = 0.8
@@ -48,6 +50,8 @@ class Probe(Source):
         """The open requests by their start, each with whether it has given its sample."""
         self._bad = False
         """Whether the last request that ended was beyond the threshold."""
+        self._fastest_s: float | None = None
+        """Its fastest good answer, which bounds what a request costs; None: there was none."""
         self._use: tuple[int | None, bool] | None = None
 
     def request(self, get: Get, now: Instant) -> Callable[[], Answer] | None:
@@ -55,8 +59,10 @@ class Probe(Source):
         began = now.monotonic
         if not self._bad and any(began - earlier > self._bad_s for earlier in self._open):
             self._hurry(now)
-        hurried = began < self._hurry_until and began >= self._asked_at + HURRIED_INTERVAL_S
-        if len(self._open) >= (OPEN_MAX if hurried else 1) or not (hurried or began >= self._due_at):
+        pause_s = max(HURRIED_INTERVAL_S, (self._fastest_s or 0) / LOAD_MAX)
+        hurried = self._asked_at + pause_s <= began < self._hurry_until
+        at_once = OPEN_MAX if hurried and self._fastest_s is not None else 1
+        if len(self._open) >= at_once or not (hurried or began >= self._due_at):
             return None
         self._due_at = next_on_grid(min(self._due_at, began), self.settings.interval_s, began)
         self._asked_at, self._open[began] = began, False
@@ -82,6 +88,8 @@ class Probe(Source):
             if outcome.status >= 400:
                 self.error = f"HTTP {outcome.status}: a quick error is no good sample; probe a path that works"
         bad = took_s > self._bad_s
+        if not bad and not self.error:
+            self._fastest_s = min(took_s, self._fastest_s or took_s)
         if bad != self._bad:
             self._bad = bad
             self._hurry(now)

@@ -63,6 +63,7 @@ class Stack:
             "PIRISCALE_BROKER_PORT": str(self.broker_port),
             "PIRISCALE_DASHBOARD_PORT": str(self.dashboard_port),
             "PIRISCALE_ADAPTER_PORT": str(self.adapter_port),
+            "PIRISCALE_SOCKET_VOLUME": f"{self.folder.name}-socket",
             "PIRISCALE_PODMAN_SOCKET": str(self.podman.socket),
             **self.more,
         }

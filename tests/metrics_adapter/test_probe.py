@@ -30,7 +30,7 @@ def test_a_bad_sample_is_soon_followed_by_others_but_not_for_ever():
     adapter.answer = Answer(200, b"", 0.08)
     while not values(adapter.advance(0.05, run=True)):
         pass
-    assert values(adapter.advance(0.22, run=True)) == [{"latency_ms": 80}] * 2
+    assert values(adapter.advance(0.1, run=True)) == [{"latency_ms": 80}] * 2
     adapter.advance(5, run=True)
     assert len(values(adapter.advance(10, run=True))) == 10
 
@@ -57,6 +57,15 @@ def test_answers_that_take_seconds_give_three_bad_samples_before_the_first_has_c
     assert values(adapter.run()) == [], "each request gives one sample"
     assert values(adapter.advance(2)) == [], "from now on the whole time counts, so that relief shows"
     assert values(adapter.run()) == [{"latency_ms": 2700}] * 3
+
+
+def test_a_costly_endpoint_is_not_made_slow_by_the_probe():
+    adapter = AdapterDriver(container(latency_ms=60, probe=":8080/page"))
+    adapter.answer = Answer(200, b"", 0.05)
+    adapter.advance(1.5, run=True)
+    adapter.deliver(use(10))
+    adapter.deliver(use(10, limit=400))
+    assert 3 <= len(values(adapter.advance(2, run=True))) <= 5
 
 
 def test_one_slow_answer_is_one_bad_sample():

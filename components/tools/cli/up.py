@@ -166,6 +166,7 @@ def _serve(
             metrics_host=settings.metrics.host,
             collectors=(CertificateCollector(certificates), *((statistics,) if statistics else ())),
             configuration=settings.fingerprint,
+            warnings=settings.warnings,
             new_log=EventLog,
             also=lambda: f"broker: {managed.problem}" if managed and managed.problem else None,
         )
@@ -278,6 +279,8 @@ def _announce(
     """A short table of what runs, and where. Plain, since rich would stay in memory for good."""
     where = f"{options}, log in {managed.log_file}" if managed else str(options)
     rows = [("broker", f"{where}, topics under {options.topic_prefix}/" if options.topic_prefix else where)]
+    if managed and managed.socket:
+        rows.append(("socket", f"{managed.socket}; for a container: -v {managed.socket.parent}:/run/mqtt:ro"))
     rows += [(shell.role, place_of(shell.role, settings)) for shell in process.shells]
     if settings.policy_manager.observe and any(shell.role is Role.POLICY_MANAGER for shell in process.shells):
         rows.append(("observing", "automatic scalings are only dry runs; see `piriscale recommend`"))
