@@ -10,7 +10,7 @@ from components.node_agent.labels import _READ, LABELS_MAX, own_policy
 from schemas.enums import Reason
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits
-from tests.node_agent.driver import Driver
+from tests.node_agent.driver import AgentDriver
 
 LABELS = [f"piriscale.{name}" for name in _READ]
 ALL = {
@@ -177,7 +177,7 @@ def test_what_commands_a_terminal_is_told_escaped() -> None:
 
 
 def test_the_agent_tells_them_with_the_container() -> None:
-    driver = Driver()
+    driver = AgentDriver()
     driver.runtime.add("app", Limits(cpu_limit=200), labels=ALL)
     driver.start()
     policy = driver.snapshot.containers[0].policy
@@ -186,7 +186,7 @@ def test_the_agent_tells_them_with_the_container() -> None:
 
 
 def test_what_is_not_to_be_touched_is_not_touched_whoever_asks() -> None:
-    driver = Driver()
+    driver = AgentDriver()
     driver.runtime.add("app", Limits(cpu_limit=200), labels={"piriscale.enabled": "false"})
     driver.start()
     reply = driver.update(driver.request(cpu_limit=400))
