@@ -121,8 +121,8 @@ class Component:
     def handle(self, item: Any, now: Instant) -> list[Output]:
         """React to one `Input`, or to the result of a `Call`.
 
-        Durable changes are committed when this method returns. If it raises, nothing was changed. The shell then
-        retries a bounded number of times before it calls `failed`.
+        Durable changes are committed when this method returns. If it raises, the shell hands it the same item
+        again, a bounded number of times, before it calls `failed`. So it must be safe to repeat.
         """
         handler = self.handlers.get(type(item))
         return handler(item, now) if handler else []
