@@ -34,7 +34,7 @@ def amount(cpu: int = 0, memory: int = 0) -> Amount:
     return Amount(cpu=cpu, memory=memory)
 
 
-class Bench(Driver):
+class ActionControllerDriver(Driver):
     """One ActionController, and whoever it talks to as far as a test lets them speak.
 
     Whatever a test does, an action may have one final status only, and no status after it.
@@ -54,20 +54,6 @@ class Bench(Driver):
         """Kill it and start it anew from its journal; returns what it publishes at its start."""
         self.close()
         return self.start(ActionController(Journal(self.path), self.rules, names_proved=self.names_proved))
-
-    # Earlier names
-
-    hear, hear_bytes, hear_json = Driver.deliver, Driver.deliver_bytes, Driver.deliver_json
-    heard, _carried = Driver.all, Driver.take
-    said = property(lambda self: self.last)
-    seconds = property(lambda self: self.clock.seconds, lambda self, s: setattr(self.clock, "seconds", s))
-    epoch_s = property(lambda self: self.clock.epoch_s, lambda self, s: setattr(self.clock, "epoch_s", s))
-    controller = property(lambda self: self.component, lambda self, one: setattr(self, "component", one))
-
-    def after(self, seconds=0.25):
-        return self.advance(seconds)
-
-    # End of earlier names
 
     def carry(self, output):
         arrived = super().carry(output)
@@ -206,7 +192,7 @@ class Bench(Driver):
             )
         )
 
-    def up_to(self, phase: Phase, action_id: str = "a-1", **other: Any) -> "Bench":
+    def up_to(self, phase: Phase, action_id: str = "a-1", **other: Any) -> "ActionControllerDriver":
         """Bring an action as far as a phase, everything going well until there."""
         self.act(action_id, **other)
         steps: dict[Phase, Callable[[], object]] = {
@@ -221,3 +207,6 @@ class Bench(Driver):
                 if step is phase:
                     break
         return self
+
+
+Bench = ActionControllerDriver

@@ -56,7 +56,7 @@ class Screen:
             self.sections.setdefault(section, {}).update(rows)
 
 
-class Desk(Driver):
+class DashboardDriver(Driver):
     """A dashboard, and the browsers that ask it."""
 
     def __init__(
@@ -159,3 +159,6 @@ def refused(action_id: str) -> ScalingStatus:
         reason=Reason.INSUFFICIENT_CPU,
         message="needs 3000m more CPU, node hpc-1 has 2000m available",
     )
+
+
+Desk = DashboardDriver

@@ -58,7 +58,7 @@ def container(
     )
 
 
-class Bench(Driver):
+class ResourceManagerDriver(Driver):
     """One ResourceManager, and what one node's agent and ActionController send to it."""
 
     def __init__(self, path: Path | None = None, rules: Settings | None = None, *, epoch_s: int = EPOCH_S) -> None:
@@ -86,19 +86,7 @@ class Bench(Driver):
                 published += self.deliver(message)
         self.last = published
 
-    # Earlier names
-
-    hear, hear_bytes, hear_json = Driver.deliver, Driver.deliver_bytes, Driver.deliver_json
-    heard, _carried = Driver.all, Driver.take
-    said = property(lambda self: self.last)
-    seconds = property(lambda self: self.clock.seconds, lambda self, s: setattr(self.clock, "seconds", s))
-    epoch_s = property(lambda self: self.clock.epoch_s, lambda self, s: setattr(self.clock, "epoch_s", s))
-    manager = property(lambda self: self.component, lambda self, one: setattr(self, "component", one))
-
-    def after(self, seconds=0.25):
-        return self.advance(seconds)
-
-    # End of earlier names
+    manager = property(lambda self: self.component)
 
     # What the agent publishes
 
@@ -300,3 +288,6 @@ class Bench(Driver):
         capacity = self.retained[f"resources/capacity/{node}"]
         assert isinstance(capacity, NodeCapacity)
         return capacity
+
+
+Bench = ResourceManagerDriver

@@ -15,7 +15,7 @@ VALIDATE: dict[str, object] = {"id": "r1", "node": "hpc-1", "workload_id": "cam"
 BOOT_ID = 1_700_000_000_000
 
 
-class Bench:
+class SteppedDispatcher:
     """A dispatcher on a recording bus, with a clock that stands still until it is moved."""
 
     def __init__(
@@ -55,3 +55,6 @@ def capacity_of(**fields: object) -> NodeCapacity:
     zero = Amount()
     sound = NodeCapacity(node="hpc-1", total=zero, allocated=zero, reserved=zero, available=zero)
     return sound.model_copy(update=fields)
+
+
+Bench = SteppedDispatcher
