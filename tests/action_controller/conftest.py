@@ -5,20 +5,20 @@ from pathlib import Path
 
 import pytest
 
-from tests.action_controller.bench import Bench
+from tests.action_controller.bench import ActionControllerDriver
 
 
 @pytest.fixture
-def bench() -> Iterator[Bench]:
+def bench() -> Iterator[ActionControllerDriver]:
     """3 retries, 5 s apart; an agent has 10 s."""
-    bench = Bench()
+    bench = ActionControllerDriver()
     yield bench
     bench.component.close()
 
 
 @pytest.fixture
-def kept(tmp_path: Path) -> Iterator[Bench]:
+def kept(tmp_path: Path) -> Iterator[ActionControllerDriver]:
     """The same, with a journal that survives."""
-    bench = Bench(tmp_path / "journal.sqlite3")
+    bench = ActionControllerDriver(tmp_path / "journal.sqlite3")
     yield bench
     bench.component.close()

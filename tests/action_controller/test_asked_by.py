@@ -12,26 +12,26 @@ from schemas.codec import Malformed, decode, pack
 from schemas.enums import ActionOutcome, CauseType, Reason, Verdict
 from schemas.message import Wire
 from schemas.scaling import ScalingStatus
-from tests.action_controller.bench import NODE, Bench
+from tests.action_controller.bench import NODE, ActionControllerDriver
 
 ACTION = {"action_id": "a-1", "node": NODE, "workload_id": "cam", "target": {"cpu_limit": 500}}
 
 
-def asked_by(bench: Bench, topic: str, **body: Any) -> str | None:
+def asked_by(bench: ActionControllerDriver, topic: str, **body: Any) -> str | None:
     bench.deliver_bytes(topic, pack(ACTION | body, Wire.JSON))
     return bench.all(ScalingStatus)[-1].asked_by
 
 
 @pytest.fixture
-def proved(tmp_path: Path) -> Bench:
-    return Bench(tmp_path / "journal.sqlite3", names_proved=True)
+def proved(tmp_path: Path) -> ActionControllerDriver:
+    return ActionControllerDriver(tmp_path / "journal.sqlite3", names_proved=True)
 
 
-def test_who_says_an_action_below_its_own_name_is_known_by_it(proved: Bench) -> None:
+def test_who_says_an_action_below_its_own_name_is_known_by_it(proved: ActionControllerDriver) -> None:
     assert asked_by(proved, "scaling/action/cli/alice") == "cli/alice"
 
 
-def test_it_is_known_after_a_restart_and_at_the_end(proved: Bench) -> None:
+def test_it_is_known_after_a_restart_and_at_the_end(proved: ActionControllerDriver) -> None:
     asked_by(proved, "scaling/action/cli/alice")
     proved.restart()
     proved.granted()
@@ -42,7 +42,7 @@ def test_it_is_known_after_a_restart_and_at_the_end(proved: Bench) -> None:
     assert final.asked_by == "cli/alice"
 
 
-def test_a_name_in_the_message_alone_proves_nothing(proved: Bench) -> None:
+def test_a_name_in_the_message_alone_proves_nothing(proved: ActionControllerDriver) -> None:
     assert asked_by(proved, "scaling/action", component="cli", instance="alice", asked_by="cli/alice") is None
 
 
@@ -60,14 +60,14 @@ def test_a_name_that_is_not_that_of_the_topic_is_no_action() -> None:
     ],
 )
 def test_only_policy_manager_has_a_performance_event_for_a_cause(
-    proved: Bench, topic: str, cause: CauseType
+    proved: ActionControllerDriver, topic: str, cause: CauseType
 ) -> None:
     asked_by(proved, topic, cause={"type": "PERF", "event_id": "e-1"})
     assert proved.all(ScalingStatus)[-1].cause.type is cause
 
 
 @pytest.mark.parametrize("action_id", ["act-e-1", "reconcile:hpc-1:cam:7:1.1"])
-def test_nobody_uses_up_an_id_that_a_component_will_use(proved: Bench, action_id: str) -> None:
+def test_nobody_uses_up_an_id_that_a_component_will_use(proved: ActionControllerDriver, action_id: str) -> None:
     """Its action would be answered with the ending of another, or wait for it."""
     said = {"action_id": action_id, "target": {"cpu_limit": "no number"}}
     for body in (said, said | {"target": {"cpu_limit": 500}}):
@@ -78,16 +78,16 @@ def test_nobody_uses_up_an_id_that_a_component_will_use(proved: Bench, action_id
 
 
 def test_where_everybody_may_say_everything_nobody_is_known() -> None:
-    assert asked_by(Bench(), "scaling/action/cli/alice") is None
+    assert asked_by(ActionControllerDriver(), "scaling/action/cli/alice") is None
 
 
-def test_a_bad_value_below_a_name_is_refused_as_anywhere(proved: Bench) -> None:
+def test_a_bad_value_below_a_name_is_refused_as_anywhere(proved: ActionControllerDriver) -> None:
     proved.deliver_bytes("scaling/action/cli/alice", pack(ACTION | {"target": {"cpu_limit": -5}}, Wire.JSON))
     (refused,) = proved.all(ScalingStatus)
     assert refused.final
 
 
-def flood(bench: Bench, topic: str, number: int = OPEN_EACH + 1) -> ScalingStatus:
+def flood(bench: ActionControllerDriver, topic: str, number: int = OPEN_EACH + 1) -> ScalingStatus:
     """So many actions on invented workloads; the last status."""
     for one in range(number):
         asked_by(bench, topic, action_id=f"{topic}-{one}", workload_id=f"w-{one}")
@@ -98,7 +98,7 @@ def flood(bench: Bench, topic: str, number: int = OPEN_EACH + 1) -> ScalingStatu
     ("topic", "who"), [("scaling/action/cli/alice", "cli/alice"), ("scaling/action", "unknown senders")]
 )
 def test_who_has_a_hundred_actions_under_way_is_refused_more_and_nobody_else_is(
-    proved: Bench, topic: str, who: str
+    proved: ActionControllerDriver, topic: str, who: str
 ) -> None:
     refused = flood(proved, topic)
     assert (refused.outcome, refused.reason) == (ActionOutcome.REJECTED, Reason.OVERLOADED)
@@ -121,7 +121,7 @@ def test_who_has_a_hundred_actions_under_way_is_refused_more_and_nobody_else_is(
     ("proves", "topic"), [(True, "scaling/action/policy_manager/main"), (False, "scaling/action/cli/alice")]
 )
 def test_policy_manager_may_have_more_and_so_may_all_whose_names_are_not_proved(proves: bool, topic: str) -> None:
-    assert not flood(Bench(names_proved=proves), topic).final
+    assert not flood(ActionControllerDriver(names_proved=proves), topic).final
 
 
 @pytest.mark.parametrize(

@@ -18,19 +18,19 @@ from schemas.message import Wire
 from schemas.resources import ActualReport, NodeCapacity, ValidateRequest
 from schemas.scaling import ScalingAction, ScalingStatus
 from schemas.topics import TOPICS, Role
-from tests.action_controller.bench import NODE, Bench
+from tests.action_controller.bench import NODE, ActionControllerDriver
 
 OPEN_PHASES = [Phase.VALIDATING, Phase.RECORDING, Phase.UPDATING, Phase.CONFIRMING]
 
 
 @pytest.fixture
-def bench(kept: Bench) -> Bench:
+def bench(kept: ActionControllerDriver) -> ActionControllerDriver:
     """All of this is about what survives."""
     return kept
 
 
 def test_ten_thousand_actions_may_be_open_and_the_next_is_refused_for_good() -> None:
-    bench = Bench(retries=0)
+    bench = ActionControllerDriver(retries=0)
     for number in range(OPEN_MAX):
         action = ScalingAction(
             id="m",
@@ -74,7 +74,7 @@ def test_ten_thousand_actions_may_be_open_and_the_next_is_refused_for_good() -> 
     ],
 )
 def test_an_action_with_a_bad_value_is_refused_in_words(
-    bench: Bench, case: str, body: dict[str, Any], reason: Reason, wire: Wire
+    bench: ActionControllerDriver, case: str, body: dict[str, Any], reason: Reason, wire: Wire
 ) -> None:
     sound = {"action_id": "a-1", "node": NODE, "workload_id": "cam"}
     bench.deliver_bytes("scaling/action", pack({**sound, **body}, wire))
@@ -89,7 +89,7 @@ def test_an_action_with_a_bad_value_is_refused_in_words(
 @pytest.mark.parametrize("field", ["node", "workload_id"])
 @pytest.mark.parametrize("value", ["", "front camera", "x" * 129, None])
 def test_an_action_for_what_is_no_name_ends_too_so_that_its_sender_does_not_repeat_it_for_ever(
-    bench: Bench, field: str, value: object
+    bench: ActionControllerDriver, field: str, value: object
 ) -> None:
     names = {"node": NODE, "workload_id": "cam"}
     bench.deliver_json("scaling/action", action_id="a-1", target={"cpu_limit": 4000}, **{**names, field: value})
@@ -100,7 +100,7 @@ def test_an_action_for_what_is_no_name_ends_too_so_that_its_sender_does_not_repe
     assert field in status.message
 
 
-def test_a_bad_copy_of_an_action_changes_nothing_of_the_good_one(bench: Bench) -> None:
+def test_a_bad_copy_of_an_action_changes_nothing_of_the_good_one(bench: ActionControllerDriver) -> None:
     bad = {"action_id": "a-1", "node": NODE, "workload_id": "cam", "target": {"cpu_limit": "much"}}
     bench.act()
     assert bench.deliver_json("scaling/action", **bad) == []
@@ -109,7 +109,7 @@ def test_a_bad_copy_of_an_action_changes_nothing_of_the_good_one(bench: Bench) -
     assert bench.deliver_json("scaling/action", **bad) == [ended.model_copy(update={"wire": Wire.JSON})]
 
 
-def test_the_longest_id_goes_all_the_way(bench: Bench) -> None:
+def test_the_longest_id_goes_all_the_way(bench: ActionControllerDriver) -> None:
     longest, twin = "a" * 256, "a" * 255 + "b"
     bench.act(twin, workload="nav")
     bench.up_to(Phase.CONFIRMING, longest)
@@ -124,7 +124,7 @@ def test_the_longest_id_goes_all_the_way(bench: Bench) -> None:
     assert bench.only(ActualReport).action_id == "r" * 256
 
 
-def test_it_hears_what_the_registry_says_it_reads(bench: Bench) -> None:
+def test_it_hears_what_the_registry_says_it_reads(bench: ActionControllerDriver) -> None:
     component: Component = bench.component
     expected = {topic.filter() for topic in TOPICS if Role.ACTION_CONTROLLER in topic.readers}
     expected.discard("component/+/+")
@@ -134,7 +134,7 @@ def test_it_hears_what_the_registry_says_it_reads(bench: Bench) -> None:
     assert component.problem is None
 
 
-def test_a_deleted_capacity_is_no_news(bench: Bench) -> None:
+def test_a_deleted_capacity_is_no_news(bench: ActionControllerDriver) -> None:
     bench.waits()
     assert bench.deliver(Cleared(NodeCapacity, {"node": NODE})) == []
 
@@ -159,7 +159,7 @@ def test_without_a_place_configured_it_lies_in_the_state_directory(
 
 
 def test_an_action_that_could_not_be_read_has_its_one_ending_whatever_comes_under_its_id() -> None:
-    bench = Bench()
+    bench = ActionControllerDriver()
     bench.deliver_json("scaling/action", action_id="a-1", node=NODE, workload_id="cam", target={"cpu_limit": -5})
     first = bench.only(ScalingStatus)
     assert first.reason is Reason.INVALID_TARGET

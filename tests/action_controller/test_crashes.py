@@ -14,19 +14,21 @@ from schemas.limits import Limits
 from schemas.node import UpdateRequest
 from schemas.resources import ActualReport, DesiredRequest, Fence, ValidateRequest
 from schemas.scaling import ScalingAction, ScalingStatus
-from tests.action_controller.bench import NODE, Bench
+from tests.action_controller.bench import NODE, ActionControllerDriver
 
 OPEN_PHASES = [Phase.VALIDATING, Phase.RECORDING, Phase.UPDATING, Phase.CONFIRMING]
 
 
 @pytest.fixture
-def bench(kept: Bench) -> Bench:
+def bench(kept: ActionControllerDriver) -> ActionControllerDriver:
     """All of this is about what survives."""
     return kept
 
 
 @pytest.mark.parametrize("phase", OPEN_PHASES)
-def test_after_a_crash_an_action_begins_again_and_comes_to_its_end(bench: Bench, phase: Phase) -> None:
+def test_after_a_crash_an_action_begins_again_and_comes_to_its_end(
+    bench: ActionControllerDriver, phase: Phase
+) -> None:
     bench.up_to(phase)
     bench.restart()
 
@@ -40,7 +42,9 @@ def test_after_a_crash_an_action_begins_again_and_comes_to_its_end(bench: Bench,
     assert bench.finals["a-1"].outcome is ActionOutcome.COMPLETED
 
 
-def test_a_late_refusal_from_before_a_crash_is_not_believed_since_it_was_granted_later(bench: Bench) -> None:
+def test_a_late_refusal_from_before_a_crash_is_not_believed_since_it_was_granted_later(
+    bench: ActionControllerDriver,
+) -> None:
     """Simulation, seed 111896: it waited again, a newer action took its place, and its limits were in force."""
     bench.waits()
     refused = bench.question(ValidateRequest)
@@ -58,7 +62,7 @@ def test_a_late_refusal_from_before_a_crash_is_not_believed_since_it_was_granted
     assert bench.phases() == [("a-1", "recording")]
 
 
-def test_it_goes_on_at_the_attempt_that_the_agent_had_come_to(bench: Bench) -> None:
+def test_it_goes_on_at_the_attempt_that_the_agent_had_come_to(bench: ActionControllerDriver) -> None:
     bench.up_to(Phase.CONFIRMING)
     bench.judged(Verdict.RETRY, reason=Reason.RUNTIME_ERROR)
     bench.advance(5)
@@ -72,14 +76,14 @@ def test_it_goes_on_at_the_attempt_that_the_agent_had_come_to(bench: Bench) -> N
     assert bench.only(ActualReport).attempt == 2
 
 
-def test_a_reconcile_is_not_carried_over_a_crash_since_it_is_repeated(bench: Bench) -> None:
+def test_a_reconcile_is_not_carried_over_a_crash_since_it_is_repeated(bench: ActionControllerDriver) -> None:
     bench.reconcile()
     assert bench.restart() == []
     bench.reconcile()
     assert bench.only(UpdateRequest).attempt == 3
 
 
-def test_who_runs_and_who_waits_is_the_same_after_a_crash(bench: Bench) -> None:
+def test_who_runs_and_who_waits_is_the_same_after_a_crash(bench: ActionControllerDriver) -> None:
     bench.up_to(Phase.UPDATING, "a-1")
     bench.act("a-2")
     bench.act("b-1", workload="nav")
@@ -90,7 +94,7 @@ def test_who_runs_and_who_waits_is_the_same_after_a_crash(bench: Bench) -> None:
     assert bench.phases() == [("a-1", "done"), ("a-2", "validating")]
 
 
-def test_a_dry_run_is_carried_over_too(bench: Bench) -> None:
+def test_a_dry_run_is_carried_over_too(bench: ActionControllerDriver) -> None:
     bench.act(dry_run=True)
     bench.restart()
     assert not bench.question(ValidateRequest).reserve
@@ -98,7 +102,7 @@ def test_a_dry_run_is_carried_over_too(bench: Bench) -> None:
     assert bench.finals["a-1"].dry_run
 
 
-def test_the_time_an_action_may_wait_for_room_goes_on_over_a_crash(bench: Bench) -> None:
+def test_the_time_an_action_may_wait_for_room_goes_on_over_a_crash(bench: ActionControllerDriver) -> None:
     bench.waits(wait_s=60)
     bench.clock.seconds += 50
     bench.restart()
@@ -110,7 +114,7 @@ def test_the_time_an_action_may_wait_for_room_goes_on_over_a_crash(bench: Bench)
     assert bench.finals["a-1"].reason is Reason.EXPIRED
 
 
-def test_a_clock_that_was_set_back_does_not_prolong_the_wait(bench: Bench) -> None:
+def test_a_clock_that_was_set_back_does_not_prolong_the_wait(bench: ActionControllerDriver) -> None:
     bench.waits(wait_s=6)
     bench.clock.seconds -= 1000.0
     bench.restart()
@@ -122,7 +126,7 @@ def test_a_clock_that_was_set_back_does_not_prolong_the_wait(bench: Bench) -> No
     assert bench.finals["a-1"].reason is Reason.EXPIRED
 
 
-def test_an_ending_that_may_not_have_been_heard_is_said_at_the_next_start(bench: Bench) -> None:
+def test_an_ending_that_may_not_have_been_heard_is_said_at_the_next_start(bench: ActionControllerDriver) -> None:
     bench.act()
     bench.refused()
     ended = bench.only(ScalingStatus)
@@ -134,7 +138,7 @@ def test_an_ending_that_may_not_have_been_heard_is_said_at_the_next_start(bench:
     assert bench.restart() == []
 
 
-def test_a_lost_connection_makes_it_doubtful_again(bench: Bench) -> None:
+def test_a_lost_connection_makes_it_doubtful_again(bench: ActionControllerDriver) -> None:
     bench.act()
     bench.refused()
     ended = bench.only(ScalingStatus)
@@ -145,7 +149,9 @@ def test_a_lost_connection_makes_it_doubtful_again(bench: Bench) -> None:
     assert bench.restart() == [ended]
 
 
-def test_an_ending_without_a_connection_stays_doubtful_however_long_it_takes(bench: Bench) -> None:
+def test_an_ending_without_a_connection_stays_doubtful_however_long_it_takes(
+    bench: ActionControllerDriver,
+) -> None:
     bench.up_to(Phase.CONFIRMING)
     bench.component.disconnected(bench.now)
     bench.judged(Verdict.SYNCHRONIZED)
@@ -156,7 +162,7 @@ def test_an_ending_without_a_connection_stays_doubtful_however_long_it_takes(ben
     assert bench.restart() == []
 
 
-def test_endings_are_known_for_a_day(bench: Bench) -> None:
+def test_endings_are_known_for_a_day(bench: ActionControllerDriver) -> None:
     bench.act()
     bench.refused()
     ended = bench.only(ScalingStatus)
@@ -188,7 +194,7 @@ def test_of_very_many_endings_the_latest_are_kept(tmp_path: Path) -> None:
     assert [action.action_id for action, _ in journal.open_actions()] == ["a-0"], "it has not ended"
 
 
-def test_an_ending_is_never_overwritten(bench: Bench) -> None:
+def test_an_ending_is_never_overwritten(bench: ActionControllerDriver) -> None:
     bench.act()
     bench.refused()
     ended = bench.only(ScalingStatus)
@@ -199,7 +205,7 @@ def test_an_ending_is_never_overwritten(bench: Bench) -> None:
     assert bench.act() == [ended]
 
 
-def test_history_shows_the_latest_endings_first(bench: Bench) -> None:
+def test_history_shows_the_latest_endings_first(bench: ActionControllerDriver) -> None:
     for number in range(3):
         bench.act(f"a-{number}", workload=f"w{number}")
         bench.clock.seconds += 1
@@ -213,7 +219,7 @@ def test_history_shows_the_latest_endings_first(bench: Bench) -> None:
     assert read_endings(bench.path, 9, "another") == []
 
 
-def test_history_shows_the_latest_endings_first_when_the_clock_was_set_back(bench: Bench) -> None:
+def test_history_shows_the_latest_endings_first_when_the_clock_was_set_back(bench: ActionControllerDriver) -> None:
     """What was accepted first and ended last is the latest, whatever a wall clock says."""
     for number in range(3):
         bench.act(f"a-{number}", workload=f"w{number}")
@@ -230,7 +236,7 @@ def test_history_shows_the_latest_endings_first_when_the_clock_was_set_back(benc
     assert read_endings(bench.path, 1)[0].final.action_id == "a-3"
 
 
-def test_an_action_is_on_disk_before_anything_is_said_of_it(bench: Bench) -> None:
+def test_an_action_is_on_disk_before_anything_is_said_of_it(bench: ActionControllerDriver) -> None:
     bench.act()
     assert bench.path is not None
     with contextlib.closing(sqlite3.connect(bench.path)) as onlooker:
@@ -240,7 +246,7 @@ def test_an_action_is_on_disk_before_anything_is_said_of_it(bench: Bench) -> Non
     assert written.final == bench.only(ScalingStatus).model_copy(update={"id": ""})
 
 
-def test_a_second_instance_started_by_mistake_does_not_take_an_action_twice(bench: Bench) -> None:
+def test_a_second_instance_started_by_mistake_does_not_take_an_action_twice(bench: ActionControllerDriver) -> None:
     journal = bench.component._journal
     action = ScalingAction(id="m", action_id="a-1", node=NODE, workload_id="cam", target=Limits(cpu_limit=4000))
     journal.accept(action, 1)
@@ -251,7 +257,7 @@ def test_a_second_instance_started_by_mistake_does_not_take_an_action_twice(benc
     assert len(journal.open_actions()) == 1
 
 
-def test_a_record_is_not_asked_twice_at_once(bench: Bench) -> None:
+def test_a_record_is_not_asked_twice_at_once(bench: ActionControllerDriver) -> None:
     bench.up_to(Phase.RECORDING)
     bench.restart()
     assert bench.all(DesiredRequest) == [], "first it is asked whether it is still reserved"

@@ -5,7 +5,7 @@ from collections import Counter
 from components.action_controller.exposition import WHOLE_WAY, Exposition
 from schemas.enums import ActionOutcome, CauseType, Phase, Reason, TaskState
 from schemas.scaling import Cause, ScalingStatus
-from tests.action_controller.bench import NODE, Bench
+from tests.action_controller.bench import NODE, ActionControllerDriver
 
 ENDED = "piriscale_scaling_actions_total"
 
@@ -54,7 +54,7 @@ def test_dry_runs_and_reconciles_are_no_scalings() -> None:
 
 
 def test_an_action_that_cannot_be_read_is_counted_as_refused() -> None:
-    bench = Bench()
+    bench = ActionControllerDriver()
     bench.deliver_json(
         "scaling/action", action_id="a-1", node=NODE, workload_id="cam", target={"cpu_limit": "much"}
     )

@@ -12,19 +12,19 @@ from schemas.limits import Limits
 from schemas.message import Wire
 from schemas.resources import ActualReport
 from schemas.scaling import ScalingAction, ScalingStatus
-from tests.action_controller.bench import NODE, Bench
+from tests.action_controller.bench import NODE, ActionControllerDriver
 from tests.fixtures.disk import full_disk
 
 OPEN_PHASES = [Phase.VALIDATING, Phase.RECORDING, Phase.UPDATING, Phase.CONFIRMING]
 
 
 @pytest.fixture
-def bench(kept: Bench) -> Bench:
+def bench(kept: ActionControllerDriver) -> ActionControllerDriver:
     """All of this is about what survives."""
     return kept
 
 
-def offer(bench: Bench, action_id: str = "a-1") -> ScalingStatus:
+def offer(bench: ActionControllerDriver, action_id: str = "a-1") -> ScalingStatus:
     """Let an action arrive that cannot be written down, as the shell would, and return the answer."""
     action = ScalingAction(
         id="m", action_id=action_id, node=NODE, workload_id="cam", target=Limits(cpu_limit=4000), wire=Wire.JSON
@@ -38,7 +38,7 @@ def offer(bench: Bench, action_id: str = "a-1") -> ScalingStatus:
     return status
 
 
-def test_an_action_that_cannot_be_written_down_is_refused_and_not_begun(bench: Bench) -> None:
+def test_an_action_that_cannot_be_written_down_is_refused_and_not_begun(bench: ActionControllerDriver) -> None:
     with full_disk(bench.path):
         status = offer(bench)
         assert (status.state, status.outcome, status.reason) == (
@@ -58,7 +58,7 @@ def test_an_action_that_cannot_be_written_down_is_refused_and_not_begun(bench: B
     assert bench.component.problem is None
 
 
-def test_a_disk_that_can_be_written_again_is_noticed_without_an_action(bench: Bench) -> None:
+def test_a_disk_that_can_be_written_again_is_noticed_without_an_action(bench: ActionControllerDriver) -> None:
     with full_disk(bench.path):
         offer(bench)
         bench.advance(10)
@@ -69,14 +69,14 @@ def test_a_disk_that_can_be_written_again_is_noticed_without_an_action(bench: Be
     assert bench.component.problem is None
 
 
-ENDINGS: dict[str, Callable[[Bench], object]] = {
+ENDINGS: dict[str, Callable[[ActionControllerDriver], object]] = {
     "a refusal": lambda bench: bench.refused(),
     "a verdict": lambda bench: bench.refused(verdict=Verdict.SYNCHRONIZED, reason=None),
 }
 
 
 @pytest.mark.parametrize("ending", ENDINGS)
-def test_an_ending_is_said_only_when_it_is_written_down(bench: Bench, ending: str) -> None:
+def test_an_ending_is_said_only_when_it_is_written_down(bench: ActionControllerDriver, ending: str) -> None:
     bench.act()
     bench.act("a-2")
     with full_disk(bench.path):
@@ -91,7 +91,7 @@ def test_an_ending_is_said_only_when_it_is_written_down(bench: Bench, ending: st
     assert bench.component.problem is None
 
 
-def test_the_end_of_a_wait_that_cannot_be_written_is_written_later(bench: Bench) -> None:
+def test_the_end_of_a_wait_that_cannot_be_written_is_written_later(bench: ActionControllerDriver) -> None:
     bench.waits(wait_s=4)
     with full_disk(bench.path):
         bench.advance(10)
@@ -101,7 +101,7 @@ def test_the_end_of_a_wait_that_cannot_be_written_is_written_later(bench: Bench)
     assert bench.finals["a-1"].reason is Reason.EXPIRED
 
 
-def test_one_that_was_superseded_while_nothing_can_be_written_ends_later(bench: Bench) -> None:
+def test_one_that_was_superseded_while_nothing_can_be_written_ends_later(bench: ActionControllerDriver) -> None:
     bench.up_to(Phase.UPDATING, "a-1")
     bench.act("a-2")
     bench.act("a-3", workload="nav")
@@ -117,7 +117,7 @@ def test_one_that_was_superseded_while_nothing_can_be_written_ends_later(bench: 
     assert bench.phases() == [("a-1", "done"), ("a-2", "validating")]
 
 
-def test_a_reconcile_whose_end_cannot_be_written_does_not_give_way_twice(bench: Bench) -> None:
+def test_a_reconcile_whose_end_cannot_be_written_does_not_give_way_twice(bench: ActionControllerDriver) -> None:
     bench.reconcile()
     bench.updated("r-1")
     with full_disk(bench.path):
@@ -129,7 +129,7 @@ def test_a_reconcile_whose_end_cannot_be_written_does_not_give_way_twice(bench: 
 
 
 def test_an_empty_action_whose_refusal_cannot_be_written_ends_later(
-    bench: Bench, monkeypatch: pytest.MonkeyPatch
+    bench: ActionControllerDriver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The disk fills up between acceptance and refusal."""
     good = Journal.end
@@ -146,7 +146,7 @@ def test_an_empty_action_whose_refusal_cannot_be_written_ends_later(
 
 
 def test_what_cannot_be_written_at_a_start_does_not_prevent_it(
-    bench: Bench, monkeypatch: pytest.MonkeyPatch
+    bench: ActionControllerDriver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     bench.up_to(Phase.RECORDING)
     good = Journal.end
@@ -162,12 +162,14 @@ def test_what_cannot_be_written_at_a_start_does_not_prevent_it(
     assert bench.finals["a-1"].outcome is ActionOutcome.REJECTED
 
 
-def test_no_trouble_of_the_disk_is_nobodys_answer(bench: Bench) -> None:
+def test_no_trouble_of_the_disk_is_nobodys_answer(bench: ActionControllerDriver) -> None:
     action = ScalingAction(id="m", action_id="x", node=NODE, workload_id="cam", target=Limits(cpu_limit=1))
     assert bench.component.failed(action, ZeroDivisionError(), bench.now) is None
 
 
-def test_the_memory_for_refusals_is_bounded(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_memory_for_refusals_is_bounded(
+    bench: ActionControllerDriver, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("components.action_controller.controller.REFUSED_MAX", 3)
     with full_disk(bench.path):
         for number in range(5):

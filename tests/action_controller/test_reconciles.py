@@ -5,10 +5,10 @@ from schemas.limits import Limits
 from schemas.node import UpdateRequest
 from schemas.resources import ActualReport, ValidateRequest
 from schemas.scaling import ScalingStatus
-from tests.action_controller.bench import BOOT, Bench
+from tests.action_controller.bench import BOOT, ActionControllerDriver
 
 
-def ended(bench: Bench, action_id: str) -> tuple[ActionOutcome | None, Reason | None]:
+def ended(bench: ActionControllerDriver, action_id: str) -> tuple[ActionOutcome | None, Reason | None]:
     status = bench.finals[action_id]
     return status.outcome, status.reason
 
@@ -16,7 +16,7 @@ def ended(bench: Bench, action_id: str) -> tuple[ActionOutcome | None, Reason | 
 SUPERSEDED = (ActionOutcome.REJECTED, Reason.SUPERSEDED)
 
 
-def test_a_reconcile_begins_with_the_update_and_never_records(bench: Bench) -> None:
+def test_a_reconcile_begins_with_the_update_and_never_records(bench: ActionControllerDriver) -> None:
     bench.reconcile(unlimited=("cpu_limit",))
 
     assert bench.phases() == [("r-1", "accepted"), ("r-1", "updating")]
@@ -32,13 +32,13 @@ def test_a_reconcile_begins_with_the_update_and_never_records(bench: Bench) -> N
     assert len(bench.last) == 1
 
 
-def test_a_repeated_reconcile_changes_nothing(bench: Bench) -> None:
+def test_a_repeated_reconcile_changes_nothing(bench: ActionControllerDriver) -> None:
     bench.reconcile()
     assert bench.reconcile() == []
     assert bench.reconcile(attempt=4) == []
 
 
-def test_a_retry_of_a_reconcile_updates_again_for_the_same_boot(bench: Bench) -> None:
+def test_a_retry_of_a_reconcile_updates_again_for_the_same_boot(bench: ActionControllerDriver) -> None:
     bench.reconcile()
     bench.not_updated("r-1")
     bench.judged(Verdict.RETRY, "r-1", reason=Reason.RUNTIME_ERROR)
@@ -48,7 +48,9 @@ def test_a_retry_of_a_reconcile_updates_again_for_the_same_boot(bench: Bench) ->
     assert (update.attempt, update.boot_id, update.generation) == (4, BOOT, 7)
 
 
-def test_a_reconcile_whose_agent_has_restarted_is_reported_expired_not_renewed(bench: Bench) -> None:
+def test_a_reconcile_whose_agent_has_restarted_is_reported_expired_not_renewed(
+    bench: ActionControllerDriver,
+) -> None:
     bench.reconcile()
     bench.not_updated("r-1", reason=Reason.EXPIRED, boot_id=101)
 
@@ -60,7 +62,7 @@ def test_a_reconcile_whose_agent_has_restarted_is_reported_expired_not_renewed(b
     assert bench.last == []
 
 
-def test_a_fence_above_a_reconcile_does_not_raise_its_attempt(bench: Bench) -> None:
+def test_a_fence_above_a_reconcile_does_not_raise_its_attempt(bench: ActionControllerDriver) -> None:
     from schemas.resources import Fence
 
     bench.reconcile()
@@ -70,7 +72,7 @@ def test_a_fence_above_a_reconcile_does_not_raise_its_attempt(bench: Bench) -> N
     assert bench.all(UpdateRequest) == []
 
 
-def test_an_action_under_way_sends_a_reconcile_back(bench: Bench) -> None:
+def test_an_action_under_way_sends_a_reconcile_back(bench: ActionControllerDriver) -> None:
     bench.up_to(Phase.RECORDING)
     bench.reconcile()
 
@@ -80,7 +82,7 @@ def test_an_action_under_way_sends_a_reconcile_back(bench: Bench) -> None:
     assert (report.result, report.reason) == (UpdateResult.FAILED, Reason.SUPERSEDED)
 
 
-def test_a_reconcile_goes_on_beside_an_action_that_only_waits_for_room(bench: Bench) -> None:
+def test_a_reconcile_goes_on_beside_an_action_that_only_waits_for_room(bench: ActionControllerDriver) -> None:
     """Else limits that were lost would stay lost for as long as somebody waits, which may be a day."""
     bench.waits()
     bench.reconcile()
@@ -93,7 +95,7 @@ def test_a_reconcile_goes_on_beside_an_action_that_only_waits_for_room(bench: Be
     assert bench.only(ValidateRequest).action_id == "a-1"
 
 
-def test_an_action_that_is_granted_meanwhile_is_not_held_up_by_it(bench: Bench) -> None:
+def test_an_action_that_is_granted_meanwhile_is_not_held_up_by_it(bench: ActionControllerDriver) -> None:
     """ResourceManager ends the reconcile with the grant, and the agent knows the newer generation."""
     bench.waits()
     bench.reconcile()
@@ -109,7 +111,7 @@ def test_an_action_that_is_granted_meanwhile_is_not_held_up_by_it(bench: Bench) 
 
 
 def test_a_newer_action_that_takes_the_place_of_a_waiting_one_begins_once_the_reconcile_gave_way(
-    bench: Bench,
+    bench: ActionControllerDriver,
 ) -> None:
     bench.waits("a-1")
     bench.reconcile()
@@ -120,7 +122,7 @@ def test_a_newer_action_that_takes_the_place_of_a_waiting_one_begins_once_the_re
     assert bench.only(ValidateRequest).action_id == "a-2"
 
 
-def test_only_one_reconcile_runs_beside_an_action_that_waits(bench: Bench) -> None:
+def test_only_one_reconcile_runs_beside_an_action_that_waits(bench: ActionControllerDriver) -> None:
     bench.waits()
     bench.reconcile("r-1")
     assert bench.reconcile("r-2") == []
@@ -130,7 +132,9 @@ def test_only_one_reconcile_runs_beside_an_action_that_waits(bench: Bench) -> No
     assert bench.only(UpdateRequest).action_id == "r-2"
 
 
-def test_an_action_that_arrives_ends_the_reconcile_beside_the_one_whose_place_it_takes(bench: Bench) -> None:
+def test_an_action_that_arrives_ends_the_reconcile_beside_the_one_whose_place_it_takes(
+    bench: ActionControllerDriver,
+) -> None:
     bench.waits("a-1")
     bench.reconcile()
     bench.act("a-2")
@@ -139,7 +143,7 @@ def test_an_action_that_arrives_ends_the_reconcile_beside_the_one_whose_place_it
     assert (report.action_id, report.reason) == ("r-1", Reason.SUPERSEDED)
 
 
-def test_a_second_reconcile_waits_for_the_end_of_the_first(bench: Bench) -> None:
+def test_a_second_reconcile_waits_for_the_end_of_the_first(bench: ActionControllerDriver) -> None:
     bench.reconcile("r-1")
     assert bench.reconcile("r-2") == []
     bench.updated("r-1")
@@ -148,7 +152,7 @@ def test_a_second_reconcile_waits_for_the_end_of_the_first(bench: Bench) -> None
     assert bench.only(UpdateRequest).action_id == "r-2"
 
 
-def test_a_reconcile_that_has_ended_here_is_sent_back(bench: Bench) -> None:
+def test_a_reconcile_that_has_ended_here_is_sent_back(bench: ActionControllerDriver) -> None:
     bench.reconcile()
     bench.updated("r-1")
     bench.judged(Verdict.SYNCHRONIZED, "r-1")
@@ -158,7 +162,7 @@ def test_a_reconcile_that_has_ended_here_is_sent_back(bench: Bench) -> None:
     assert len(bench.last) == 1
 
 
-def test_an_action_that_arrives_ends_the_reconcile_and_then_begins(bench: Bench) -> None:
+def test_an_action_that_arrives_ends_the_reconcile_and_then_begins(bench: ActionControllerDriver) -> None:
     bench.reconcile()
     bench.act("a-1")
     report = bench.only(ActualReport)
@@ -170,7 +174,7 @@ def test_an_action_that_arrives_ends_the_reconcile_and_then_begins(bench: Bench)
     assert bench.phases() == [("r-1", "done"), ("a-1", "validating")]
 
 
-def test_it_ends_one_that_waits_to_be_tried_again(bench: Bench) -> None:
+def test_it_ends_one_that_waits_to_be_tried_again(bench: ActionControllerDriver) -> None:
     bench.reconcile()
     bench.not_updated("r-1")
     bench.judged(Verdict.RETRY, "r-1", reason=Reason.RUNTIME_ERROR)
@@ -182,7 +186,7 @@ def test_it_ends_one_that_waits_to_be_tried_again(bench: Bench) -> None:
     assert bench.only(ValidateRequest).action_id == "a-1"
 
 
-def test_it_ends_one_whose_report_is_out_and_then_to_be_tried_again(bench: Bench) -> None:
+def test_it_ends_one_whose_report_is_out_and_then_to_be_tried_again(bench: ActionControllerDriver) -> None:
     bench.reconcile()
     bench.not_updated("r-1")
     bench.act("a-1")
@@ -195,7 +199,7 @@ def test_it_ends_one_whose_report_is_out_and_then_to_be_tried_again(bench: Bench
     assert bench.only(ValidateRequest).action_id == "a-1"
 
 
-def test_a_reconcile_that_succeeds_though_an_action_came_just_ends(bench: Bench) -> None:
+def test_a_reconcile_that_succeeds_though_an_action_came_just_ends(bench: ActionControllerDriver) -> None:
     bench.reconcile()
     bench.updated("r-1")
     bench.act("a-1")
@@ -204,14 +208,16 @@ def test_a_reconcile_that_succeeds_though_an_action_came_just_ends(bench: Bench)
     assert bench.phases() == [("r-1", "done"), ("a-1", "validating")]
 
 
-def test_a_dry_run_does_not_end_a_reconcile(bench: Bench) -> None:
+def test_a_dry_run_does_not_end_a_reconcile(bench: ActionControllerDriver) -> None:
     bench.reconcile()
     bench.act("dry", dry_run=True)
 
     assert bench.all(ActualReport) == []
 
 
-def test_a_second_reconcile_waits_for_the_first_though_the_action_beside_it_has_ended(bench: Bench) -> None:
+def test_a_second_reconcile_waits_for_the_first_though_the_action_beside_it_has_ended(
+    bench: ActionControllerDriver,
+) -> None:
     bench.waits(wait_s=1.0)
     bench.reconcile("r-1")
     bench.advance(1.0)

@@ -8,21 +8,21 @@ from schemas.enums import ActionOutcome, Reason, SnapshotTrigger
 from schemas.node import ContainerReport, NodeSnapshot, UpdateRequest
 from schemas.resources import DesiredRequest, ValidateRequest
 from schemas.scaling import ScalingStatus
-from tests.action_controller.bench import NODE, Bench
+from tests.action_controller.bench import NODE, ActionControllerDriver
 
 
 @pytest.fixture(autouse=True)
-def room(bench: Bench) -> None:
+def room(bench: ActionControllerDriver) -> None:
     bench.capacity(4000, term="t1")
     cam = ContainerReport(workload_id="cam", runtime_id="cam-id-1", running=True)
     bench.deliver(NodeSnapshot(node=NODE, boot_id=1, seq=1, trigger=SnapshotTrigger.START, containers=(cam,)))
 
 
-def requests(bench: Bench) -> list[type]:
+def requests(bench: ActionControllerDriver) -> list[type]:
     return [type(said) for said in bench.last if not isinstance(said, ScalingStatus)]
 
 
-def test_record_follows_validate_at_once_and_each_phase_is_still_told(bench: Bench) -> None:
+def test_record_follows_validate_at_once_and_each_phase_is_still_told(bench: ActionControllerDriver) -> None:
     bench.act()
     assert requests(bench) == [ValidateRequest, DesiredRequest]
     assert bench.only(DesiredRequest).term == "t1"
@@ -33,12 +33,14 @@ def test_record_follows_validate_at_once_and_each_phase_is_still_told(bench: Ben
 
 
 @pytest.mark.parametrize("asked", [{"cpu": 4001}, {"workload": "mistyped"}, {"dry_run": True}])
-def test_a_dry_run_and_what_is_hardly_granted_are_only_validated(bench: Bench, asked: dict[str, Any]) -> None:
+def test_a_dry_run_and_what_is_hardly_granted_are_only_validated(
+    bench: ActionControllerDriver, asked: dict[str, Any]
+) -> None:
     bench.act(**asked)
     assert requests(bench) == [ValidateRequest]
 
 
-def test_a_refusal_ends_the_action_with_its_own_reason(bench: Bench) -> None:
+def test_a_refusal_ends_the_action_with_its_own_reason(bench: ActionControllerDriver) -> None:
     bench.act()
     bench.refused()
     assert bench.not_recorded() == []
@@ -46,7 +48,7 @@ def test_a_refusal_ends_the_action_with_its_own_reason(bench: Bench) -> None:
     assert (final.outcome, final.reason) == (ActionOutcome.REJECTED, Reason.INSUFFICIENT_CPU)
 
 
-def test_a_record_that_came_too_early_is_sent_again_after_the_grant(bench: Bench) -> None:
+def test_a_record_that_came_too_early_is_sent_again_after_the_grant(bench: ActionControllerDriver) -> None:
     bench.act()
     bench.granted()
     bench.not_recorded()
@@ -54,7 +56,7 @@ def test_a_record_that_came_too_early_is_sent_again_after_the_grant(bench: Bench
     assert (again.term, again.attempt) == (None, 1)
 
 
-def test_after_a_late_grant_its_answer_is_not_waited_for(bench: Bench) -> None:
+def test_after_a_late_grant_its_answer_is_not_waited_for(bench: ActionControllerDriver) -> None:
     bench.act()
     bench.advance(1)
     bench.granted()

@@ -8,10 +8,12 @@ from schemas.message import Message
 from schemas.node import NodeInfo, UpdateRequest
 from schemas.resources import ActualReport, DesiredRequest, Fence, ValidateRequest
 from schemas.scaling import ScalingStatus
-from tests.action_controller.bench import NODE, Bench, amount
+from tests.action_controller.bench import NODE, ActionControllerDriver, amount
 
 
-def test_a_retry_records_anew_with_the_next_attempt_and_updates_for_the_present_boot(bench: Bench) -> None:
+def test_a_retry_records_anew_with_the_next_attempt_and_updates_for_the_present_boot(
+    bench: ActionControllerDriver,
+) -> None:
     bench.up_to(Phase.UPDATING)
     bench.not_updated()
     bench.judged(Verdict.RETRY, reason=Reason.RUNTIME_ERROR, message="crun: busy")
@@ -35,7 +37,7 @@ def test_a_retry_records_anew_with_the_next_attempt_and_updates_for_the_present_
     assert bench.only(ScalingStatus).outcome is ActionOutcome.COMPLETED
 
 
-def test_it_retries_as_often_as_resource_manager_says(bench: Bench) -> None:
+def test_it_retries_as_often_as_resource_manager_says(bench: ActionControllerDriver) -> None:
     bench.up_to(Phase.UPDATING)
     for attempt in range(1, 4):
         bench.not_updated()
@@ -51,7 +53,7 @@ def test_it_retries_as_often_as_resource_manager_says(bench: Bench) -> None:
 
 
 def test_how_far_apart_retries_are_is_configured() -> None:
-    bench = Bench(retry_interval_s=0.5)
+    bench = ActionControllerDriver(retry_interval_s=0.5)
     bench.up_to(Phase.CONFIRMING)
     bench.judged(Verdict.RETRY, reason=Reason.RUNTIME_ERROR)
     bench.advance(0.5)
@@ -60,7 +62,7 @@ def test_how_far_apart_retries_are_is_configured() -> None:
 
 @pytest.mark.parametrize("before_the_verdict", [True, False])
 def test_a_restarted_agent_is_asked_again_when_it_has_announced_itself_once_a_boot(
-    bench: Bench, *, before_the_verdict: bool
+    bench: ActionControllerDriver, *, before_the_verdict: bool
 ) -> None:
     """Until then ResourceManager does not know the new boot, and attempts are few."""
     announcement = NodeInfo(id="i", node=NODE, boot_id=101, total=amount(8000, 8192))
@@ -85,7 +87,7 @@ def test_a_restarted_agent_is_asked_again_when_it_has_announced_itself_once_a_bo
     assert bench.only(DesiredRequest).attempt == 3
 
 
-def test_an_agent_that_stays_silent_is_reported_as_unavailable(bench: Bench) -> None:
+def test_an_agent_that_stays_silent_is_reported_as_unavailable(bench: ActionControllerDriver) -> None:
     bench.up_to(Phase.UPDATING)
     update = bench.only(UpdateRequest)
 
@@ -103,7 +105,7 @@ def test_an_agent_that_stays_silent_is_reported_as_unavailable(bench: Bench) -> 
     assert bench.all(UpdateRequest) == []
 
 
-def test_a_fence_of_a_failed_update_travels_with_the_report(bench: Bench) -> None:
+def test_a_fence_of_a_failed_update_travels_with_the_report(bench: ActionControllerDriver) -> None:
     bench.up_to(Phase.UPDATING)
     bench.not_updated(reason=Reason.SUPERSEDED, fence=Fence(generation=99, attempt=1))
 
@@ -112,7 +114,9 @@ def test_a_fence_of_a_failed_update_travels_with_the_report(bench: Bench) -> Non
 
 
 @pytest.mark.parametrize("phase", [Phase.VALIDATING, Phase.RECORDING, Phase.UPDATING, Phase.CONFIRMING])
-def test_every_request_is_repeated_with_the_same_id_until_it_is_answered(bench: Bench, phase: Phase) -> None:
+def test_every_request_is_repeated_with_the_same_id_until_it_is_answered(
+    bench: ActionControllerDriver, phase: Phase
+) -> None:
     bench.up_to(phase)
     request: Message = bench.last[-1]
 
@@ -121,7 +125,7 @@ def test_every_request_is_repeated_with_the_same_id_until_it_is_answered(bench: 
     assert repeats == [request] * 3, "after 1, 3 and 7 s"
 
 
-def test_on_a_new_connection_everything_unanswered_is_said_at_once(bench: Bench) -> None:
+def test_on_a_new_connection_everything_unanswered_is_said_at_once(bench: ActionControllerDriver) -> None:
     bench.up_to(Phase.RECORDING, "a-1")
     bench.act("a-2", workload="nav")
 
@@ -131,7 +135,9 @@ def test_on_a_new_connection_everything_unanswered_is_said_at_once(bench: Bench)
 
 
 @pytest.mark.parametrize("reason", [Reason.OVERLOADED, Reason.STORAGE_ERROR])
-def test_what_resource_manager_cannot_say_now_is_asked_three_times_more(bench: Bench, reason: Reason) -> None:
+def test_what_resource_manager_cannot_say_now_is_asked_three_times_more(
+    bench: ActionControllerDriver, reason: Reason
+) -> None:
     bench.act()
     attempts = [1]
     for _ in range(3):
@@ -148,7 +154,7 @@ def test_what_resource_manager_cannot_say_now_is_asked_three_times_more(bench: B
     assert attempts == sorted(set(attempts)), "each a new one"
 
 
-def test_it_goes_on_when_the_other_action_has_ended(bench: Bench) -> None:
+def test_it_goes_on_when_the_other_action_has_ended(bench: ActionControllerDriver) -> None:
     bench.act()
     bench.refused(reason=Reason.OVERLOADED)
     bench.advance(5)
@@ -157,7 +163,7 @@ def test_it_goes_on_when_the_other_action_has_ended(bench: Bench) -> None:
     assert bench.only(DesiredRequest).attempt == asked.attempt
 
 
-def test_a_reservation_that_ended_is_asked_for_again_at_once(bench: Bench) -> None:
+def test_a_reservation_that_ended_is_asked_for_again_at_once(bench: ActionControllerDriver) -> None:
     bench.up_to(Phase.RECORDING)
     bench.not_recorded(reason=Reason.EXPIRED)
 
@@ -167,7 +173,7 @@ def test_a_reservation_that_ended_is_asked_for_again_at_once(bench: Bench) -> No
     assert bench.only(DesiredRequest).attempt == 2
 
 
-def disk_stays_full(bench: Bench, times: int) -> None:
+def disk_stays_full(bench: ActionControllerDriver, times: int) -> None:
     """Every RECORD is answered STORAGE_ERROR; a reservation that stands is granted again without a write."""
     for _ in range(times - 1):
         bench.not_recorded(reason=Reason.STORAGE_ERROR, message="disk full")
@@ -177,7 +183,7 @@ def disk_stays_full(bench: Bench, times: int) -> None:
     bench.not_recorded(reason=Reason.STORAGE_ERROR, message="disk full")
 
 
-def test_a_record_that_could_not_be_written_is_tried_again_later(bench: Bench) -> None:
+def test_a_record_that_could_not_be_written_is_tried_again_later(bench: ActionControllerDriver) -> None:
     bench.up_to(Phase.RECORDING)
     disk_stays_full(bench, 3)
     bench.advance(5)
@@ -187,7 +193,7 @@ def test_a_record_that_could_not_be_written_is_tried_again_later(bench: Bench) -
     assert bench.phases() == [("a-1", "updating")]
 
 
-def test_what_was_waited_for_before_a_record_does_not_count_after_it(bench: Bench) -> None:
+def test_what_was_waited_for_before_a_record_does_not_count_after_it(bench: ActionControllerDriver) -> None:
     bench.act()
     for _ in range(3):
         bench.refused(reason=Reason.OVERLOADED)
@@ -203,7 +209,7 @@ def test_what_was_waited_for_before_a_record_does_not_count_after_it(bench: Benc
     assert bench.only(ValidateRequest).action_id == "a-1", "it is tried again, not abandoned"
 
 
-def test_one_that_is_never_written_is_refused_only_after_it_was_abandoned(bench: Bench) -> None:
+def test_one_that_is_never_written_is_refused_only_after_it_was_abandoned(bench: ActionControllerDriver) -> None:
     """A late copy of the RECORD could be carried out yet; a closed row prevents that."""
     bench.up_to(Phase.RECORDING)
     disk_stays_full(bench, 4)
@@ -219,7 +225,9 @@ def test_one_that_is_never_written_is_refused_only_after_it_was_abandoned(bench:
     assert (status.reason, status.message) == (Reason.STORAGE_ERROR, "disk full")
 
 
-def test_a_question_that_cannot_be_answered_after_a_record_was_sent_is_abandoned_too(bench: Bench) -> None:
+def test_a_question_that_cannot_be_answered_after_a_record_was_sent_is_abandoned_too(
+    bench: ActionControllerDriver,
+) -> None:
     bench.up_to(Phase.RECORDING)
     bench.not_recorded(reason=Reason.STORAGE_ERROR)
     for _ in range(3):
@@ -229,7 +237,9 @@ def test_a_question_that_cannot_be_answered_after_a_record_was_sent_is_abandoned
     assert bench.only(DesiredRequest).operation is DesiredOperation.ABANDON
 
 
-def test_an_abandoned_action_that_had_been_recorded_after_all_ends_with_its_verdict(bench: Bench) -> None:
+def test_an_abandoned_action_that_had_been_recorded_after_all_ends_with_its_verdict(
+    bench: ActionControllerDriver,
+) -> None:
     bench.up_to(Phase.RECORDING)
     disk_stays_full(bench, 4)
     bench.recorded(generation=9, desired=None, verdict=Verdict.FAILED, reason=Reason.SUPERSEDED, message="m")
@@ -238,7 +248,9 @@ def test_an_abandoned_action_that_had_been_recorded_after_all_ends_with_its_verd
     assert (status.outcome, status.reason) == (ActionOutcome.FAILED, Reason.SUPERSEDED)
 
 
-def test_a_refusal_by_resource_manager_after_a_record_was_sent_needs_no_abandoning(bench: Bench) -> None:
+def test_a_refusal_by_resource_manager_after_a_record_was_sent_needs_no_abandoning(
+    bench: ActionControllerDriver,
+) -> None:
     """A refused validation leaves a closed row."""
     bench.up_to(Phase.RECORDING)
     bench.not_recorded(reason=Reason.EXPIRED)
@@ -248,7 +260,7 @@ def test_a_refusal_by_resource_manager_after_a_record_was_sent_needs_no_abandoni
 
 
 def test_after_a_restart_an_action_that_waited_is_asked_about_anew_and_not_answered_from_memory(
-    kept: Bench,
+    kept: ActionControllerDriver,
 ) -> None:
     """ResourceManager answers an earlier attempt as it did then, or EXPIRED; only a later one is judged."""
     kept.waits(wait_s=3600)
@@ -268,7 +280,7 @@ def test_after_a_restart_an_action_that_waited_is_asked_about_anew_and_not_answe
     assert kept.phases() == [("a-1", "waiting")]
 
 
-def test_freed_capacity_after_a_restart_is_taken_at_once(kept: Bench) -> None:
+def test_freed_capacity_after_a_restart_is_taken_at_once(kept: ActionControllerDriver) -> None:
     kept.waits()
     kept.advance(5)
     kept.refused()
@@ -279,7 +291,7 @@ def test_freed_capacity_after_a_restart_is_taken_at_once(kept: Bench) -> None:
     assert kept.only(ValidateRequest).attempt > 2
 
 
-def test_attempts_stay_what_a_message_can_carry_however_long_it_takes(bench: Bench) -> None:
+def test_attempts_stay_what_a_message_can_carry_however_long_it_takes(bench: ActionControllerDriver) -> None:
     bench.act()
     bench.clock.seconds += 10 * 365 * 24 * 3600.0
     bench.refused(reason=Reason.EXPIRED)
@@ -288,7 +300,9 @@ def test_attempts_stay_what_a_message_can_carry_however_long_it_takes(bench: Ben
     assert bench.only(ValidateRequest).attempt == 500_001
 
 
-def test_an_action_that_was_here_before_a_crash_goes_on_from_the_agents_fence(bench: Bench) -> None:
+def test_an_action_that_was_here_before_a_crash_goes_on_from_the_agents_fence(
+    bench: ActionControllerDriver,
+) -> None:
     bench.up_to(Phase.UPDATING)
     bench.not_updated(reason=Reason.SUPERSEDED, fence=Fence(generation=8, attempt=3))
 
@@ -301,7 +315,9 @@ def test_an_action_that_was_here_before_a_crash_goes_on_from_the_agents_fence(be
 
 
 @pytest.mark.parametrize("fence", [Fence(generation=8, attempt=1), Fence(generation=9, attempt=5), None])
-def test_a_command_that_was_overtaken_by_another_is_reported(bench: Bench, fence: Fence | None) -> None:
+def test_a_command_that_was_overtaken_by_another_is_reported(
+    bench: ActionControllerDriver, fence: Fence | None
+) -> None:
     bench.up_to(Phase.UPDATING)
     bench.not_updated(reason=Reason.SUPERSEDED, fence=fence)
 
@@ -309,7 +325,7 @@ def test_a_command_that_was_overtaken_by_another_is_reported(bench: Bench, fence
     assert (report.result, report.reason) == (UpdateResult.FAILED, Reason.SUPERSEDED)
 
 
-def test_the_target_of_a_retry_is_the_actions_own(bench: Bench) -> None:
+def test_the_target_of_a_retry_is_the_actions_own(bench: ActionControllerDriver) -> None:
     bench.up_to(Phase.CONFIRMING)
     bench.judged(Verdict.RETRY, reason=Reason.VERIFY_FAILED, desired=Limits(cpu_limit=4000, memory_limit=1))
     bench.advance(5)

@@ -20,17 +20,17 @@ from schemas.message import Message, Wire
 from schemas.node import UpdateRequest
 from schemas.resources import ActualReport, DesiredRequest, Fence, ValidateRequest
 from schemas.scaling import Cause, ScalingStatus
-from tests.action_controller.bench import BOOT, NODE, Bench
+from tests.action_controller.bench import BOOT, NODE, ActionControllerDriver
 
 
-def final(bench: Bench) -> ScalingStatus:
+def final(bench: ActionControllerDriver) -> ScalingStatus:
     """The status that ended an action just now; nothing else was said of it."""
     status = bench.only(ScalingStatus)
     assert status.final
     return status
 
 
-def test_a_scaling_goes_step_by_step_and_says_where_it_is(bench: Bench) -> None:
+def test_a_scaling_goes_step_by_step_and_says_where_it_is(bench: ActionControllerDriver) -> None:
     bench.act(target=Limits(cpu_limit=4000, memory_limit=2048), base_generation=6)
     assert bench.phases() == [("a-1", "accepted"), ("a-1", "validating")]
     accepted, validating = bench.all(ScalingStatus)
@@ -73,7 +73,7 @@ def test_a_scaling_goes_step_by_step_and_says_where_it_is(bench: Bench) -> None:
     assert bench.last == []
 
 
-def test_the_final_status_tells_how_long_each_phase_took(bench: Bench) -> None:
+def test_the_final_status_tells_how_long_each_phase_took(bench: ActionControllerDriver) -> None:
     bench.act()
     bench.clock.seconds += 0.5
     bench.granted()
@@ -93,7 +93,7 @@ def test_the_final_status_tells_how_long_each_phase_took(bench: Bench) -> None:
     }
 
 
-def test_the_name_that_resource_manager_tells_is_used_from_then_on(bench: Bench) -> None:
+def test_the_name_that_resource_manager_tells_is_used_from_then_on(bench: ActionControllerDriver) -> None:
     bench.act(workload="0123456789abcdef")
     bench.granted(workload_id="cam")
 
@@ -105,7 +105,7 @@ def test_the_name_that_resource_manager_tells_is_used_from_then_on(bench: Bench)
     assert bench.only(ActualReport).workload_id == "cam"
 
 
-def test_the_cause_of_an_action_is_told_with_every_status(bench: Bench) -> None:
+def test_the_cause_of_an_action_is_told_with_every_status(bench: ActionControllerDriver) -> None:
     cause = Cause(type=CauseType.PERF, event_id="e-7")
     bench.act(cause=cause)
     assert {status.cause for status in bench.all(ScalingStatus)} == {cause}
@@ -128,7 +128,9 @@ REFUSALS = [
 
 
 @pytest.mark.parametrize("reason", REFUSALS)
-def test_a_refusal_is_final_at_once_and_told_with_its_reason(bench: Bench, reason: Reason) -> None:
+def test_a_refusal_is_final_at_once_and_told_with_its_reason(
+    bench: ActionControllerDriver, reason: Reason
+) -> None:
     bench.act()
     bench.refused(reason=reason, message="the numbers")
 
@@ -152,7 +154,7 @@ def test_a_refusal_is_final_at_once_and_told_with_its_reason(bench: Bench, reaso
     ],
 )
 def test_a_failed_verdict_ends_the_action_and_a_mismatch_is_called_inconsistent(
-    bench: Bench, reason: Reason, outcome: ActionOutcome
+    bench: ActionControllerDriver, reason: Reason, outcome: ActionOutcome
 ) -> None:
     bench.up_to(Phase.CONFIRMING)
     bench.judged(
@@ -178,7 +180,7 @@ def test_a_failed_verdict_ends_the_action_and_a_mismatch_is_called_inconsistent(
     ],
 )
 def test_what_the_agent_says_is_reported_as_it_is(
-    bench: Bench, case: str, reply: dict[str, Any], result: UpdateResult
+    bench: ActionControllerDriver, case: str, reply: dict[str, Any], result: UpdateResult
 ) -> None:
     bench.up_to(Phase.UPDATING)
     in_force = Limits(cpu_limit=3333)
@@ -190,7 +192,7 @@ def test_what_the_agent_says_is_reported_as_it_is(
     assert (report.actual, report.seq) == (in_force, 44)
 
 
-def test_a_verdict_met_on_the_way_ends_the_action_with_it(bench: Bench) -> None:
+def test_a_verdict_met_on_the_way_ends_the_action_with_it(bench: ActionControllerDriver) -> None:
     bench.act("a-1")
     bench.refused("a-1", reason=None, verdict=Verdict.SYNCHRONIZED, message="")
     assert final(bench).outcome is ActionOutcome.COMPLETED
@@ -205,7 +207,7 @@ def test_a_verdict_met_on_the_way_ends_the_action_with_it(bench: Bench) -> None:
     assert (status.outcome, status.reason) == (ActionOutcome.FAILED, Reason.NODE_UNAVAILABLE)
 
 
-def test_a_dry_run_reserves_nothing_and_says_what_would_happen(bench: Bench) -> None:
+def test_a_dry_run_reserves_nothing_and_says_what_would_happen(bench: ActionControllerDriver) -> None:
     bench.act(dry_run=True, target=Limits(cpu_limit=4000, memory_limit=2048))
     asked = bench.only(ValidateRequest)
     assert not asked.reserve
@@ -219,7 +221,7 @@ def test_a_dry_run_reserves_nothing_and_says_what_would_happen(bench: Bench) -> 
     )
 
 
-def test_a_dry_run_that_would_be_refused_says_so_and_never_waits(bench: Bench) -> None:
+def test_a_dry_run_that_would_be_refused_says_so_and_never_waits(bench: ActionControllerDriver) -> None:
     bench.act(dry_run=True, on_shortage=OnShortage.WAIT)
     bench.refused()
 
@@ -231,7 +233,7 @@ def test_a_dry_run_that_would_be_refused_says_so_and_never_waits(bench: Bench) -
     )
 
 
-def test_a_dry_run_holds_up_nobody_and_is_held_up_by_nobody(bench: Bench) -> None:
+def test_a_dry_run_holds_up_nobody_and_is_held_up_by_nobody(bench: ActionControllerDriver) -> None:
     bench.up_to(Phase.UPDATING, "a-1")
     bench.act("dry", dry_run=True)
     assert bench.only(ValidateRequest).action_id == "dry"
@@ -243,7 +245,7 @@ def test_a_dry_run_holds_up_nobody_and_is_held_up_by_nobody(bench: Bench) -> Non
     assert bench.phases() == [("a-1", "confirming")]
 
 
-def test_an_action_that_asks_for_nothing_is_refused_without_a_question(bench: Bench) -> None:
+def test_an_action_that_asks_for_nothing_is_refused_without_a_question(bench: ActionControllerDriver) -> None:
     bench.act(target=Limits())
 
     accepted, ended = bench.all(ScalingStatus)
@@ -252,7 +254,9 @@ def test_an_action_that_asks_for_nothing_is_refused_without_a_question(bench: Be
     assert len(bench.last) == 2
 
 
-def test_an_action_in_json_is_answered_in_json_and_everything_else_as_configured(kept: Bench) -> None:
+def test_an_action_in_json_is_answered_in_json_and_everything_else_as_configured(
+    kept: ActionControllerDriver,
+) -> None:
     kept.deliver_json("scaling/action", action_id="a-1", node=NODE, workload_id="cam", target={"cpu_limit": 4000})
     assert {status.wire for status in kept.all(ScalingStatus)} == {Wire.JSON}
     assert kept.only(ValidateRequest).wire is Wire.MSGPACK
@@ -263,7 +267,9 @@ def test_an_action_in_json_is_answered_in_json_and_everything_else_as_configured
     assert kept.only(ScalingStatus).wire is Wire.JSON
 
 
-def test_a_repeated_action_gets_its_final_status_again_in_the_words_of_who_asks(bench: Bench) -> None:
+def test_a_repeated_action_gets_its_final_status_again_in_the_words_of_who_asks(
+    bench: ActionControllerDriver,
+) -> None:
     bench.act()
     bench.act()
     assert bench.last == [], "it is under way"
@@ -276,7 +282,7 @@ def test_a_repeated_action_gets_its_final_status_again_in_the_words_of_who_asks(
     assert final(bench).wire is Wire.JSON
 
 
-def test_every_repeated_answer_changes_nothing(bench: Bench) -> None:
+def test_every_repeated_answer_changes_nothing(bench: ActionControllerDriver) -> None:
     def again(send: Any) -> None:
         """Say the same answer once more, when it is no longer waited for."""
         assert send() == []
@@ -296,7 +302,7 @@ def test_every_repeated_answer_changes_nothing(bench: Bench) -> None:
     assert asked.keys() <= bench.asked.keys()
 
 
-def test_an_answer_to_somebody_else_is_not_ours(bench: Bench) -> None:
+def test_an_answer_to_somebody_else_is_not_ours(bench: ActionControllerDriver) -> None:
     bench.act()
     from schemas.resources import ValidateReply
 

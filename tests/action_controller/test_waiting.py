@@ -8,10 +8,10 @@ from schemas.enums import ActionOutcome, CauseType, OnShortage, Phase, Reason, V
 from schemas.limits import Limits
 from schemas.resources import ValidateRequest
 from schemas.scaling import Cause, ScalingStatus
-from tests.action_controller.bench import Bench
+from tests.action_controller.bench import ActionControllerDriver
 
 
-def ended(bench: Bench, action_id: str) -> tuple[ActionOutcome | None, Reason | None]:
+def ended(bench: ActionControllerDriver, action_id: str) -> tuple[ActionOutcome | None, Reason | None]:
     status = bench.finals[action_id]
     return status.outcome, status.reason
 
@@ -19,7 +19,7 @@ def ended(bench: Bench, action_id: str) -> tuple[ActionOutcome | None, Reason | 
 SUPERSEDED = (ActionOutcome.REJECTED, Reason.SUPERSEDED)
 
 
-def test_an_action_that_may_wait_does_so_when_there_is_no_room_now(bench: Bench) -> None:
+def test_an_action_that_may_wait_does_so_when_there_is_no_room_now(bench: ActionControllerDriver) -> None:
     bench.act(on_shortage=OnShortage.WAIT)
     bench.refused(message="needs 3000m more")
 
@@ -30,21 +30,21 @@ def test_an_action_that_may_wait_does_so_when_there_is_no_room_now(bench: Bench)
 
 
 @pytest.mark.parametrize("reason", [Reason.INFEASIBLE, Reason.UNKNOWN_NODE, Reason.NOT_RUNNING])
-def test_it_does_not_wait_for_what_does_not_pass(bench: Bench, reason: Reason) -> None:
+def test_it_does_not_wait_for_what_does_not_pass(bench: ActionControllerDriver, reason: Reason) -> None:
     bench.act(on_shortage=OnShortage.WAIT)
     bench.refused(reason=reason)
 
     assert ended(bench, "a-1") == (ActionOutcome.REJECTED, reason)
 
 
-def test_memory_is_waited_for_as_well(bench: Bench) -> None:
+def test_memory_is_waited_for_as_well(bench: ActionControllerDriver) -> None:
     bench.act(on_shortage=OnShortage.WAIT)
     bench.refused(reason=Reason.INSUFFICIENT_MEMORY)
 
     assert bench.phases() == [("a-1", "waiting")]
 
 
-def test_freed_capacity_wakes_whoever_waits_at_once_the_oldest_first(bench: Bench) -> None:
+def test_freed_capacity_wakes_whoever_waits_at_once_the_oldest_first(bench: ActionControllerDriver) -> None:
     bench.capacity(1000)
     bench.waits("a-1", "cam")
     bench.waits("a-2", "nav")
@@ -55,7 +55,7 @@ def test_freed_capacity_wakes_whoever_waits_at_once_the_oldest_first(bench: Benc
     assert [(one.action_id, one.attempt, one.reserve) for one in asked] == [("a-1", 2, True), ("a-2", 2, True)]
 
 
-def test_a_big_one_does_not_block_a_small_one(bench: Bench) -> None:
+def test_a_big_one_does_not_block_a_small_one(bench: ActionControllerDriver) -> None:
     bench.waits("big", "cam", cpu=7000)
     bench.waits("small", "nav", cpu=1000)
     bench.capacity(1000)
@@ -74,7 +74,7 @@ def test_a_big_one_does_not_block_a_small_one(bench: Bench) -> None:
         ("room elsewhere", {"cpu": 7900, "memory": 8000, "node": "hpc-2"}),
     ],
 )
-def test_no_more_room_wakes_nobody(bench: Bench, case: str, news: dict[str, Any]) -> None:
+def test_no_more_room_wakes_nobody(bench: ActionControllerDriver, case: str, news: dict[str, Any]) -> None:
     bench.capacity(1000)
     bench.waits()
 
@@ -82,7 +82,7 @@ def test_no_more_room_wakes_nobody(bench: Bench, case: str, news: dict[str, Any]
 
 
 @pytest.mark.parametrize(("cpu", "memory"), [(1001, 4096), (1000, 4097), (1001, 1)])
-def test_more_of_either_resource_wakes(bench: Bench, cpu: int, memory: int) -> None:
+def test_more_of_either_resource_wakes(bench: ActionControllerDriver, cpu: int, memory: int) -> None:
     bench.capacity(1000)
     bench.waits()
     bench.capacity(cpu, memory)
@@ -90,12 +90,12 @@ def test_more_of_either_resource_wakes(bench: Bench, cpu: int, memory: int) -> N
     assert bench.only(ValidateRequest).attempt == 2
 
 
-def test_who_does_not_wait_is_not_woken(bench: Bench) -> None:
+def test_who_does_not_wait_is_not_woken(bench: ActionControllerDriver) -> None:
     bench.up_to(Phase.RECORDING)
     assert bench.capacity(7900) == []
 
 
-def test_it_looks_for_itself_too_should_the_news_be_lost(bench: Bench) -> None:
+def test_it_looks_for_itself_too_should_the_news_be_lost(bench: ActionControllerDriver) -> None:
     bench.waits()
     bench.advance(4.75)
     assert bench.last == []
@@ -103,7 +103,7 @@ def test_it_looks_for_itself_too_should_the_news_be_lost(bench: Bench) -> None:
     assert bench.only(ValidateRequest).attempt > 1
 
 
-def test_at_its_deadline_it_has_expired(bench: Bench) -> None:
+def test_at_its_deadline_it_has_expired(bench: ActionControllerDriver) -> None:
     bench.waits(wait_s=12.0)
     for _ in range(2):
         bench.advance(5)
@@ -119,7 +119,7 @@ def test_at_its_deadline_it_has_expired(bench: Bench) -> None:
     assert bench.last == []
 
 
-def test_a_refusal_after_the_deadline_is_the_end(bench: Bench) -> None:
+def test_a_refusal_after_the_deadline_is_the_end(bench: ActionControllerDriver) -> None:
     bench.act(on_shortage=OnShortage.WAIT, wait_s=2.0)
     bench.clock.seconds += 3.0
     bench.refused()
@@ -127,7 +127,7 @@ def test_a_refusal_after_the_deadline_is_the_end(bench: Bench) -> None:
     assert ended(bench, "a-1") == (ActionOutcome.REJECTED, Reason.EXPIRED)
 
 
-def test_room_that_comes_is_taken(bench: Bench) -> None:
+def test_room_that_comes_is_taken(bench: ActionControllerDriver) -> None:
     bench.waits()
     bench.capacity(4000)
     bench.granted()
@@ -138,7 +138,7 @@ def test_room_that_comes_is_taken(bench: Bench) -> None:
     assert bench.only(ScalingStatus).outcome is ActionOutcome.COMPLETED
 
 
-def test_a_newer_action_takes_the_place_of_one_that_waits_for_room_at_once(bench: Bench) -> None:
+def test_a_newer_action_takes_the_place_of_one_that_waits_for_room_at_once(bench: ActionControllerDriver) -> None:
     bench.waits("a-1")
     bench.act("a-2", cpu=2500)
 
@@ -149,7 +149,9 @@ def test_a_newer_action_takes_the_place_of_one_that_waits_for_room_at_once(bench
     assert bench.phases() == [("a-2", "recording")]
 
 
-def test_who_came_while_it_was_asked_about_does_not_wait_behind_one_that_waits_for_room(bench: Bench) -> None:
+def test_who_came_while_it_was_asked_about_does_not_wait_behind_one_that_waits_for_room(
+    bench: ActionControllerDriver,
+) -> None:
     bench.act("a-1", on_shortage=OnShortage.WAIT, wait_s=3600.0)
     bench.act("a-2", cpu=2500)
     bench.refused("a-1")
@@ -158,7 +160,7 @@ def test_who_came_while_it_was_asked_about_does_not_wait_behind_one_that_waits_f
     assert bench.only(ValidateRequest).action_id == "a-2"
 
 
-def test_the_order_of_arrival_is_kept_when_one_waits_for_room(bench: Bench) -> None:
+def test_the_order_of_arrival_is_kept_when_one_waits_for_room(bench: ActionControllerDriver) -> None:
     bench.act("a-1", on_shortage=OnShortage.WAIT)
     bench.act("a-2", cpu=2500)
     bench.refused("a-1")
@@ -180,7 +182,7 @@ def test_every_status_of_an_action_tells_its_target_and_none_of_a_reconcile(benc
     assert told == {("a-1", Limits(cpu_limit=4000)), ("a-2", Limits(cpu_limit=4000)), ("r-1", None)}
 
 
-def test_every_status_of_a_dry_run_tells_its_target_and_its_whole_cause(bench: Bench) -> None:
+def test_every_status_of_a_dry_run_tells_its_target_and_its_whole_cause(bench: ActionControllerDriver) -> None:
     cause = Cause(type=CauseType.LEND, for_workload="nav", message="nav ranks higher")
     statuses = [said for said in bench.act(dry_run=True, cause=cause) if isinstance(said, ScalingStatus)]
     statuses += bench.refused()

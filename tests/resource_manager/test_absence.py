@@ -7,28 +7,28 @@ from schemas.enums import Reason, SnapshotTrigger, SyncState, Verdict
 from schemas.limits import Limits
 from schemas.node import ContainerReport
 from schemas.resources import Reconcile, ResourceState
-from tests.resource_manager.bench import NODE, Bench, container, settings
+from tests.resource_manager.bench import NODE, ResourceManagerDriver, container, settings
 
 CAM, NAV = container("cam"), container("nav", 3000, 2048)
 HOLD_S = 300.0
 
 
-def cleared(bench: Bench) -> list[str]:
+def cleared(bench: ResourceManagerDriver) -> list[str]:
     return [item.values["workload_id"] for item in bench.last if isinstance(item, Cleared)]
 
 
-def vanish(bench: Bench) -> None:
+def vanish(bench: ResourceManagerDriver) -> None:
     """Cam goes, and its NodeAgent says so at once."""
     bench.snapshot(NAV, trigger=SnapshotTrigger.CONTAINER)
 
 
-def test_an_event_that_a_container_is_gone_counts_at_once(bench: Bench) -> None:
+def test_an_event_that_a_container_is_gone_counts_at_once(bench: ResourceManagerDriver) -> None:
     vanish(bench)
 
     assert bench.validate(cpu=2100).reason is Reason.UNKNOWN_WORKLOAD
 
 
-def test_a_periodic_snapshot_without_it_counts_the_second_time(bench: Bench) -> None:
+def test_a_periodic_snapshot_without_it_counts_the_second_time(bench: ResourceManagerDriver) -> None:
     bench.snapshot(NAV)
     assert bench.validate("a-1", cpu=2100).allowed
 
@@ -36,14 +36,14 @@ def test_a_periodic_snapshot_without_it_counts_the_second_time(bench: Bench) -> 
     assert bench.validate("a-2", cpu=2100).reason is Reason.UNKNOWN_WORKLOAD
 
 
-def test_the_same_snapshot_twice_is_not_two(bench: Bench) -> None:
+def test_the_same_snapshot_twice_is_not_two(bench: ResourceManagerDriver) -> None:
     bench.snapshot(NAV)
     bench.snapshot(NAV, seq=bench.seq)
 
     assert bench.validate("a-1", cpu=2100).allowed
 
 
-def test_seen_in_between_it_begins_to_count_anew(bench: Bench) -> None:
+def test_seen_in_between_it_begins_to_count_anew(bench: ResourceManagerDriver) -> None:
     bench.snapshot(NAV)
     bench.snapshot(CAM, NAV)
     bench.snapshot(NAV)
@@ -51,7 +51,7 @@ def test_seen_in_between_it_begins_to_count_anew(bench: Bench) -> None:
     assert bench.validate("a-1", cpu=2100).allowed
 
 
-def test_a_truncated_snapshot_proves_nothing_by_what_it_lacks(bench: Bench) -> None:
+def test_a_truncated_snapshot_proves_nothing_by_what_it_lacks(bench: ResourceManagerDriver) -> None:
     for trigger in (SnapshotTrigger.PERIODIC, SnapshotTrigger.CONTAINER, SnapshotTrigger.PERIODIC):
         bench.snapshot(container("nav", 2000, 2048), truncated=True, trigger=trigger)
 
@@ -59,7 +59,9 @@ def test_a_truncated_snapshot_proves_nothing_by_what_it_lacks(bench: Bench) -> N
     assert bench.state("nav").actual == Limits(cpu_limit=2000, memory_limit=2048), "what it has is news"
 
 
-def test_an_event_that_a_container_is_gone_counts_also_after_a_later_snapshot(bench: Bench) -> None:
+def test_an_event_that_a_container_is_gone_counts_also_after_a_later_snapshot(
+    bench: ResourceManagerDriver,
+) -> None:
     """Simulation, seed 1133: it was taken for running until the next interval."""
     bench.snapshot(CAM, NAV, seq=50)
     bench.snapshot(NAV, seq=53)
@@ -68,7 +70,7 @@ def test_an_event_that_a_container_is_gone_counts_also_after_a_later_snapshot(be
     assert bench.capacity().allocated.cpu == 3000
 
 
-def test_an_old_snapshot_proves_nothing_by_what_it_lacks(bench: Bench) -> None:
+def test_an_old_snapshot_proves_nothing_by_what_it_lacks(bench: ResourceManagerDriver) -> None:
     bench.snapshot(CAM, NAV, seq=50)
     bench.snapshot(NAV, seq=49, trigger=SnapshotTrigger.CONTAINER)
 
@@ -77,7 +79,7 @@ def test_an_old_snapshot_proves_nothing_by_what_it_lacks(bench: Bench) -> None:
 
 @pytest.mark.parametrize("gone", [(), (container("cam", running=False),)])
 def test_a_late_report_of_one_that_is_gone_ends_its_action_and_shows_nothing_in_force(
-    bench: Bench, gone: tuple[ContainerReport, ...]
+    bench: ResourceManagerDriver, gone: tuple[ContainerReport, ...]
 ) -> None:
     """Simulation, seed 1008 of renamed containers: it was SYNCHRONIZED with what had been in force."""
     recorded = bench.recorded(cpu_limit=2500)
@@ -91,7 +93,7 @@ def test_a_late_report_of_one_that_is_gone_ends_its_action_and_shows_nothing_in_
     assert state.reason is (Reason.NOT_RUNNING if gone else Reason.UNKNOWN_WORKLOAD)
 
 
-def test_an_answer_about_one_container_proves_nothing_about_the_others(bench: Bench) -> None:
+def test_an_answer_about_one_container_proves_nothing_about_the_others(bench: ResourceManagerDriver) -> None:
     for _ in range(3):
         bench.agent_says("anything", NAV)
 
@@ -99,7 +101,7 @@ def test_an_answer_about_one_container_proves_nothing_about_the_others(bench: Be
 
 
 @pytest.mark.parametrize("how", ["vanished", "stopped"])
-def test_an_absent_workload_keeps_its_room_and_state_for_the_hold(bench: Bench, how: str) -> None:
+def test_an_absent_workload_keeps_its_room_and_state_for_the_hold(bench: ResourceManagerDriver, how: str) -> None:
     bench.scaled(cpu_limit=2500)
     gone = () if how == "vanished" else (container("cam", 2500, 1024, running=False),)
     bench.snapshot(*gone, NAV, trigger=SnapshotTrigger.CONTAINER)
@@ -113,7 +115,7 @@ def test_an_absent_workload_keeps_its_room_and_state_for_the_hold(bench: Bench, 
     assert f"resources/state/{NODE}/cam" not in bench.retained
 
 
-def test_created_anew_within_the_hold_it_has_its_desired_limits_again(bench: Bench) -> None:
+def test_created_anew_within_the_hold_it_has_its_desired_limits_again(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     vanish(bench)
     bench.advance(HOLD_S - 1)
@@ -127,7 +129,7 @@ def test_created_anew_within_the_hold_it_has_its_desired_limits_again(bench: Ben
     assert cleared(bench) == []
 
 
-def test_returning_after_the_hold_it_has_them_again_if_they_fit(bench: Bench) -> None:
+def test_returning_after_the_hold_it_has_them_again_if_they_fit(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     vanish(bench)
     bench.advance(HOLD_S + 1)
@@ -138,7 +140,7 @@ def test_returning_after_the_hold_it_has_them_again_if_they_fit(bench: Bench) ->
     assert bench.capacity().allocated.cpu == 5500
 
 
-def returned_without_room(bench: Bench) -> None:
+def returned_without_room(bench: ResourceManagerDriver) -> None:
     """Cam, at 4000m, went for longer than the hold; nav took its room; cam is back."""
     bench.scaled("a-1", cpu_limit=4000)
     vanish(bench)
@@ -151,7 +153,7 @@ def returned_without_room(bench: Bench) -> None:
     )
 
 
-def test_returning_later_what_no_longer_fits_is_failed_with_the_numbers(bench: Bench) -> None:
+def test_returning_later_what_no_longer_fits_is_failed_with_the_numbers(bench: ResourceManagerDriver) -> None:
     returned_without_room(bench)
 
     state = bench.state()
@@ -167,7 +169,7 @@ def test_returning_later_what_no_longer_fits_is_failed_with_the_numbers(bench: B
     assert bench.last == []
 
 
-def test_when_room_frees_it_has_its_limits_again(bench: Bench) -> None:
+def test_when_room_frees_it_has_its_limits_again(bench: ResourceManagerDriver) -> None:
     returned_without_room(bench)
     bench.scaled("a-3", "nav", cpu_limit=3000)
 
@@ -179,7 +181,7 @@ def test_when_room_frees_it_has_its_limits_again(bench: Bench) -> None:
     assert (bench.state().sync_state, bench.state().reason) == (SyncState.SYNCHRONIZED, None)
 
 
-def test_its_room_is_not_given_away_once_it_waits_only_for_the_update(bench: Bench) -> None:
+def test_its_room_is_not_given_away_once_it_waits_only_for_the_update(bench: ResourceManagerDriver) -> None:
     returned_without_room(bench)
     bench.scaled("a-3", "nav", cpu_limit=3000)
     bench.advance(0.25)
@@ -187,7 +189,7 @@ def test_its_room_is_not_given_away_once_it_waits_only_for_the_update(bench: Ben
     assert bench.validate("a-4", "nav", cpu=3001).reason is Reason.INSUFFICIENT_CPU
 
 
-def test_what_waits_for_room_may_be_scaled_to_what_fits(bench: Bench) -> None:
+def test_what_waits_for_room_may_be_scaled_to_what_fits(bench: ResourceManagerDriver) -> None:
     returned_without_room(bench)
 
     bench.scaled("a-3", "cam", cpu_limit=2500)
@@ -197,7 +199,7 @@ def test_what_waits_for_room_may_be_scaled_to_what_fits(bench: Bench) -> None:
     assert bench.capacity().allocated.cpu == 7000
 
 
-def test_what_waits_for_room_is_not_scaled_to_what_does_not_fit(bench: Bench) -> None:
+def test_what_waits_for_room_is_not_scaled_to_what_does_not_fit(bench: ResourceManagerDriver) -> None:
     returned_without_room(bench)
 
     reply = bench.validate("a-3", "cam", cpu=3000)
@@ -206,7 +208,9 @@ def test_what_waits_for_room_is_not_scaled_to_what_does_not_fit(bench: Bench) ->
     assert bench.validate("a-4", "cam", memory=1100).reason is Reason.INSUFFICIENT_CPU, "the whole desired counts"
 
 
-def test_limits_that_waited_for_room_come_back_with_an_action_only_if_they_still_fit(bench: Bench) -> None:
+def test_limits_that_waited_for_room_come_back_with_an_action_only_if_they_still_fit(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.scaled("a-1", cpu_limit=4000, memory_limit=8000)
     vanish(bench)
     bench.advance(HOLD_S + 1)
@@ -227,7 +231,9 @@ def test_limits_that_waited_for_room_come_back_with_an_action_only_if_they_still
     assert room.allocated.memory + room.reserved.memory <= room.total.memory
 
 
-def test_a_failed_action_on_what_waited_for_room_goes_back_to_what_was_in_force(bench: Bench) -> None:
+def test_a_failed_action_on_what_waited_for_room_goes_back_to_what_was_in_force(
+    bench: ResourceManagerDriver,
+) -> None:
     returned_without_room(bench)
     recorded = bench.recorded("a-3", "cam", cpu_limit=2500)
 
@@ -236,7 +242,7 @@ def test_a_failed_action_on_what_waited_for_room_goes_back_to_what_was_in_force(
     assert bench.state().desired == Limits(cpu_limit=2000)
 
 
-def test_a_container_without_limits_may_return_to_a_full_node(bench: Bench) -> None:
+def test_a_container_without_limits_may_return_to_a_full_node(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", None, 1024, usage=(100, 100)), NAV)
     recorded = bench.recorded("a-1", cpu_limit=2500)
     bench.fails("a-1", generation=recorded.generation, reason=Reason.PARENT_LIMIT)
@@ -253,7 +259,7 @@ def test_a_container_without_limits_may_return_to_a_full_node(bench: Bench) -> N
     assert bench.capacity().allocated.cpu == 3100
 
 
-def test_another_image_under_the_same_name_is_a_new_workload(bench: Bench) -> None:
+def test_another_image_under_the_same_name_is_a_new_workload(bench: ResourceManagerDriver) -> None:
     first = bench.scaled("a-1", cpu_limit=2500)
 
     bench.snapshot(container("cam", image_id="image-2", runtime_id="cam-id-2"), NAV)
@@ -266,7 +272,7 @@ def test_another_image_under_the_same_name_is_a_new_workload(bench: Bench) -> No
     assert bench.scaled("a-2", cpu_limit=2600).generation == first.generation + 1
 
 
-def test_another_image_ends_the_action_that_was_meant_for_the_old_one(bench: Bench) -> None:
+def test_another_image_ends_the_action_that_was_meant_for_the_old_one(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded("a-1", cpu_limit=2500)
 
     bench.snapshot(container("cam", image_id="image-2", runtime_id="cam-id-2"), NAV)
@@ -278,7 +284,7 @@ def test_another_image_ends_the_action_that_was_meant_for_the_old_one(bench: Ben
     assert bench.all(Reconcile) == []
 
 
-def test_another_image_after_the_hold_has_nothing_of_the_old_one_either(bench: Bench) -> None:
+def test_another_image_after_the_hold_has_nothing_of_the_old_one_either(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     vanish(bench)
     bench.advance(HOLD_S + 1)
@@ -290,7 +296,7 @@ def test_another_image_after_the_hold_has_nothing_of_the_old_one_either(bench: B
 
 
 def test_an_action_cut_off_by_the_end_of_the_hold_leaves_no_target_behind() -> None:
-    bench = Bench(rules=settings(absent_hold_s=5, lease_s=60))
+    bench = ResourceManagerDriver(rules=settings(absent_hold_s=5, lease_s=60))
     bench.info()
     bench.snapshot(CAM, NAV)
     recorded = bench.recorded("a-1", cpu_limit=4000)
@@ -305,7 +311,7 @@ def test_an_action_cut_off_by_the_end_of_the_hold_leaves_no_target_behind() -> N
     assert [sent.desired for sent in bench.all(Reconcile)] == [Limits(cpu_limit=2000)]
 
 
-def test_a_stopped_container_that_stays_listed_is_cleared_once(bench: Bench) -> None:
+def test_a_stopped_container_that_stays_listed_is_cleared_once(bench: ResourceManagerDriver) -> None:
     stopped = container("cam", running=False)
     clears = []
     for _ in range(30):
@@ -322,7 +328,7 @@ def test_a_stopped_container_that_stays_listed_is_cleared_once(bench: Bench) -> 
     assert bench.capacity().allocated.cpu == 5000
 
 
-def test_generations_go_on_after_a_container_was_removed(bench: Bench) -> None:
+def test_generations_go_on_after_a_container_was_removed(bench: ResourceManagerDriver) -> None:
     first = bench.scaled("a-1", cpu_limit=2500)
     bench.deliver(Cleared(ResourceState, {"node": NODE, "workload_id": "cam"}))
     vanish(bench)
@@ -332,7 +338,9 @@ def test_generations_go_on_after_a_container_was_removed(bench: Bench) -> None:
     assert bench.scaled("a-2", cpu_limit=2600).generation == first.generation + 1
 
 
-def test_after_a_restart_it_has_them_again_only_when_the_use_of_unlimited_ones_is_told(kept: Bench) -> None:
+def test_after_a_restart_it_has_them_again_only_when_the_use_of_unlimited_ones_is_told(
+    kept: ResourceManagerDriver,
+) -> None:
     returned_without_room(kept)
     cam = container("cam", runtime_id="cam-id-2", started_at=9)
     nav = container("nav", 4500, 2048)

@@ -7,20 +7,22 @@ from schemas.limits import Limits
 from schemas.message import LARGEST_INTEGER
 from schemas.resources import ActualReport, Fence, Reconcile, ResourceState
 from schemas.units import LARGEST_QUANTITY
-from tests.resource_manager.bench import NODE, Bench, container
+from tests.resource_manager.bench import NODE, ResourceManagerDriver, container
 
 ATTEMPT_MAX = 1_000_000
 NAV = container("nav", 3000, 2048)
 
 
-def stranger_reports(bench: Bench, **values: int) -> None:
+def stranger_reports(bench: ResourceManagerDriver, **values: int) -> None:
     """A report of an action that nobody began."""
     told = {"generation": bench.state().generation, "attempt": 1, **values}
     names = {"id": "x", "action_id": "stranger", "node": NODE, "workload_id": "cam"}
     bench.deliver(ActualReport(**names, **told, result=UpdateResult.FAILED))
 
 
-def test_drift_is_seen_and_mended_after_a_report_with_the_highest_attempt_there_is(bench: Bench) -> None:
+def test_drift_is_seen_and_mended_after_a_report_with_the_highest_attempt_there_is(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     before = bench.state().generation
     stranger_reports(bench, attempt=ATTEMPT_MAX)
@@ -35,7 +37,7 @@ def test_drift_is_seen_and_mended_after_a_report_with_the_highest_attempt_there_
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_drift_is_mended_above_a_fence_with_the_highest_attempt_there_is(bench: Bench) -> None:
+def test_drift_is_mended_above_a_fence_with_the_highest_attempt_there_is(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     before = bench.state().generation
 
@@ -46,7 +48,7 @@ def test_drift_is_mended_above_a_fence_with_the_highest_attempt_there_is(bench: 
     assert sent.attempt == 1
 
 
-def test_a_fence_that_no_generation_can_exceed_is_not_learned_from(bench: Bench) -> None:
+def test_a_fence_that_no_generation_can_exceed_is_not_learned_from(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     before = bench.state().generation
 
@@ -58,7 +60,7 @@ def test_a_fence_that_no_generation_can_exceed_is_not_learned_from(bench: Bench)
     assert bench.state().generation == before + 1
 
 
-def test_a_report_with_such_a_fence_is_answered_and_the_action_ends(bench: Bench) -> None:
+def test_a_report_with_such_a_fence_is_answered_and_the_action_ends(bench: ResourceManagerDriver) -> None:
     granted = bench.recorded("a-1", cpu_limit=2500)
 
     fence = Fence(generation=LARGEST_INTEGER, attempt=1)
@@ -70,7 +72,7 @@ def test_a_report_with_such_a_fence_is_answered_and_the_action_ends(bench: Bench
 
 @pytest.mark.parametrize(("generation", "revision"), [(LARGEST_INTEGER, 1), (1, LARGEST_INTEGER - 1)])
 def test_a_state_with_such_numbers_is_not_taken_for_the_word_of_a_lost_ledger(
-    bench: Bench, generation: int, revision: int
+    bench: ResourceManagerDriver, generation: int, revision: int
 ) -> None:
     forged = ResourceState(
         id="f",
@@ -87,7 +89,7 @@ def test_a_state_with_such_numbers_is_not_taken_for_the_word_of_a_lost_ledger(
     assert bench.state().desired == Limits(cpu_limit=2500)
 
 
-def test_the_largest_limit_there_is_is_refused(bench: Bench) -> None:
+def test_the_largest_limit_there_is_is_refused(bench: ResourceManagerDriver) -> None:
     """With what others have it is more than that, and for want of an answer its action never ended."""
     assert bench.validate("a-1", cpu=LARGEST_QUANTITY).reason is Reason.INFEASIBLE
     assert bench.validate("a-2", memory=LARGEST_QUANTITY).reason is Reason.INFEASIBLE

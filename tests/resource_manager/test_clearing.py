@@ -12,14 +12,14 @@ from schemas.resources import (
     Reconcile,
     ResourceState,
 )
-from tests.resource_manager.bench import EPOCH_S, NODE, Bench, container
+from tests.resource_manager.bench import EPOCH_S, NODE, ResourceManagerDriver, container
 
 CAM, NAV = container("cam"), container("nav", 3000, 2048)
 STATE_OF_CAM = Cleared(ResourceState, {"node": NODE, "workload_id": "cam"})
 INFO = Cleared(NodeInfo, {"node": NODE})
 
 
-def test_deleting_its_retained_state_releases_a_workload(bench: Bench) -> None:
+def test_deleting_its_retained_state_releases_a_workload(bench: ResourceManagerDriver) -> None:
     done = bench.scaled(cpu_limit=2500)
 
     bench.deliver(STATE_OF_CAM)
@@ -32,14 +32,14 @@ def test_deleting_its_retained_state_releases_a_workload(bench: Bench) -> None:
     assert bench.recorded("a-2", cpu_limit=2600).generation == done.generation + 1
 
 
-def test_a_released_workload_is_decided_on_as_generation_nothing(bench: Bench) -> None:
+def test_a_released_workload_is_decided_on_as_generation_nothing(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     bench.deliver(STATE_OF_CAM)
 
     assert bench.validate("a-2", cpu=2600, base_generation=0).allowed
 
 
-def test_a_correction_on_its_way_is_waited_for_before_a_release(bench: Bench) -> None:
+def test_a_correction_on_its_way_is_waited_for_before_a_release(bench: ResourceManagerDriver) -> None:
     """Simulation, seeds 830 and 932: it was written after its room had been given to others."""
     bench.scaled(cpu_limit=2500)
     bench.snapshot(container("cam", 700, 1024), NAV)
@@ -57,7 +57,7 @@ def test_a_correction_on_its_way_is_waited_for_before_a_release(bench: Bench) ->
 
 
 def test_the_echo_of_our_own_deletion_from_before_a_restart_releases_nothing(tmp_path: Path) -> None:
-    bench = Bench(tmp_path / "ledger.sqlite3")
+    bench = ResourceManagerDriver(tmp_path / "ledger.sqlite3")
     bench.info()
     bench.snapshot(CAM, NAV)
     bench.scaled(cpu_limit=2500)
@@ -79,7 +79,7 @@ def test_the_echo_of_our_own_deletion_from_before_a_restart_releases_nothing(tmp
 
 
 @pytest.mark.parametrize("how_far", ["reserved", "recorded", "failed and held"])
-def test_what_an_action_has_not_finished_with_is_not_released(bench: Bench, how_far: str) -> None:
+def test_what_an_action_has_not_finished_with_is_not_released(bench: ResourceManagerDriver, how_far: str) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     bench.validate("a-2", cpu=2600)
     if how_far != "reserved":
@@ -99,13 +99,13 @@ def test_what_an_action_has_not_finished_with_is_not_released(bench: Bench, how_
         assert bench.state().desired is None
 
 
-def test_deleting_the_state_of_an_unmanaged_container_only_brings_it_back(bench: Bench) -> None:
+def test_deleting_the_state_of_an_unmanaged_container_only_brings_it_back(bench: ResourceManagerDriver) -> None:
     bench.deliver(STATE_OF_CAM)
 
     assert bench.only(ResourceState).sync_state is SyncState.UNKNOWN
 
 
-def test_the_echo_of_our_own_deletion_releases_nothing(bench: Bench) -> None:
+def test_the_echo_of_our_own_deletion_releases_nothing(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     bench.snapshot(NAV)
     bench.snapshot(NAV)
@@ -125,7 +125,7 @@ def test_the_echo_of_our_own_deletion_releases_nothing(bench: Bench) -> None:
     assert bench.state().desired is None
 
 
-def test_the_state_of_what_is_long_gone_is_deleted_when_it_is_met(bench: Bench) -> None:
+def test_the_state_of_what_is_long_gone_is_deleted_when_it_is_met(bench: ResourceManagerDriver) -> None:
     ghost = ResourceState(
         id="x", node=NODE, workload_id="ghost", sync_state=SyncState.UNKNOWN, generation=0, revision=4
     )
@@ -133,7 +133,7 @@ def test_the_state_of_what_is_long_gone_is_deleted_when_it_is_met(bench: Bench) 
     assert bench.deliver(Cleared(ResourceState, {"node": NODE, "workload_id": "ghost"})) == []
 
 
-def test_our_own_state_that_comes_back_changes_nothing(bench: Bench) -> None:
+def test_our_own_state_that_comes_back_changes_nothing(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
 
     for message in list(bench.retained.values()):
@@ -141,7 +141,7 @@ def test_our_own_state_that_comes_back_changes_nothing(bench: Bench) -> None:
             assert bench.deliver(message) == []
 
 
-def test_an_echo_of_a_state_whose_workload_left_since_is_deleted_again(bench: Bench) -> None:
+def test_an_echo_of_a_state_whose_workload_left_since_is_deleted_again(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     state = bench.state()
     bench.snapshot(NAV)
@@ -151,7 +151,9 @@ def test_an_echo_of_a_state_whose_workload_left_since_is_deleted_again(bench: Be
     assert bench.deliver(state) == [STATE_OF_CAM]
 
 
-def test_a_state_nobody_has_a_container_for_is_kept_for_the_hold_and_then_goes(bench: Bench) -> None:
+def test_a_state_nobody_has_a_container_for_is_kept_for_the_hold_and_then_goes(
+    bench: ResourceManagerDriver,
+) -> None:
     lost = ResourceState(
         id="x",
         node=NODE,
@@ -167,7 +169,7 @@ def test_a_state_nobody_has_a_container_for_is_kept_for_the_hold_and_then_goes(b
     assert Cleared(ResourceState, {"node": NODE, "workload_id": "radar"}) in bench.last
 
 
-def test_a_node_that_is_away_is_forgotten_when_its_info_is_deleted(kept: Bench) -> None:
+def test_a_node_that_is_away_is_forgotten_when_its_info_is_deleted(kept: ResourceManagerDriver) -> None:
     kept.agent_is(ConnectionState.READY)
     done = kept.scaled(cpu_limit=2500)
     kept.agent_is(ConnectionState.DISCONNECTED)
@@ -189,7 +191,7 @@ def test_a_node_that_is_away_is_forgotten_when_its_info_is_deleted(kept: Bench) 
     assert kept.scaled("a-3", cpu_limit=2500).generation == done.generation + 1
 
 
-def test_a_node_whose_agent_is_there_is_not_forgotten(bench: Bench) -> None:
+def test_a_node_whose_agent_is_there_is_not_forgotten(bench: ResourceManagerDriver) -> None:
     bench.agent_is(ConnectionState.READY)
 
     bench.deliver(INFO)
@@ -199,7 +201,7 @@ def test_a_node_whose_agent_is_there_is_not_forgotten(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize("how_far", ["reserved", "recorded", "failed and held", "reconciling"])
-def test_forgetting_a_node_leaves_nothing_open(bench: Bench, how_far: str) -> None:
+def test_forgetting_a_node_leaves_nothing_open(bench: ResourceManagerDriver, how_far: str) -> None:
     bench.agent_is(ConnectionState.READY)
     if how_far == "reconciling":
         bench.scaled(cpu_limit=2500)
@@ -224,7 +226,9 @@ def test_forgetting_a_node_leaves_nothing_open(bench: Bench, how_far: str) -> No
     assert bench.scaled("a-9", cpu_limit=2600).success
 
 
-def test_a_forgotten_node_may_return_with_an_agent_that_counts_its_lives_anew(bench: Bench) -> None:
+def test_a_forgotten_node_may_return_with_an_agent_that_counts_its_lives_anew(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.snapshot(CAM, NAV, seq=500)
     bench.agent_is(ConnectionState.LOST)
     bench.deliver(INFO)
@@ -238,7 +242,7 @@ def test_a_forgotten_node_may_return_with_an_agent_that_counts_its_lives_anew(be
     assert bench.validate(cpu=2100).reason is Reason.UNKNOWN_WORKLOAD
 
 
-def forged(bench: Bench, **changes: object) -> ResourceState:
+def forged(bench: ResourceManagerDriver, **changes: object) -> ResourceState:
     return bench.state().model_copy(update={"id": "forged", "generation": 1, **changes})
 
 
@@ -250,7 +254,9 @@ def forged(bench: Bench, **changes: object) -> ResourceState:
         pytest.param({"revision": 10**6}, id="as of a later revision"),
     ],
 )
-def test_a_state_that_somebody_overwrote_is_said_again(bench: Bench, changes: dict[str, object]) -> None:
+def test_a_state_that_somebody_overwrote_is_said_again(
+    bench: ResourceManagerDriver, changes: dict[str, object]
+) -> None:
     bench.scaled(cpu_limit=2500)
     true = bench.state()
     bench.deliver(true)
@@ -268,7 +274,7 @@ def test_a_state_that_somebody_overwrote_is_said_again(bench: Bench, changes: di
     assert bench.all(ResourceState) == [], "its own echo is no news"
 
 
-def test_an_echo_that_comes_late_is_not_taken_for_anothers_word(bench: Bench) -> None:
+def test_an_echo_that_comes_late_is_not_taken_for_anothers_word(bench: ResourceManagerDriver) -> None:
     bench.recorded(cpu_limit=2500)
     states = bench.all(ResourceState)
     assert len(states) == 2, "PENDING and APPLYING"
@@ -279,7 +285,7 @@ def test_an_echo_that_comes_late_is_not_taken_for_anothers_word(bench: Bench) ->
     assert bench.advance(5) == []
 
 
-def test_two_who_contradict_each_other_do_not_flood_the_bus(bench: Bench) -> None:
+def test_two_who_contradict_each_other_do_not_flood_the_bus(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     said = 0
     for _ in range(40):

@@ -6,26 +6,26 @@ from schemas.codec import Cleared
 from schemas.enums import ConnectionState, Reason, SnapshotTrigger, SyncState
 from schemas.limits import Limits
 from schemas.resources import Reconcile, ResourceState
-from tests.resource_manager.bench import Bench, container
+from tests.resource_manager.bench import ResourceManagerDriver, container
 
 NAV = container("nav", 3000, 2048)
 AS_DESIRED = Limits(cpu_limit=2500, memory_limit=1024)
 
 
-def seen(bench: Bench, cpu: int, *, started_at: int = 1) -> list[Reconcile]:
+def seen(bench: ResourceManagerDriver, cpu: int, *, started_at: int = 1) -> list[Reconcile]:
     """The container has this CPU limit; what is sent."""
     bench.snapshot(container("cam", cpu, 1024, started_at=started_at), NAV)
     return bench.all(Reconcile)
 
 
-def corrected(bench: Bench, cpu: int = 50) -> None:
+def corrected(bench: ResourceManagerDriver, cpu: int = 50) -> None:
     (sent,) = seen(bench, cpu)
     bench.reconciled(sent, actual=AS_DESIRED)
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
 @pytest.fixture
-def contested(bench: Bench) -> Bench:
+def contested(bench: ResourceManagerDriver) -> ResourceManagerDriver:
     """A limit that was corrected, and changed again."""
     bench.scaled("a-1", cpu_limit=2500)
     corrected(bench)
@@ -34,15 +34,15 @@ def contested(bench: Bench) -> Bench:
     return bench
 
 
-def is_contested(bench: Bench) -> bool:
+def is_contested(bench: ResourceManagerDriver) -> bool:
     return (bench.state().sync_state, bench.state().reason) == (SyncState.DRIFT_DETECTED, Reason.CONTESTED)
 
 
-def sent_within(bench: Bench, seconds: float) -> list[Reconcile]:
+def sent_within(bench: ResourceManagerDriver, seconds: float) -> list[Reconcile]:
     return [said for said in bench.advance(seconds) if isinstance(said, Reconcile)]
 
 
-def test_changed_again_within_a_minute_it_is_told_and_left(contested: Bench) -> None:
+def test_changed_again_within_a_minute_it_is_told_and_left(contested: ResourceManagerDriver) -> None:
     assert is_contested(contested)
     message = str(contested.state().message)
     for part in ("2500", "50", "cgroup", "piriscale own cam"):
@@ -51,7 +51,7 @@ def test_changed_again_within_a_minute_it_is_told_and_left(contested: Bench) -> 
     assert is_contested(contested)
 
 
-def test_changed_again_later_it_is_corrected_again(bench: Bench) -> None:
+def test_changed_again_later_it_is_corrected_again(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     corrected(bench)
     bench.advance(61)
@@ -59,7 +59,9 @@ def test_changed_again_later_it_is_corrected_again(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize("apart_s", [61, 1200])
-def test_changed_a_third_time_it_is_told_however_patient_the_other_is(bench: Bench, apart_s: int) -> None:
+def test_changed_a_third_time_it_is_told_however_patient_the_other_is(
+    bench: ResourceManagerDriver, apart_s: int
+) -> None:
     """A job that runs every minute was undone each time, and nobody heard of it."""
     bench.scaled("a-1", cpu_limit=2500)
     for _ in range(2):
@@ -69,14 +71,14 @@ def test_changed_a_third_time_it_is_told_however_patient_the_other_is(bench: Ben
     assert is_contested(bench)
 
 
-def test_changed_now_and_then_it_is_corrected_each_time(bench: Bench) -> None:
+def test_changed_now_and_then_it_is_corrected_each_time(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     for _ in range(4):
         corrected(bench)
         bench.advance(3601)
 
 
-def test_another_limit_than_the_corrected_one_is_corrected(bench: Bench) -> None:
+def test_another_limit_than_the_corrected_one_is_corrected(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500, memory_limit=2048)
     bench.snapshot(container("cam", 50, 2048), NAV)
     bench.reconciled(bench.only(Reconcile))
@@ -85,7 +87,7 @@ def test_another_limit_than_the_corrected_one_is_corrected(bench: Bench) -> None
 
 
 def test_it_stands_though_the_kernel_shows_the_desired_value_now_and_then(
-    contested: Bench,
+    contested: ResourceManagerDriver,
 ) -> None:
     for _ in range(20):
         contested.advance(5)
@@ -96,7 +98,7 @@ def test_it_stands_though_the_kernel_shows_the_desired_value_now_and_then(
         assert is_contested(contested)
 
 
-def test_after_five_quiet_minutes_it_is_corrected(contested: Bench) -> None:
+def test_after_five_quiet_minutes_it_is_corrected(contested: ResourceManagerDriver) -> None:
     contested.advance(200)
     assert seen(contested, 60) == []
     assert sent_within(contested, 299) == []
@@ -108,20 +110,20 @@ def test_after_five_quiet_minutes_it_is_corrected(contested: Bench) -> None:
     assert (contested.state().sync_state, contested.state().reason) == (SyncState.SYNCHRONIZED, None)
 
 
-def test_quiet_at_the_desired_value_it_is_synchronized(contested: Bench) -> None:
+def test_quiet_at_the_desired_value_it_is_synchronized(contested: ResourceManagerDriver) -> None:
     seen(contested, 2500)
     assert sent_within(contested, 301) == []
     assert (contested.state().sync_state, contested.state().reason) == (SyncState.SYNCHRONIZED, None)
 
 
-def test_an_action_ends_it(contested: Bench) -> None:
+def test_an_action_ends_it(contested: ResourceManagerDriver) -> None:
     """As `piriscale own` sends one that asks for what is desired."""
     contested.scaled("a-2", cpu_limit=2500)
     assert (contested.state().sync_state, contested.state().reason) == (SyncState.SYNCHRONIZED, None)
     corrected(contested)
 
 
-def test_limits_lost_by_restarts_are_no_contest(bench: Bench) -> None:
+def test_limits_lost_by_restarts_are_no_contest(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     for start in range(2, 6):
         (sent,) = seen(bench, 2000, started_at=start)
@@ -129,11 +131,11 @@ def test_limits_lost_by_restarts_are_no_contest(bench: Bench) -> None:
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_a_restart_of_the_container_ends_it(contested: Bench) -> None:
+def test_a_restart_of_the_container_ends_it(contested: ResourceManagerDriver) -> None:
     assert len(seen(contested, 2000, started_at=2)) == 1
 
 
-def test_it_outlives_a_restart_of_resource_manager(kept: Bench) -> None:
+def test_it_outlives_a_restart_of_resource_manager(kept: ResourceManagerDriver) -> None:
     kept.scaled("a-1", cpu_limit=2500)
     corrected(kept)
     seen(kept, 50)
@@ -148,7 +150,7 @@ def test_it_outlives_a_restart_of_resource_manager(kept: Bench) -> None:
     assert len({sent.action_id for sent in sent_within(kept, 3)}) == 1
 
 
-def test_it_is_told_again_after_the_node_was_away(contested: Bench) -> None:
+def test_it_is_told_again_after_the_node_was_away(contested: ResourceManagerDriver) -> None:
     contested.agent_is(ConnectionState.READY)
     contested.agent_is(ConnectionState.LOST)
     contested.agent_is(ConnectionState.READY)
@@ -156,14 +158,14 @@ def test_it_is_told_again_after_the_node_was_away(contested: Bench) -> None:
     assert is_contested(contested)
 
 
-def test_what_is_known_of_the_other_is_told(bench: Bench) -> None:
+def test_what_is_known_of_the_other_is_told(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     corrected(bench)
     bench.snapshot(container("cam", 50, 1024), NAV, trigger=SnapshotTrigger.CONTAINER)
     assert "event of Podman" in str(bench.state().message)
 
 
-def test_a_released_workload_is_contested_no_more(contested: Bench) -> None:
+def test_a_released_workload_is_contested_no_more(contested: ResourceManagerDriver) -> None:
     contested.deliver(Cleared(ResourceState, {"node": "hpc-1", "workload_id": "cam"}))
     assert (contested.state().sync_state, contested.state().reason) == (SyncState.UNKNOWN, None)
     assert sent_within(contested, 400) == []

@@ -13,12 +13,12 @@ from schemas.enums import (
 )
 from schemas.limits import Limits
 from schemas.resources import Reconcile, ResourceState
-from tests.resource_manager.bench import NODE, Bench, container
+from tests.resource_manager.bench import NODE, ResourceManagerDriver, container
 
 NAV = container("nav", 3000, 2048)
 
 
-def test_a_difference_is_drift_and_is_sent_back(scaled: Bench) -> None:
+def test_a_difference_is_drift_and_is_sent_back(scaled: ResourceManagerDriver) -> None:
     generation = scaled.state().generation
     scaled.snapshot(container("cam", 700, 1024), NAV)
 
@@ -32,7 +32,7 @@ def test_a_difference_is_drift_and_is_sent_back(scaled: Bench) -> None:
     assert sent.cause is ReconcileCause.PERIODIC
 
 
-def test_a_reconcile_that_worked_ends_synchronized_in_the_same_generation(scaled: Bench) -> None:
+def test_a_reconcile_that_worked_ends_synchronized_in_the_same_generation(scaled: ResourceManagerDriver) -> None:
     before = scaled.state()
     scaled.snapshot(container("cam", 700, 1024), NAV)
 
@@ -52,14 +52,14 @@ def test_a_reconcile_that_worked_ends_synchronized_in_the_same_generation(scaled
         ("of a busy container", container("cam", 700, 1024, busy=True)),
     ],
 )
-def test_no_drift_is_seen(scaled: Bench, case: str, seen: Any) -> None:
+def test_no_drift_is_seen(scaled: ResourceManagerDriver, case: str, seen: Any) -> None:
     scaled.snapshot(seen, NAV)
 
     assert scaled.all(Reconcile) == [], case
     assert scaled.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_no_drift_is_seen_in_what_is_older_than_the_confirmation(bench: Bench) -> None:
+def test_no_drift_is_seen_in_what_is_older_than_the_confirmation(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=2500)
     bench.report(generation=recorded.generation, actual=Limits(cpu_limit=2500), seq=40)
 
@@ -70,7 +70,7 @@ def test_no_drift_is_seen_in_what_is_older_than_the_confirmation(bench: Bench) -
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_no_drift_is_seen_while_an_action_is_under_way(scaled: Bench) -> None:
+def test_no_drift_is_seen_while_an_action_is_under_way(scaled: ResourceManagerDriver) -> None:
     scaled.validate("a-2", cpu=2600)
     scaled.snapshot(container("cam", 700, 1024), NAV)
     assert scaled.all(Reconcile) == []
@@ -82,7 +82,9 @@ def test_no_drift_is_seen_while_an_action_is_under_way(scaled: Bench) -> None:
     assert scaled.state().sync_state is SyncState.APPLYING
 
 
-def test_what_was_overwritten_before_the_report_came_is_drift_as_soon_as_the_action_ends(bench: Bench) -> None:
+def test_what_was_overwritten_before_the_report_came_is_drift_as_soon_as_the_action_ends(
+    bench: ResourceManagerDriver,
+) -> None:
     """The agent's snapshot overtook the report. It tells of no difference twice."""
     recorded = bench.recorded(cpu_limit=2500)
     bench.snapshot(container("cam", 700, 1024), NAV, seq=41)
@@ -95,7 +97,9 @@ def test_what_was_overwritten_before_the_report_came_is_drift_as_soon_as_the_act
     assert bench.state().sync_state is SyncState.DRIFT_DETECTED
 
 
-def test_what_was_overwritten_before_a_reconcile_was_reported_is_drift_again(scaled: Bench) -> None:
+def test_what_was_overwritten_before_a_reconcile_was_reported_is_drift_again(
+    scaled: ResourceManagerDriver,
+) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     sent = scaled.only(Reconcile)
     scaled.snapshot(container("cam", 600, 1024), NAV, seq=5000)
@@ -105,7 +109,9 @@ def test_what_was_overwritten_before_a_reconcile_was_reported_is_drift_again(sca
     assert (scaled.state().sync_state, scaled.state().reason) == (SyncState.DRIFT_DETECTED, Reason.CONTESTED)
 
 
-def test_drift_told_during_an_action_that_records_nothing_is_judged_when_that_ends(scaled: Bench) -> None:
+def test_drift_told_during_an_action_that_records_nothing_is_judged_when_that_ends(
+    scaled: ResourceManagerDriver,
+) -> None:
     scaled.validate("a-2", cpu=2600)
     scaled.snapshot(container("cam", 700, 1024), NAV)
     assert scaled.all(Reconcile) == []
@@ -115,21 +121,21 @@ def test_drift_told_during_an_action_that_records_nothing_is_judged_when_that_en
     assert scaled.only(Reconcile).desired == Limits(cpu_limit=2500)
 
 
-def test_unmanaged_containers_never_drift(bench: Bench) -> None:
+def test_unmanaged_containers_never_drift(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", 100, 100), NAV)
     assert bench.all(Reconcile) == []
     assert bench.state().sync_state is SyncState.UNKNOWN
     assert (bench.state().generation, bench.state().desired) == (0, None)
 
 
-def test_only_one_reconcile_is_out_at_a_time(scaled: Bench) -> None:
+def test_only_one_reconcile_is_out_at_a_time(scaled: ResourceManagerDriver) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     scaled.snapshot(container("cam", 600, 1024), NAV)
 
     assert scaled.all(Reconcile) == []
 
 
-def test_a_reconcile_is_repeated_until_it_is_reported(scaled: Bench) -> None:
+def test_a_reconcile_is_repeated_until_it_is_reported(scaled: ResourceManagerDriver) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     sent = scaled.only(Reconcile)
 
@@ -140,7 +146,7 @@ def test_a_reconcile_is_repeated_until_it_is_reported(scaled: Bench) -> None:
     assert scaled.all(Reconcile) == []
 
 
-def test_a_failed_reconcile_is_tried_three_times_more_by_its_controller(scaled: Bench) -> None:
+def test_a_failed_reconcile_is_tried_three_times_more_by_its_controller(scaled: ResourceManagerDriver) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     sent = scaled.only(Reconcile)
 
@@ -156,7 +162,7 @@ def test_a_failed_reconcile_is_tried_three_times_more_by_its_controller(scaled: 
     assert scaled.validate("a-2", cpu=2600).allowed
 
 
-def test_a_late_copy_of_a_reconciles_report_is_answered_and_counts_once(scaled: Bench) -> None:
+def test_a_late_copy_of_a_reconciles_report_is_answered_and_counts_once(scaled: ResourceManagerDriver) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     sent = scaled.only(Reconcile)
     failed: dict[str, Any] = {"result": UpdateResult.FAILED, "reason": Reason.RUNTIME_ERROR, "actual": None}
@@ -167,7 +173,7 @@ def test_a_late_copy_of_a_reconciles_report_is_answered_and_counts_once(scaled: 
     assert scaled.reconciled(sent, **failed).verdict is Verdict.SYNCHRONIZED
 
 
-def test_the_next_attempt_is_sent_again_should_the_controller_lose_it(scaled: Bench) -> None:
+def test_the_next_attempt_is_sent_again_should_the_controller_lose_it(scaled: ResourceManagerDriver) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     sent = scaled.only(Reconcile)
     scaled.reconciled(sent, result=UpdateResult.FAILED, reason=Reason.RUNTIME_ERROR, actual=None)
@@ -179,7 +185,9 @@ def test_the_next_attempt_is_sent_again_should_the_controller_lose_it(scaled: Be
     assert (again.action_id, again.attempt) == (sent.action_id, sent.attempt + 1)
 
 
-def test_a_failed_workload_is_tried_further_and_further_apart_until_it_heals(scaled: Bench) -> None:
+def test_a_failed_workload_is_tried_further_and_further_apart_until_it_heals(
+    scaled: ResourceManagerDriver,
+) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     waits = []
     for _ in range(3):
@@ -205,7 +213,7 @@ def test_a_failed_workload_is_tried_further_and_further_apart_until_it_heals(sca
     assert scaled.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_an_expired_reconcile_ends_and_is_sent_again_for_the_present_boot(scaled: Bench) -> None:
+def test_an_expired_reconcile_ends_and_is_sent_again_for_the_present_boot(scaled: ResourceManagerDriver) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     sent = scaled.only(Reconcile)
     scaled.reconciled(sent, result=UpdateResult.FAILED, reason=Reason.EXPIRED, actual=None)
@@ -220,7 +228,7 @@ def test_an_expired_reconcile_ends_and_is_sent_again_for_the_present_boot(scaled
 
 @pytest.mark.parametrize("reason", [Reason.EXPIRED, Reason.SUPERSEDED, Reason.UNKNOWN_WORKLOAD])
 def test_reconciles_that_come_out_of_step_each_time_follow_further_and_further_apart(
-    scaled: Bench, reason: Reason
+    scaled: ResourceManagerDriver, reason: Reason
 ) -> None:
     """Else a node with a second master, or a clock gone wrong, is sent one each second for ever."""
     scaled.snapshot(container("cam", 700, 1024), NAV)
@@ -240,7 +248,7 @@ def test_reconciles_that_come_out_of_step_each_time_follow_further_and_further_a
     assert scaled.all(Reconcile), "after one that succeeded the next is soon tried again"
 
 
-def test_an_agents_restart_ends_the_reconcile_and_judges_anew(scaled: Bench) -> None:
+def test_an_agents_restart_ends_the_reconcile_and_judges_anew(scaled: ResourceManagerDriver) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     sent = scaled.only(Reconcile)
 
@@ -255,7 +263,7 @@ def test_an_agents_restart_ends_the_reconcile_and_judges_anew(scaled: Bench) -> 
     assert scaled.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_an_agents_restart_without_a_difference_sends_nothing(scaled: Bench) -> None:
+def test_an_agents_restart_without_a_difference_sends_nothing(scaled: ResourceManagerDriver) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
 
     scaled.agent_restarts(container("cam", 2500, 1024), NAV)
@@ -264,7 +272,7 @@ def test_an_agents_restart_without_a_difference_sends_nothing(scaled: Bench) -> 
     assert scaled.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_drift_that_went_away_by_itself_heals_when_it_is_seen(scaled: Bench) -> None:
+def test_drift_that_went_away_by_itself_heals_when_it_is_seen(scaled: ResourceManagerDriver) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     scaled.reconciled(scaled.only(Reconcile), result=UpdateResult.FAILED, reason=Reason.EXPIRED, actual=None)
     assert scaled.state().sync_state is SyncState.DRIFT_DETECTED
@@ -276,7 +284,7 @@ def test_drift_that_went_away_by_itself_heals_when_it_is_seen(scaled: Bench) -> 
     assert scaled.all(Reconcile) == []
 
 
-def test_an_action_that_arrives_ends_the_reconcile(scaled: Bench) -> None:
+def test_an_action_that_arrives_ends_the_reconcile(scaled: ResourceManagerDriver) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     sent = scaled.only(Reconcile)
 
@@ -289,7 +297,7 @@ def test_an_action_that_arrives_ends_the_reconcile(scaled: Bench) -> None:
     assert scaled.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_a_refused_action_does_not_end_the_reconcile(scaled: Bench) -> None:
+def test_a_refused_action_does_not_end_the_reconcile(scaled: ResourceManagerDriver) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     sent = scaled.only(Reconcile)
 

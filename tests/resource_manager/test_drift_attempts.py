@@ -11,26 +11,26 @@ from schemas.enums import (
     Verdict,
 )
 from schemas.resources import Fence, Reconcile
-from tests.resource_manager.bench import Bench, container
+from tests.resource_manager.bench import ResourceManagerDriver, container
 
 NAV = container("nav", 3000, 2048)
 
 
-def test_a_reconcile_attempts_above_the_fence_of_the_agent(scaled: Bench) -> None:
+def test_a_reconcile_attempts_above_the_fence_of_the_agent(scaled: ResourceManagerDriver) -> None:
     generation = scaled.state().generation
     scaled.snapshot(container("cam", 700, 1024, fence=(generation, 9)), NAV)
 
     assert scaled.only(Reconcile).attempt == 10
 
 
-def test_a_fence_of_an_earlier_generation_does_not_raise_the_attempt(scaled: Bench) -> None:
+def test_a_fence_of_an_earlier_generation_does_not_raise_the_attempt(scaled: ResourceManagerDriver) -> None:
     generation = scaled.state().generation
     scaled.snapshot(container("cam", 700, 1024, fence=(generation - 1, 9)), NAV)
 
     assert scaled.only(Reconcile).attempt == 2
 
 
-def test_an_agent_that_was_sent_a_generation_above_ours_is_sent_a_newer_one(scaled: Bench) -> None:
+def test_an_agent_that_was_sent_a_generation_above_ours_is_sent_a_newer_one(scaled: ResourceManagerDriver) -> None:
     """Else it would refuse every reconcile as SUPERSEDED for ever: the ledger is an old copy."""
     ahead = scaled.state().generation + 40
     scaled.snapshot(container("cam", 700, 1024, fence=(ahead, 1)), NAV)
@@ -52,14 +52,14 @@ def test_an_agent_that_was_sent_a_generation_above_ours_is_sent_a_newer_one(scal
     ],
 )
 def test_a_reconcile_tells_what_made_it_necessary(
-    scaled: Bench, trigger: SnapshotTrigger, cause: ReconcileCause
+    scaled: ResourceManagerDriver, trigger: SnapshotTrigger, cause: ReconcileCause
 ) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV, trigger=trigger)
 
     assert scaled.only(Reconcile).cause is cause
 
 
-def test_a_lower_attempt_than_the_one_under_way_counts_nothing(scaled: Bench) -> None:
+def test_a_lower_attempt_than_the_one_under_way_counts_nothing(scaled: ResourceManagerDriver) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     sent = scaled.only(Reconcile)
     fence = Fence(generation=sent.generation, attempt=sent.attempt)
@@ -72,7 +72,7 @@ def test_a_lower_attempt_than_the_one_under_way_counts_nothing(scaled: Bench) ->
     assert scaled.reconciled(sent).verdict is Verdict.SYNCHRONIZED
 
 
-def test_a_report_of_a_reconcile_for_an_older_state_ends_it(scaled: Bench) -> None:
+def test_a_report_of_a_reconcile_for_an_older_state_ends_it(scaled: ResourceManagerDriver) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     sent = scaled.only(Reconcile)
 

@@ -13,14 +13,14 @@ from schemas.enums import (
 )
 from schemas.limits import Limits
 from schemas.resources import Reconcile
-from tests.resource_manager.bench import Bench, container, settings
+from tests.resource_manager.bench import ResourceManagerDriver, container, settings
 
 NAV = container("nav", 3000, 2048)
 
 
-def drifting(mode: str) -> Bench:
+def drifting(mode: str) -> ResourceManagerDriver:
     """As `scaled`, with another treatment of drift."""
-    bench = Bench(rules=settings(drift=mode))
+    bench = ResourceManagerDriver(rules=settings(drift=mode))
     bench.info()
     bench.snapshot(container("cam"), NAV)
     bench.scaled("a-1", cpu_limit=2500)
@@ -78,7 +78,7 @@ def test_adopt_does_not_take_a_limit_that_was_removed() -> None:
 
 
 def test_adopt_takes_what_was_changed_and_puts_back_what_was_removed() -> None:
-    bench = Bench(rules=settings(drift="adopt"))
+    bench = ResourceManagerDriver(rules=settings(drift="adopt"))
     bench.info()
     bench.snapshot(container("cam"), NAV)
     bench.scaled("a-1", cpu_limit=2500, memory_limit=1536)

@@ -3,23 +3,23 @@
 from schemas.codec import Cleared
 from schemas.enums import ConnectionState, SyncState
 from schemas.node import NodeInfo
-from tests.resource_manager.bench import NODE, Bench, container, settings
+from tests.resource_manager.bench import NODE, ResourceManagerDriver, container, settings
 
 
-def shown(bench: Bench) -> dict[tuple[str, ...], float]:
+def shown(bench: ResourceManagerDriver) -> dict[tuple[str, ...], float]:
     """Values by name and labels."""
     families = bench.component.samples()
     return {(s.name, *s.labels.values()): s.value for family in families for s in family.samples}
 
 
-def nodes_and_workloads(bench: Bench) -> set[str]:
+def nodes_and_workloads(bench: ResourceManagerDriver) -> set[str]:
     """Every name that appears in any label."""
     families = bench.component.samples()
     labels = [s.labels for family in families for s in family.samples]
     return {label[key] for label in labels for key in ("node", "workload") if key in label}
 
 
-def drifting(bench: Bench) -> None:
+def drifting(bench: ResourceManagerDriver) -> None:
     """One managed workload, and a change by hand."""
     bench.info()
     bench.agent_is(ConnectionState.READY)
@@ -29,7 +29,7 @@ def drifting(bench: Bench) -> None:
 
 
 def test_an_agent_that_went_away_is_told_from_one_that_is_there() -> None:
-    bench = Bench()
+    bench = ResourceManagerDriver()
     bench.info()
     assert shown(bench)["piriscale_node_up", NODE] == 1, "known, and nothing bad was heard of it"
     bench.agent_is(ConnectionState.READY)
@@ -41,7 +41,7 @@ def test_an_agent_that_went_away_is_told_from_one_that_is_there() -> None:
 
 
 def test_a_removed_workload_leaves_no_series() -> None:
-    bench = Bench(rules=settings(absent_hold_s=1))
+    bench = ResourceManagerDriver(rules=settings(absent_hold_s=1))
     bench.info()
     bench.snapshot(container("cam"), container("nav"))
     assert nodes_and_workloads(bench) == {NODE, "cam", "nav"}
@@ -53,7 +53,7 @@ def test_a_removed_workload_leaves_no_series() -> None:
 
 
 def test_a_forgotten_node_leaves_no_series_not_even_of_its_drifts() -> None:
-    bench = Bench(rules=settings(drift="report"))
+    bench = ResourceManagerDriver(rules=settings(drift="report"))
     drifting(bench)
     assert shown(bench)["piriscale_sync_state", NODE, "cam", SyncState.DRIFT_DETECTED] == 1
     assert shown(bench)["piriscale_drift_total", NODE, "PERIODIC"] == 1
@@ -63,7 +63,7 @@ def test_a_forgotten_node_leaves_no_series_not_even_of_its_drifts() -> None:
 
 
 def test_labels_beside_names_are_words_of_enums() -> None:
-    bench = Bench(rules=settings(drift="report"))
+    bench = ResourceManagerDriver(rules=settings(drift="report"))
     drifting(bench)
     states = {name[3] for name in shown(bench) if name[0] == "piriscale_sync_state"}
     assert states == set(SyncState)
@@ -71,7 +71,7 @@ def test_labels_beside_names_are_words_of_enums() -> None:
 
 def test_drifts_and_reconciles_are_shown_before_there_is_one() -> None:
     """Prometheus sees no increase in a series that begins with its first."""
-    bench = Bench()
+    bench = ResourceManagerDriver()
     bench.info()
     for cause in ("PERIODIC", "CONTAINER_START", "ADOPTED"):
         assert shown(bench)["piriscale_drift_total", NODE, cause] == 0

@@ -11,7 +11,7 @@ from schemas.enums import Reason, SyncState
 from schemas.limits import Amount, Limits
 from schemas.message import LARGEST_INTEGER
 from schemas.resources import CREDIBLE_MAX, Reconcile, ResourceState
-from tests.resource_manager.bench import EPOCH_S, NODE, Bench, container, settings
+from tests.resource_manager.bench import EPOCH_S, NODE, ResourceManagerDriver, container, settings
 
 CAM, NAV = container("cam"), container("nav", 3000, 2048)
 LEASE_S = 60.5
@@ -35,9 +35,9 @@ def forged(generation: int, cpu: int = 7900, memory: int = 16000, **other: objec
 
 
 @pytest.fixture
-def healthy(tmp_path: Path) -> Iterator[Bench]:
+def healthy(tmp_path: Path) -> Iterator[ResourceManagerDriver]:
     """A ledger in which cam has 2500m, older than a lease."""
-    bench = Bench(tmp_path / "ledger.sqlite3", settings(**POLICY))
+    bench = ResourceManagerDriver(tmp_path / "ledger.sqlite3", settings(**POLICY))
     bench.info()
     bench.snapshot(CAM, NAV)
     bench.advance(LEASE_S)
@@ -47,12 +47,12 @@ def healthy(tmp_path: Path) -> Iterator[Bench]:
     bench.component.close()
 
 
-def overwritten(bench: Bench) -> list[tuple[dict[str, str], float]]:
+def overwritten(bench: ResourceManagerDriver) -> list[tuple[dict[str, str], float]]:
     samples = [sample for family in bench.component.samples() for sample in family.samples]
     return [(one.labels, one.value) for one in samples if one.name == "piriscale_states_overwritten_total"]
 
 
-def lost(bench: Bench) -> None:
+def lost(bench: ResourceManagerDriver) -> None:
     """Begin with a new ledger; the broker has what is retained."""
     bench.component.close()
     assert bench.path is not None
@@ -64,7 +64,7 @@ def lost(bench: Bench) -> None:
 @pytest.mark.parametrize("restarted", [False, True], ids=["at once", "just after a restart"])
 @pytest.mark.parametrize("generation", [EPOCH_S + 500, BELIEVED, *NOT_BELIEVED])
 def test_a_healthy_ledger_says_over_a_forged_state_and_counts_it(
-    healthy: Bench, generation: int, restarted: bool
+    healthy: ResourceManagerDriver, generation: int, restarted: bool
 ) -> None:
     before = healthy.state()
     if restarted:
@@ -82,7 +82,7 @@ def test_a_healthy_ledger_says_over_a_forged_state_and_counts_it(
     assert healthy.scaled("a-2", cpu_limit=2600).generation < EPOCH_S + 2000
 
 
-def test_a_forged_state_with_an_earlier_revision_is_said_over_too(healthy: Bench) -> None:
+def test_a_forged_state_with_an_earlier_revision_is_said_over_too(healthy: ResourceManagerDriver) -> None:
     healthy.deliver(forged(EPOCH_S + 500, revision=healthy.state().revision - 1))
     healthy.retained[f"resources/state/{NODE}/cam"] = forged(EPOCH_S + 500)
     healthy.advance(1)
@@ -91,7 +91,9 @@ def test_a_forged_state_with_an_earlier_revision_is_said_over_too(healthy: Bench
 
 
 @pytest.mark.parametrize("generation", NOT_BELIEVED)
-def test_a_lost_ledger_takes_no_generation_that_leaves_no_room(healthy: Bench, generation: int) -> None:
+def test_a_lost_ledger_takes_no_generation_that_leaves_no_room(
+    healthy: ResourceManagerDriver, generation: int
+) -> None:
     lost(healthy)
     healthy.retained[f"resources/state/{NODE}/cam"] = forged(generation)
     healthy.reopen()
@@ -101,7 +103,7 @@ def test_a_lost_ledger_takes_no_generation_that_leaves_no_room(healthy: Bench, g
     assert healthy.scaled("a-2", cpu_limit=2600).generation < EPOCH_S + 3000
 
 
-def test_a_lost_ledger_that_took_the_largest_generation_goes_on_scaling(healthy: Bench) -> None:
+def test_a_lost_ledger_that_took_the_largest_generation_goes_on_scaling(healthy: ResourceManagerDriver) -> None:
     lost(healthy)
     healthy.retained[f"resources/state/{NODE}/cam"] = forged(BELIEVED, 2500, 1024)
     healthy.reopen()
@@ -115,7 +117,7 @@ def test_a_lost_ledger_that_took_the_largest_generation_goes_on_scaling(healthy:
 @pytest.mark.parametrize("first", ["state", "snapshot"])
 @pytest.mark.parametrize(("cpu", "memory"), [(7900, 1024), (4100, 1024), (2500, 16000)])
 def test_what_a_lost_ledger_takes_over_is_within_policy_and_capacity(
-    healthy: Bench, cpu: int, memory: int, first: str
+    healthy: ResourceManagerDriver, cpu: int, memory: int, first: str
 ) -> None:
     lost(healthy)
     healthy.retained[f"resources/state/{NODE}/cam"] = forged(EPOCH_S + 500, cpu, memory)
@@ -130,7 +132,7 @@ def test_what_a_lost_ledger_takes_over_is_within_policy_and_capacity(
     assert healthy.scaled("a-2", cpu_limit=2600, memory_limit=1024)
 
 
-def test_two_forged_states_of_a_lost_ledger_do_not_overcommit_the_node(healthy: Bench) -> None:
+def test_two_forged_states_of_a_lost_ledger_do_not_overcommit_the_node(healthy: ResourceManagerDriver) -> None:
     """Cam would fit alone, if it were judged before nav is seen."""
     lost(healthy)
     healthy._open()
@@ -143,7 +145,7 @@ def test_two_forged_states_of_a_lost_ledger_do_not_overcommit_the_node(healthy: 
     assert healthy.state().reason is Reason.INSUFFICIENT_CPU
 
 
-def old_copy(bench: Bench, tmp_path: Path) -> ResourceState:
+def old_copy(bench: ResourceManagerDriver, tmp_path: Path) -> ResourceState:
     """Scale cam to 2600m, then put back the ledger from before; what is retained of cam."""
     copy = tmp_path / "copy"
     bench.component.close()
@@ -159,7 +161,7 @@ def old_copy(bench: Bench, tmp_path: Path) -> ResourceState:
     return said
 
 
-def test_what_an_old_copy_takes_over_is_within_policy_too(healthy: Bench, tmp_path: Path) -> None:
+def test_what_an_old_copy_takes_over_is_within_policy_too(healthy: ResourceManagerDriver, tmp_path: Path) -> None:
     said = old_copy(healthy, tmp_path)
     healthy.deliver(said.model_copy(update={"desired": Limits(cpu_limit=4100)}))
     healthy.snapshot(container("cam", 2500, 1024, fence=(said.generation, 1)), NAV)
@@ -167,7 +169,9 @@ def test_what_an_old_copy_takes_over_is_within_policy_too(healthy: Bench, tmp_pa
     assert healthy.state().reason is Reason.INFEASIBLE
 
 
-def test_what_was_heard_early_is_no_claim_once_a_lease_has_passed(healthy: Bench, tmp_path: Path) -> None:
+def test_what_was_heard_early_is_no_claim_once_a_lease_has_passed(
+    healthy: ResourceManagerDriver, tmp_path: Path
+) -> None:
     said = old_copy(healthy, tmp_path)
     healthy.deliver(said)
     healthy.advance(LEASE_S)
@@ -176,7 +180,7 @@ def test_what_was_heard_early_is_no_claim_once_a_lease_has_passed(healthy: Bench
 
 
 @pytest.mark.parametrize("first", ["state", "fence"])
-def test_an_old_copy_is_proved_by_a_fence(healthy: Bench, tmp_path: Path, first: str) -> None:
+def test_an_old_copy_is_proved_by_a_fence(healthy: ResourceManagerDriver, tmp_path: Path, first: str) -> None:
     newer = said = old_copy(healthy, tmp_path)
     seen = container("cam", 2600, 1024, fence=(newer.generation, 1))
     if first == "state":
@@ -190,7 +194,7 @@ def test_an_old_copy_is_proved_by_a_fence(healthy: Bench, tmp_path: Path, first:
     assert (healthy.state().desired, healthy.state().generation) == (Limits(cpu_limit=2600), newer.generation)
 
 
-def test_release_ends_what_waits_for_a_rollback_that_is_refused(healthy: Bench) -> None:
+def test_release_ends_what_waits_for_a_rollback_that_is_refused(healthy: ResourceManagerDriver) -> None:
     recorded = healthy.recorded("a-2", cpu_limit=2600)
     healthy.fails("a-2", generation=recorded.generation, reason=Reason.INVALID_TARGET)
     healthy.advance(1)
@@ -218,7 +222,7 @@ def test_release_ends_what_waits_for_a_rollback_that_is_refused(healthy: Bench) 
 
 
 def test_within_a_new_ledgers_first_lease_a_forged_state_replaces_none_that_is_known(tmp_path: Path) -> None:
-    bench = Bench(tmp_path / "ledger.sqlite3")
+    bench = ResourceManagerDriver(tmp_path / "ledger.sqlite3")
     bench.info()
     bench.snapshot(CAM, NAV)
     bench.scaled("a-1", cpu_limit=2500)

@@ -12,7 +12,7 @@ from schemas.message import LARGEST_INTEGER, Message
 from schemas.node import NodeInfo, NodeSnapshot, StatusRequest
 from schemas.operations import ComponentStatus
 from schemas.resources import Reconcile, ResourceState, credible
-from tests.resource_manager.bench import EPOCH_S, NODE, Bench, container, settings
+from tests.resource_manager.bench import EPOCH_S, NODE, ResourceManagerDriver, container, settings
 from tests.resource_manager.test_forged_states import BELIEVED, CAM, LEASE_S, NAV, NOT_BELIEVED, POLICY
 
 AMOUNT = st.integers(1, 20_000)
@@ -76,8 +76,10 @@ AGENT_WORDS = st.one_of(
 )
 
 
-def with_2500m() -> Bench:
-    bench = Bench(rules=settings(**POLICY).model_copy(update={"node_agent": NodeAgentSettings(sync_interval_s=3)}))
+def with_2500m() -> ResourceManagerDriver:
+    bench = ResourceManagerDriver(
+        rules=settings(**POLICY).model_copy(update={"node_agent": NodeAgentSettings(sync_interval_s=3)})
+    )
     bench.info()
     bench.snapshot(CAM, NAV)
     bench.advance(LEASE_S)
@@ -87,13 +89,13 @@ def with_2500m() -> Bench:
     return bench
 
 
-def known(bench: Bench) -> object:
+def known(bench: ResourceManagerDriver) -> object:
     ledger = bench.component.ledger
     records = {key: (record.desired, record.generation) for key, record in ledger.workloads.items()}
     return records, ledger.generations, bench.capacity().allocated
 
 
-def agent_speaks(bench: Bench) -> list[Message | Cleared]:
+def agent_speaks(bench: ResourceManagerDriver) -> list[Message | Cleared]:
     """The agent itself tells and answers for 30 s; above a later boot that it hears of, it begins anew."""
     heard: list[Message | Cleared] = []
     for _ in range(10):

@@ -24,13 +24,13 @@ from schemas.resources import (
     ValidateRequest,
 )
 from tests.fixtures.disk import full_disk
-from tests.resource_manager.bench import EPOCH_S, NODE, Bench, container
+from tests.resource_manager.bench import EPOCH_S, NODE, ResourceManagerDriver, container
 
 CAM, NAV = container("cam"), container("nav", 3000, 2048)
 
 
 @pytest.fixture
-def bench(kept: Bench) -> Bench:
+def bench(kept: ResourceManagerDriver) -> ResourceManagerDriver:
     """All of this is about what survives."""
     return kept
 
@@ -48,13 +48,13 @@ RECORD = DesiredRequest(
 )
 
 
-def tried(bench: Bench, item: object) -> StorageError:
+def tried(bench: ResourceManagerDriver, item: object) -> StorageError:
     with pytest.raises(StorageError) as caught:
         bench.component.handle(item, bench.now)
     return caught.value
 
 
-def test_a_disk_that_cannot_be_written_grants_nothing_and_says_so(bench: Bench) -> None:
+def test_a_disk_that_cannot_be_written_grants_nothing_and_says_so(bench: ResourceManagerDriver) -> None:
     with full_disk(bench.path):
         error = tried(bench, VALIDATE)
         answered = bench.component.failed(VALIDATE, error, bench.now)
@@ -71,7 +71,9 @@ def test_a_disk_that_cannot_be_written_grants_nothing_and_says_so(bench: Bench) 
     assert bench.component.problem is None
 
 
-def test_an_agent_is_not_blamed_for_what_could_not_be_written_down_and_is_asked_at_once(bench: Bench) -> None:
+def test_an_agent_is_not_blamed_for_what_could_not_be_written_down_and_is_asked_at_once(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2500)
     with full_disk(bench.path):
@@ -96,7 +98,7 @@ def test_an_agent_is_not_blamed_for_what_could_not_be_written_down_and_is_asked_
     assert bench.validate("a-2", cpu=2600).allowed
 
 
-def test_a_target_that_cannot_be_written_is_not_recorded_but_still_reserved(bench: Bench) -> None:
+def test_a_target_that_cannot_be_written_is_not_recorded_but_still_reserved(bench: ResourceManagerDriver) -> None:
     bench.validate(cpu=2500)
     with full_disk(bench.path):
         answered = bench.component.failed(RECORD, tried(bench, RECORD), bench.now)
@@ -111,7 +113,7 @@ def test_a_target_that_cannot_be_written_is_not_recorded_but_still_reserved(benc
 
 @pytest.mark.parametrize("request_kind", ["report", "abandon"])
 def test_what_cannot_be_answered_truly_is_not_answered_since_it_is_repeated(
-    bench: Bench, request_kind: str
+    bench: ResourceManagerDriver, request_kind: str
 ) -> None:
     bench.recorded(cpu_limit=2500)
     report = ActualReport(
@@ -134,14 +136,14 @@ def test_what_cannot_be_answered_truly_is_not_answered_since_it_is_repeated(
     assert bench.state().sync_state is not SyncState.APPLYING
 
 
-def test_a_bug_is_an_answer_to_who_asked_since_its_action_would_never_end(bench: Bench) -> None:
+def test_a_bug_is_an_answer_to_who_asked_since_its_action_would_never_end(bench: ResourceManagerDriver) -> None:
     (answer,) = bench.component.failed(VALIDATE, ZeroDivisionError(), bench.now) or []
     assert isinstance(answer, ValidateReply)
     assert (answer.allowed, answer.reason) == (False, Reason.INVALID_TARGET)
     assert bench.component.failed(bench.state(), ZeroDivisionError(), bench.now) is None
 
 
-def test_a_reconcile_that_could_not_be_written_down_is_not_sent(bench: Bench) -> None:
+def test_a_reconcile_that_could_not_be_written_down_is_not_sent(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     with full_disk(bench.path):
         with pytest.raises(StorageError):
@@ -153,7 +155,7 @@ def test_a_reconcile_that_could_not_be_written_down_is_not_sent(bench: Bench) ->
     assert bench.only(Reconcile).desired == Limits(cpu_limit=2500)
 
 
-def test_a_snapshot_that_could_not_be_written_down_does_not_count(bench: Bench) -> None:
+def test_a_snapshot_that_could_not_be_written_down_does_not_count(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     with full_disk(bench.path):
         for _ in range(4):  # as the shell tries again
@@ -164,7 +166,7 @@ def test_a_snapshot_that_could_not_be_written_down_does_not_count(bench: Bench) 
     assert bench.validate("a-2", cpu=2600).allowed, "one snapshot without it is not two"
 
 
-def test_leases_that_end_while_nothing_can_be_written_end_afterwards(bench: Bench) -> None:
+def test_leases_that_end_while_nothing_can_be_written_end_afterwards(bench: ResourceManagerDriver) -> None:
     bench.validate(cpu=4000)
     with full_disk(bench.path):
         bench.advance(61)
@@ -175,14 +177,16 @@ def test_leases_that_end_while_nothing_can_be_written_end_afterwards(bench: Benc
     assert bench.component.problem is None
 
 
-def test_a_message_that_needs_no_write_does_not_make_a_full_disk_look_healthy(bench: Bench) -> None:
+def test_a_message_that_needs_no_write_does_not_make_a_full_disk_look_healthy(
+    bench: ResourceManagerDriver,
+) -> None:
     with full_disk(bench.path):
         bench.component.failed(VALIDATE, tried(bench, VALIDATE), bench.now)
         bench.snapshot(CAM, NAV)
         assert bench.component.problem is not None
 
 
-def test_a_disk_that_can_be_written_again_is_noticed_without_a_request(bench: Bench) -> None:
+def test_a_disk_that_can_be_written_again_is_noticed_without_a_request(bench: ResourceManagerDriver) -> None:
     with full_disk(bench.path):
         bench.component.failed(VALIDATE, tried(bench, VALIDATE), bench.now)
         bench.advance(30)
@@ -191,7 +195,7 @@ def test_a_disk_that_can_be_written_again_is_noticed_without_a_request(bench: Be
     assert bench.component.problem is None
 
 
-def test_a_file_that_became_read_only_grants_nothing(bench: Bench) -> None:
+def test_a_file_that_became_read_only_grants_nothing(bench: ResourceManagerDriver) -> None:
     bench.component.close()
     assert bench.path is not None
     with contextlib.closing(sqlite3.connect(bench.path)) as connection:
@@ -204,7 +208,7 @@ def test_a_file_that_became_read_only_grants_nothing(bench: Bench) -> None:
         bench.deliver(VALIDATE)
 
 
-def test_the_refusal_says_what_is_available(bench: Bench) -> None:
+def test_the_refusal_says_what_is_available(bench: ResourceManagerDriver) -> None:
     with full_disk(bench.path):
         answered = bench.component.failed(VALIDATE, tried(bench, VALIDATE), bench.now)
     assert answered is not None
@@ -213,17 +217,17 @@ def test_the_refusal_says_what_is_available(bench: Bench) -> None:
     assert reply.available == bench.capacity().available
 
 
-def refused(bench: Bench, item: object) -> None:
+def refused(bench: ResourceManagerDriver, item: object) -> None:
     assert bench.component.failed(item, tried(bench, item), bench.now) == []
 
 
 def test_what_a_lost_ledger_had_said_is_taken_over_when_the_disk_has_room_again(
-    bench: Bench, tmp_path: Path
+    bench: ResourceManagerDriver, tmp_path: Path
 ) -> None:
     """Simulation, seed 304120: what is retained comes once, so it was forgotten, and its topic a ghost."""
     bench.scaled(cpu_limit=2500)
     remembered = bench.state()
-    lost = Bench(tmp_path / "new.sqlite3")
+    lost = ResourceManagerDriver(tmp_path / "new.sqlite3")
     lost.info()
     with full_disk(lost.path):
         refused(lost, remembered)
@@ -234,13 +238,15 @@ def test_what_a_lost_ledger_had_said_is_taken_over_when_the_disk_has_room_again(
     lost.component.close()
 
 
-def lost_agent(bench: Bench) -> ComponentStatus:
+def lost_agent(bench: ResourceManagerDriver) -> ComponentStatus:
     return ComponentStatus(
         id="c", component="node_agent", instance=NODE, state=ConnectionState.LOST, boot_id=bench.boot_id
     )
 
 
-def test_an_agent_that_went_away_while_the_disk_was_full_is_known_to_be_away_afterwards(bench: Bench) -> None:
+def test_an_agent_that_went_away_while_the_disk_was_full_is_known_to_be_away_afterwards(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2500)
     with full_disk(bench.path):
@@ -250,7 +256,7 @@ def test_an_agent_that_went_away_while_the_disk_was_full_is_known_to_be_away_aft
     assert bench.state().reason is Reason.NODE_UNAVAILABLE
 
 
-def test_no_hold_ends_before_an_agent_is_known_to_be_away(bench: Bench) -> None:
+def test_no_hold_ends_before_an_agent_is_known_to_be_away(bench: ResourceManagerDriver) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2500)
     bench.snapshot(NAV, trigger=SnapshotTrigger.CONTAINER)
@@ -263,7 +269,7 @@ def test_no_hold_ends_before_an_agent_is_known_to_be_away(bench: Bench) -> None:
     assert bench.capacity().allocated == held
 
 
-def test_an_agent_is_not_away_when_it_has_come_back_since(bench: Bench) -> None:
+def test_an_agent_is_not_away_when_it_has_come_back_since(bench: ResourceManagerDriver) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2500)
     with full_disk(bench.path):
@@ -274,7 +280,7 @@ def test_an_agent_is_not_away_when_it_has_come_back_since(bench: Bench) -> None:
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_a_release_that_came_while_the_disk_was_full_is_done_afterwards(bench: Bench) -> None:
+def test_a_release_that_came_while_the_disk_was_full_is_done_afterwards(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     with full_disk(bench.path):
         refused(bench, Cleared(ResourceState, {"node": NODE, "workload_id": "cam"}))

@@ -5,11 +5,11 @@ import pytest
 from schemas.enums import Reason, SnapshotTrigger, SyncState
 from schemas.limits import Limits
 from schemas.node import ContainerReport
-from tests.resource_manager.bench import Bench, container
+from tests.resource_manager.bench import ResourceManagerDriver, container
 from tests.resource_manager.test_absence import CAM, NAV, cleared, vanish
 
 
-def test_a_reservation_of_a_container_that_is_gone_is_free_at_once(bench: Bench) -> None:
+def test_a_reservation_of_a_container_that_is_gone_is_free_at_once(bench: ResourceManagerDriver) -> None:
     bench.validate("a-1", cpu=4000)
     vanish(bench)
 
@@ -18,7 +18,9 @@ def test_a_reservation_of_a_container_that_is_gone_is_free_at_once(bench: Bench)
     assert (late.success, late.reason) == (False, Reason.UNKNOWN_WORKLOAD)
 
 
-def test_an_unmanaged_container_that_is_gone_holds_nothing_and_is_forgotten_at_once(bench: Bench) -> None:
+def test_an_unmanaged_container_that_is_gone_holds_nothing_and_is_forgotten_at_once(
+    bench: ResourceManagerDriver,
+) -> None:
     vanish(bench)
 
     assert cleared(bench) == ["cam"]
@@ -26,7 +28,7 @@ def test_an_unmanaged_container_that_is_gone_holds_nothing_and_is_forgotten_at_o
     assert bench.validate(cpu=100).reason is Reason.UNKNOWN_WORKLOAD
 
 
-def test_an_unmanaged_container_that_stopped_holds_nothing_and_says_so(bench: Bench) -> None:
+def test_an_unmanaged_container_that_stopped_holds_nothing_and_says_so(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", running=False, readable=False), NAV)
 
     assert bench.capacity().allocated.cpu == 3000
@@ -40,7 +42,7 @@ def test_an_unmanaged_container_that_stopped_holds_nothing_and_says_so(bench: Be
     [((), Reason.UNKNOWN_WORKLOAD, "gone"), ((container("cam", running=False),), Reason.NOT_RUNNING, "stopped")],
 )
 def test_what_does_not_run_is_not_called_synchronized_and_nothing_of_it_is_in_force(
-    bench: Bench, gone: tuple[ContainerReport, ...], reason: Reason, word: str
+    bench: ResourceManagerDriver, gone: tuple[ContainerReport, ...], reason: Reason, word: str
 ) -> None:
     bench.scaled(cpu_limit=2500)
     bench.snapshot(*gone, NAV, trigger=SnapshotTrigger.CONTAINER)
@@ -53,7 +55,7 @@ def test_what_does_not_run_is_not_called_synchronized_and_nothing_of_it_is_in_fo
     assert bench.last == []
 
 
-def test_after_a_restart_the_hold_begins_anew_and_is_told_so(kept: Bench) -> None:
+def test_after_a_restart_the_hold_begins_anew_and_is_told_so(kept: ResourceManagerDriver) -> None:
     kept.scaled(cpu_limit=2500)
     vanish(kept)
     kept.advance(100)
@@ -63,7 +65,7 @@ def test_after_a_restart_the_hold_begins_anew_and_is_told_so(kept: Bench) -> Non
     assert "until 22:20:00 UTC" in str(kept.state().message)
 
 
-def test_an_action_under_way_ends_before_its_container_is_told_as_stopped(bench: Bench) -> None:
+def test_an_action_under_way_ends_before_its_container_is_told_as_stopped(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded("a-1", cpu_limit=2500)
     bench.snapshot(container("cam", running=False), NAV)
     assert (bench.state().sync_state, bench.state().actual) == (SyncState.APPLYING, None)
@@ -74,7 +76,7 @@ def test_an_action_under_way_ends_before_its_container_is_told_as_stopped(bench:
     assert (bench.state().sync_state, bench.state().reason) == (SyncState.UNKNOWN, Reason.NOT_RUNNING)
 
 
-def test_started_again_with_its_limits_it_is_synchronized(bench: Bench) -> None:
+def test_started_again_with_its_limits_it_is_synchronized(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     bench.snapshot(container("cam", running=False), NAV)
 
@@ -85,7 +87,7 @@ def test_started_again_with_its_limits_it_is_synchronized(bench: Bench) -> None:
     assert state.actual == Limits(cpu_limit=2500, memory_limit=1024)
 
 
-def test_a_refusal_names_who_holds_the_room_the_absent_first_and_until_when(bench: Bench) -> None:
+def test_a_refusal_names_who_holds_the_room_the_absent_first_and_until_when(bench: ResourceManagerDriver) -> None:
     others = [container(f"c-{number}", 100 + number, 64) for number in range(5)]
     bench.snapshot(CAM, NAV, *others)
     bench.scaled(cpu_limit=1500)

@@ -6,7 +6,7 @@ from schemas.enums import Reason, SyncState, Verdict
 from schemas.limits import Limits
 from schemas.node import ContainerReport
 from schemas.resources import Reconcile
-from tests.resource_manager.bench import Bench, container
+from tests.resource_manager.bench import ResourceManagerDriver, container
 
 NAV = container("nav", 3000, 2048)
 BORN = Limits(cpu_limit=2000, memory_limit=1024)
@@ -17,19 +17,19 @@ def cam(number: int, cpu: int, born: Limits | None, **other: Any) -> ContainerRe
     return container("cam", cpu, 1024, runtime_id=f"cam-id-{number}", created_with=born, **other)
 
 
-def managed(bench: Bench, born: Limits | None = BORN) -> None:
+def managed(bench: ResourceManagerDriver, born: Limits | None = BORN) -> None:
     bench.snapshot(cam(1, 2000, born), NAV)
     bench.scaled(cpu_limit=2500)
 
 
-def sent_at(bench: Bench, *reports: ContainerReport) -> list[Reconcile]:
+def sent_at(bench: ResourceManagerDriver, *reports: ContainerReport) -> list[Reconcile]:
     """What is sent to correct these, soon."""
     bench.snapshot(*reports)
     first = bench.all(Reconcile)
     return first + [said for said in bench.advance(30) if isinstance(said, Reconcile)]
 
 
-def test_other_creation_limits_hold_and_end_what_was_desired(bench: Bench) -> None:
+def test_other_creation_limits_hold_and_end_what_was_desired(bench: ResourceManagerDriver) -> None:
     managed(bench)
 
     assert sent_at(bench, cam(2, 1000, Limits(cpu_limit=1000, memory_limit=1024)), NAV) == []
@@ -41,7 +41,7 @@ def test_other_creation_limits_hold_and_end_what_was_desired(bench: Bench) -> No
     assert sent_at(bench, cam(2, 600, Limits(cpu_limit=1000, memory_limit=1024)), NAV) == [], "it is its owner's"
 
 
-def test_the_same_creation_limits_are_the_same_intention(bench: Bench) -> None:
+def test_the_same_creation_limits_are_the_same_intention(bench: ResourceManagerDriver) -> None:
     managed(bench)
 
     sent = sent_at(bench, cam(2, 2000, BORN), NAV)
@@ -49,7 +49,7 @@ def test_the_same_creation_limits_are_the_same_intention(bench: Bench) -> None:
     assert {one.desired for one in sent} == {Limits(cpu_limit=2500)}
 
 
-def test_an_action_under_way_ends_with_its_container(bench: Bench) -> None:
+def test_an_action_under_way_ends_with_its_container(bench: ResourceManagerDriver) -> None:
     managed(bench)
     bench.recorded("a-2", cpu_limit=3000)
 
@@ -61,7 +61,7 @@ def test_an_action_under_way_ends_with_its_container(bench: Bench) -> None:
     assert bench.capacity().allocated.cpu == 4000
 
 
-def test_it_is_seen_though_the_new_one_was_told_of_before_it_ran(bench: Bench) -> None:
+def test_it_is_seen_though_the_new_one_was_told_of_before_it_ran(bench: ResourceManagerDriver) -> None:
     managed(bench)
     bench.snapshot(NAV)
     bench.snapshot(cam(2, 0, None, running=False, readable=False), NAV)
@@ -70,7 +70,7 @@ def test_it_is_seen_though_the_new_one_was_told_of_before_it_ran(bench: Bench) -
     assert bench.state().desired is None
 
 
-def test_what_is_told_after_a_write_of_ours_may_be_our_own_limits(bench: Bench) -> None:
+def test_what_is_told_after_a_write_of_ours_may_be_our_own_limits(bench: ResourceManagerDriver) -> None:
     """Since Podman 5.1 what it tells of the creation follows updates."""
     managed(bench)
     (sent,) = {one.id: one for one in sent_at(bench, cam(2, 2000, None), NAV)}.values()
@@ -82,7 +82,7 @@ def test_what_is_told_after_a_write_of_ours_may_be_our_own_limits(bench: Bench) 
     assert bench.state().desired == Limits(cpu_limit=2500)
 
 
-def test_an_agent_that_does_not_tell_it_is_believed_by_the_image_alone(bench: Bench) -> None:
+def test_an_agent_that_does_not_tell_it_is_believed_by_the_image_alone(bench: ResourceManagerDriver) -> None:
     managed(bench, None)
 
     assert sent_at(bench, cam(2, 1000, None), NAV) != []

@@ -3,19 +3,19 @@
 import pytest
 
 from schemas.enums import Reason
-from tests.resource_manager.bench import Bench, container
+from tests.resource_manager.bench import ResourceManagerDriver, container
 
 
 @pytest.fixture
-def bench() -> Bench:
+def bench() -> ResourceManagerDriver:
     """A node of 7000m for containers, all of it taken."""
-    bench = Bench()
+    bench = ResourceManagerDriver()
     bench.info()
     bench.snapshot(container("cam", 1000), container("nav", 1000), container("map", 1000), container("big", 4000))
     return bench
 
 
-def test_what_comes_free_is_kept_for_who_waits_for_it(bench: Bench) -> None:
+def test_what_comes_free_is_kept_for_who_waits_for_it(bench: ResourceManagerDriver) -> None:
     assert bench.validate("a-1", "nav", cpu=2000, keeps_room=True).reason is Reason.INSUFFICIENT_CPU
     bench.scaled("a-2", "big", cpu_limit=3000)
     assert bench.capacity().available.cpu == 1000
@@ -25,7 +25,7 @@ def test_what_comes_free_is_kept_for_who_waits_for_it(bench: Bench) -> None:
     assert bench.capacity().available.cpu == 0
 
 
-def test_nothing_is_kept_for_who_does_not_come(bench: Bench) -> None:
+def test_nothing_is_kept_for_who_does_not_come(bench: ResourceManagerDriver) -> None:
     """However often it asks: a node must not stand still for one."""
     for attempt in range(1, 6):
         assert not bench.validate("a-1", "nav", cpu=3000, attempt=attempt, keeps_room=True).allowed
@@ -34,7 +34,7 @@ def test_nothing_is_kept_for_who_does_not_come(bench: Bench) -> None:
     assert bench.validate("a-3", "cam", cpu=1200).allowed
 
 
-def test_of_two_for_whom_room_is_kept_the_first_gets_it(bench: Bench) -> None:
+def test_of_two_for_whom_room_is_kept_the_first_gets_it(bench: ResourceManagerDriver) -> None:
     for action, workload in (("a-1", "nav"), ("a-2", "cam")):
         assert not bench.validate(action, workload, cpu=1500, keeps_room=True).allowed
         bench.advance(0.25)
@@ -43,6 +43,6 @@ def test_of_two_for_whom_room_is_kept_the_first_gets_it(bench: Bench) -> None:
     assert bench.validate("a-1", "nav", cpu=1500, attempt=2, keeps_room=True).allowed
 
 
-def test_lowering_needs_none_of_it(bench: Bench) -> None:
+def test_lowering_needs_none_of_it(bench: ResourceManagerDriver) -> None:
     assert not bench.validate("a-1", "nav", cpu=3000, keeps_room=True).allowed
     assert bench.validate("a-2", "cam", cpu=500).allowed

@@ -6,7 +6,7 @@ from schemas.enums import Reason, SyncState
 from schemas.labels import OwnPolicy
 from schemas.node import ContainerReport
 from schemas.resources import Reconcile
-from tests.resource_manager.bench import Bench, container
+from tests.resource_manager.bench import ResourceManagerDriver, container
 
 NAV = container("nav", 3000, 2048)
 ALONE = OwnPolicy(enabled=False)
@@ -16,7 +16,9 @@ def cam(cpu: int = 2000, policy: OwnPolicy | None = None, number: int = 1, **oth
     return container("cam", cpu, 1024, runtime_id=f"cam-id-{number}", policy=policy, **other)
 
 
-def test_one_that_is_not_to_be_touched_is_refused_with_its_label_and_still_counts(bench: Bench) -> None:
+def test_one_that_is_not_to_be_touched_is_refused_with_its_label_and_still_counts(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.snapshot(cam(policy=ALONE), NAV)
     reply = bench.validate(cpu=2500)
     assert (reply.allowed, reply.reason) == (False, Reason.UNSUPPORTED)
@@ -24,7 +26,7 @@ def test_one_that_is_not_to_be_touched_is_refused_with_its_label_and_still_count
     assert bench.capacity().allocated.cpu == 5000
 
 
-def test_what_was_desired_of_it_before_has_ended_and_is_not_corrected(bench: Bench) -> None:
+def test_what_was_desired_of_it_before_has_ended_and_is_not_corrected(bench: ResourceManagerDriver) -> None:
     bench.snapshot(cam(), NAV)
     bench.scaled(cpu_limit=2500)
     bench.snapshot(cam(2000, ALONE, number=2), NAV)
@@ -36,7 +38,7 @@ def test_what_was_desired_of_it_before_has_ended_and_is_not_corrected(bench: Ben
     assert [said for said in bench.advance(30) if isinstance(said, Reconcile)] == []
 
 
-def test_an_action_under_way_ends_with_it(bench: Bench) -> None:
+def test_an_action_under_way_ends_with_it(bench: ResourceManagerDriver) -> None:
     bench.snapshot(cam(), NAV)
     bench.recorded("a-2", cpu_limit=2500)
     bench.snapshot(cam(2000, ALONE, number=2), NAV)
@@ -44,14 +46,14 @@ def test_an_action_under_way_ends_with_it(bench: Bench) -> None:
     assert bench.capacity().allocated.cpu == 5000
 
 
-def test_nothing_goes_above_the_most_of_a_label(bench: Bench) -> None:
+def test_nothing_goes_above_the_most_of_a_label(bench: ResourceManagerDriver) -> None:
     bench.snapshot(cam(policy=OwnPolicy(cpu_max=2400)), NAV)
     reply = bench.validate(cpu=2500)
     assert (reply.allowed, reply.reason) == (False, Reason.INFEASIBLE)
     assert bench.validate("a-2", cpu=2400).allowed
 
 
-def test_the_state_tells_them_also_after_a_restart_and_until_they_change(bench: Bench) -> None:
+def test_the_state_tells_them_also_after_a_restart_and_until_they_change(bench: ResourceManagerDriver) -> None:
     bench.snapshot(cam(policy=OwnPolicy(factor=1.5)), NAV)
     assert bench.state().policy == OwnPolicy(factor=1.5)
     bench.snapshot(cam(number=2), NAV)
@@ -61,7 +63,7 @@ def test_the_state_tells_them_also_after_a_restart_and_until_they_change(bench: 
 BAD_BOUND = OwnPolicy(unreadable={"piriscale.memory-max": "'lots' is no amount of memory"})
 
 
-def test_a_limit_whose_bound_is_unreadable_is_neither_raised_nor_lowered(bench: Bench) -> None:
+def test_a_limit_whose_bound_is_unreadable_is_neither_raised_nor_lowered(bench: ResourceManagerDriver) -> None:
     bench.snapshot(cam(policy=BAD_BOUND), NAV)
     for memory in (512, 2048):
         reply = bench.validate(f"a-{memory}", memory=memory)
@@ -73,14 +75,16 @@ def test_a_limit_whose_bound_is_unreadable_is_neither_raised_nor_lowered(bench: 
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_nor_is_it_changed_by_a_reconcile_after_the_container_was_created_with_that_label(bench: Bench) -> None:
+def test_nor_is_it_changed_by_a_reconcile_after_the_container_was_created_with_that_label(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.snapshot(cam(), NAV)
     bench.scaled(cpu_limit=2500, memory_limit=2048)
     bench.snapshot(cam(2000, BAD_BOUND, number=2), NAV)
     assert bench.only(Reconcile).desired.by_name == {"cpu_limit": 2500}
 
 
-def test_nor_by_an_action_that_was_granted_before(bench: Bench) -> None:
+def test_nor_by_an_action_that_was_granted_before(bench: ResourceManagerDriver) -> None:
     bench.snapshot(cam(), NAV)
     assert bench.validate(memory=2048).allowed
     bench.snapshot(cam(2000, BAD_BOUND, number=2), NAV)

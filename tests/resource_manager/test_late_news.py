@@ -2,10 +2,12 @@
 
 from schemas.enums import ConnectionState, Reason, SyncState, Verdict
 from schemas.limits import Limits
-from tests.resource_manager.bench import Bench, container
+from tests.resource_manager.bench import ResourceManagerDriver, container
 
 
-def test_a_success_reported_after_its_agent_was_lost_does_not_say_what_is_in_force_now(bench: Bench) -> None:
+def test_a_success_reported_after_its_agent_was_lost_does_not_say_what_is_in_force_now(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.agent_is(ConnectionState.READY)
     generation = bench.recorded(cpu_limit=2500).generation
     bench.agent_is(ConnectionState.LOST)
@@ -19,7 +21,7 @@ def test_a_success_reported_after_its_agent_was_lost_does_not_say_what_is_in_for
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_a_fence_shows_an_old_ledger_though_the_same_snapshot_ends_an_action(bench: Bench) -> None:
+def test_a_fence_shows_an_old_ledger_though_the_same_snapshot_ends_an_action(bench: ResourceManagerDriver) -> None:
     """The rollback takes a new generation, which must not hide the fence."""
     fence = (bench.recorded(cpu_limit=2500).generation + 1, 1)
 
@@ -28,7 +30,9 @@ def test_a_fence_shows_an_old_ledger_though_the_same_snapshot_ends_an_action(ben
     assert bench.validate("a-2", cpu=2100).reason is Reason.OVERLOADED
 
 
-def test_a_fence_shows_an_old_ledger_though_the_same_snapshot_renames_its_container(bench: Bench) -> None:
+def test_a_fence_shows_an_old_ledger_though_the_same_snapshot_renames_its_container(
+    bench: ResourceManagerDriver,
+) -> None:
     fence = (bench.scaled(cpu_limit=2500).generation, 1)
 
     bench.snapshot(container("eye", 2500, runtime_id="cam-id-1", fence=fence))

@@ -7,18 +7,18 @@ from schemas.enums import ConnectionState, Reason, SyncState, Verdict
 from schemas.limits import Limits
 from schemas.node import StatusRequest
 from schemas.resources import Reconcile, ResourceState
-from tests.resource_manager.bench import Bench, container
+from tests.resource_manager.bench import ResourceManagerDriver, container
 
 LEASE_S = 60.0
 
 
-def lease_ends(bench: Bench) -> StatusRequest:
+def lease_ends(bench: ResourceManagerDriver) -> StatusRequest:
     """Let the lease of the recorded action end, and return what the agent is asked."""
     bench.advance(LEASE_S)
     return bench.only(StatusRequest)
 
 
-def test_a_reservation_that_was_not_recorded_is_free_when_its_lease_ends(bench: Bench) -> None:
+def test_a_reservation_that_was_not_recorded_is_free_when_its_lease_ends(bench: ResourceManagerDriver) -> None:
     bench.validate(cpu=4000)
     bench.advance(LEASE_S - 0.25)
     assert bench.capacity().available.cpu == 0
@@ -29,7 +29,9 @@ def test_a_reservation_that_was_not_recorded_is_free_when_its_lease_ends(bench: 
     assert bench.state().desired is None
 
 
-def test_a_late_copy_of_an_attempt_that_met_a_reservation_opens_nothing_once_that_has_ended(bench: Bench) -> None:
+def test_a_late_copy_of_an_attempt_that_met_a_reservation_opens_nothing_once_that_has_ended(
+    bench: ResourceManagerDriver,
+) -> None:
     """Simulation, seed 109624: its action was told EXPIRED, and late copies had it recorded all the same."""
     bench.validate("a-1", "cam", cpu=4000)
     bench.validate("a-1", "cam", cpu=4000, attempt=45)
@@ -43,7 +45,7 @@ def test_a_late_copy_of_an_attempt_that_met_a_reservation_opens_nothing_once_tha
     assert bench.capacity().available.cpu == 2000
 
 
-def test_the_agent_is_asked_about_a_recorded_action_only_when_its_lease_ends(bench: Bench) -> None:
+def test_the_agent_is_asked_about_a_recorded_action_only_when_its_lease_ends(bench: ResourceManagerDriver) -> None:
     bench.recorded(cpu_limit=4000)
 
     bench.advance(LEASE_S - 0.25)
@@ -53,7 +55,7 @@ def test_the_agent_is_asked_about_a_recorded_action_only_when_its_lease_ends(ben
     assert (asked.node, asked.workload_id) == ("hpc-1", "cam")
 
 
-def test_a_target_that_is_in_force_closes_the_action_as_done(bench: Bench) -> None:
+def test_a_target_that_is_in_force_closes_the_action_as_done(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     asked = lease_ends(bench)
 
@@ -66,7 +68,7 @@ def test_a_target_that_is_in_force_closes_the_action_as_done(bench: Bench) -> No
     assert bench.all(StatusRequest) == []
 
 
-def test_a_target_that_is_not_in_force_is_rolled_back(bench: Bench) -> None:
+def test_a_target_that_is_not_in_force_is_rolled_back(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     asked = lease_ends(bench)
 
@@ -91,7 +93,7 @@ def test_a_target_that_is_not_in_force_is_rolled_back(bench: Bench) -> None:
     ],
 )
 def test_an_answer_that_shows_no_limits_rolls_back_with_its_reason(
-    bench: Bench, case: str, containers: list[object], answer: dict[str, object], reason: Reason
+    bench: ResourceManagerDriver, case: str, containers: list[object], answer: dict[str, object], reason: Reason
 ) -> None:
     bench.recorded(cpu_limit=4000)
     asked = lease_ends(bench)
@@ -103,7 +105,7 @@ def test_an_answer_that_shows_no_limits_rolls_back_with_its_reason(
     assert verdict.message
 
 
-def test_without_an_answer_it_failed_and_target_and_rollback_are_held(bench: Bench) -> None:
+def test_without_an_answer_it_failed_and_target_and_rollback_are_held(bench: ResourceManagerDriver) -> None:
     bench.recorded(cpu_limit=4000)
     lease_ends(bench)
 
@@ -120,7 +122,7 @@ def test_without_an_answer_it_failed_and_target_and_rollback_are_held(bench: Ben
     assert bench.all(StatusRequest) == []
 
 
-def test_what_failed_is_taken_back_also_while_its_container_does_not_run(bench: Bench) -> None:
+def test_what_failed_is_taken_back_also_while_its_container_does_not_run(bench: ResourceManagerDriver) -> None:
     """Simulation, seed 1977: a look at what is absent, in the same turn, put the failed target back."""
     bench.recorded(cpu_limit=4000)
     lease_ends(bench)
@@ -135,7 +137,7 @@ def test_what_failed_is_taken_back_also_while_its_container_does_not_run(bench: 
     assert bench.state().generation > generation
 
 
-def test_the_question_is_repeated_while_there_is_time(bench: Bench) -> None:
+def test_the_question_is_repeated_while_there_is_time(bench: ResourceManagerDriver) -> None:
     bench.recorded(cpu_limit=4000)
     asked = lease_ends(bench)
 
@@ -144,7 +146,7 @@ def test_the_question_is_repeated_while_there_is_time(bench: Bench) -> None:
     assert [again.id for again in bench.all(StatusRequest)] == [asked.id] * 3
 
 
-def test_a_busy_container_is_asked_again_until_it_has_settled(bench: Bench) -> None:
+def test_a_busy_container_is_asked_again_until_it_has_settled(bench: ResourceManagerDriver) -> None:
     bench.recorded(cpu_limit=4000)
     asked = lease_ends(bench)
 
@@ -157,7 +159,7 @@ def test_a_busy_container_is_asked_again_until_it_has_settled(bench: Bench) -> N
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_an_answer_of_an_agent_that_restarted_since_is_not_believed(bench: Bench) -> None:
+def test_an_answer_of_an_agent_that_restarted_since_is_not_believed(bench: ResourceManagerDriver) -> None:
     bench.recorded(cpu_limit=4000)
     asked = lease_ends(bench)
     bench.agent_restarts(container("cam", 2000, 1024), container("nav", 3000, 2048))
@@ -167,7 +169,7 @@ def test_an_answer_of_an_agent_that_restarted_since_is_not_believed(bench: Bench
     assert bench.state().sync_state is SyncState.APPLYING
 
 
-def test_an_answer_to_another_question_closes_nothing(bench: Bench) -> None:
+def test_an_answer_to_another_question_closes_nothing(bench: ResourceManagerDriver) -> None:
     bench.recorded(cpu_limit=4000)
 
     bench.agent_says("lease:a-1", container("cam", 4000, 1024))  # before it was asked
@@ -177,7 +179,7 @@ def test_an_answer_to_another_question_closes_nothing(bench: Bench) -> None:
     assert bench.state().sync_state is SyncState.APPLYING
 
 
-def test_a_report_during_the_question_is_the_verdict(bench: Bench) -> None:
+def test_a_report_during_the_question_is_the_verdict(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     asked = lease_ends(bench)
 
@@ -190,7 +192,7 @@ def test_a_report_during_the_question_is_the_verdict(bench: Bench) -> None:
     assert bench.all(StatusRequest) == []
 
 
-def test_a_record_begins_the_lease_anew(bench: Bench) -> None:
+def test_a_record_begins_the_lease_anew(bench: ResourceManagerDriver) -> None:
     bench.validate(cpu=4000)
     bench.advance(LEASE_S - 1)
     bench.record(cpu_limit=4000)
@@ -201,7 +203,7 @@ def test_a_record_begins_the_lease_anew(bench: Bench) -> None:
     assert bench.only(StatusRequest).workload_id == "cam"
 
 
-def test_a_retry_renews_the_lease(bench: Bench) -> None:
+def test_a_retry_renews_the_lease(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     bench.advance(LEASE_S - 1)
     assert bench.fails(generation=recorded.generation).verdict is Verdict.RETRY
@@ -212,7 +214,7 @@ def test_a_retry_renews_the_lease(bench: Bench) -> None:
     assert bench.only(StatusRequest).workload_id == "cam"
 
 
-def test_a_retry_during_the_question_outdates_its_answer(bench: Bench) -> None:
+def test_a_retry_during_the_question_outdates_its_answer(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     bench.advance(LEASE_S)
     asked = bench.only(StatusRequest)
@@ -225,7 +227,9 @@ def test_a_retry_during_the_question_outdates_its_answer(bench: Bench) -> None:
     assert bench.state().sync_state is SyncState.APPLYING
 
 
-def test_after_a_restart_of_resource_manager_the_lease_runs_anew_from_its_start(kept: Bench) -> None:
+def test_after_a_restart_of_resource_manager_the_lease_runs_anew_from_its_start(
+    kept: ResourceManagerDriver,
+) -> None:
     kept.validate("a-1", "cam", cpu=2500)
     kept.recorded("a-2", "nav", cpu_limit=3500)
     kept.advance(LEASE_S - 1)
@@ -240,7 +244,9 @@ def test_after_a_restart_of_resource_manager_the_lease_runs_anew_from_its_start(
 
 
 @pytest.mark.parametrize("reason", [Reason.OVERLOADED, Reason.RUNTIME_ERROR, Reason.RUNTIME_TIMEOUT])
-def test_an_agent_that_cannot_say_now_what_is_in_force_is_asked_again(bench: Bench, reason: Reason) -> None:
+def test_an_agent_that_cannot_say_now_what_is_in_force_is_asked_again(
+    bench: ResourceManagerDriver, reason: Reason
+) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     asked = lease_ends(bench)
 
@@ -253,7 +259,9 @@ def test_an_agent_that_cannot_say_now_what_is_in_force_is_asked_again(bench: Ben
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_a_lease_that_ends_while_the_node_is_away_is_held_and_sent_when_it_returns(bench: Bench) -> None:
+def test_a_lease_that_ends_while_the_node_is_away_is_held_and_sent_when_it_returns(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.recorded(cpu_limit=4000)
     bench.agent_is(ConnectionState.LOST)
@@ -273,7 +281,7 @@ def test_a_lease_that_ends_while_the_node_is_away_is_held_and_sent_when_it_retur
     assert bench.state().sync_state is SyncState.UNKNOWN, "nobody had asked for limits before"
 
 
-def test_the_longest_action_id_has_a_lease_too(bench: Bench) -> None:
+def test_the_longest_action_id_has_a_lease_too(bench: ResourceManagerDriver) -> None:
     longest = "a" * 256
     bench.recorded(longest, cpu_limit=4000)
     asked = lease_ends(bench)
@@ -285,7 +293,7 @@ def test_the_longest_action_id_has_a_lease_too(bench: Bench) -> None:
     assert (row.stage, row.verdict) == (Stage.CLOSED, Verdict.SYNCHRONIZED)
 
 
-def test_a_lease_that_ends_says_so_in_the_state_with_what_is_in_force(bench: Bench) -> None:
+def test_a_lease_that_ends_says_so_in_the_state_with_what_is_in_force(bench: ResourceManagerDriver) -> None:
     bench.recorded(cpu_limit=4000)
     asked = lease_ends(bench)
     bench.agent_says(asked.id, container("cam", 2000, 1024))

@@ -21,65 +21,65 @@ from schemas.resources import (
     Reconcile,
     ResourceState,
 )
-from tests.resource_manager.bench import EPOCH_S, NODE, Bench, container
+from tests.resource_manager.bench import EPOCH_S, NODE, ResourceManagerDriver, container
 
 CAM, NAV = container("cam"), container("nav", 3000, 2048)
 
 
 @pytest.fixture
-def bench(kept: Bench) -> Bench:
+def bench(kept: ResourceManagerDriver) -> ResourceManagerDriver:
     """All of this is about what survives."""
     return kept
 
 
-Step = Callable[[Bench], None]
+Step = Callable[[ResourceManagerDriver], None]
 
 
-def granted(bench: Bench) -> None:
+def granted(bench: ResourceManagerDriver) -> None:
     assert bench.validate(cpu=4000).allowed
 
 
-def recorded(bench: Bench) -> None:
+def recorded(bench: ResourceManagerDriver) -> None:
     assert bench.record(cpu_limit=4000).success
 
 
-def updated(bench: Bench) -> None:
+def updated(bench: ResourceManagerDriver) -> None:
     generation = bench.state().generation
     done = bench.report(generation=generation, actual=Limits(cpu_limit=4000, memory_limit=1024))
     assert done.verdict is Verdict.SYNCHRONIZED
 
 
-def failed_once(bench: Bench) -> None:
+def failed_once(bench: ResourceManagerDriver) -> None:
     assert bench.fails(generation=bench.state().generation).verdict is Verdict.RETRY
 
 
-def failed(bench: Bench) -> None:
+def failed(bench: ResourceManagerDriver) -> None:
     reply = bench.fails(generation=bench.state().generation, reason=Reason.PARENT_LIMIT, attempt=2)
     assert reply.verdict is Verdict.FAILED
 
 
-def rolled_back(bench: Bench) -> None:
+def rolled_back(bench: ResourceManagerDriver) -> None:
     bench.advance(0.25)
     bench.reopen()
     bench.reconciled(bench.all(Reconcile)[0])
 
 
-def drifted(bench: Bench) -> None:
+def drifted(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", 700, 1024), NAV)
     assert bench.state().sync_state is SyncState.DRIFT_DETECTED
 
 
-def reconciled(bench: Bench) -> None:
+def reconciled(bench: ResourceManagerDriver) -> None:
     bench.reopen()
     (sent,) = {sent.id: sent for sent in bench.all(Reconcile)}.values()
     assert bench.reconciled(sent).verdict is Verdict.SYNCHRONIZED
 
 
-def abandoned(bench: Bench) -> None:
+def abandoned(bench: ResourceManagerDriver) -> None:
     assert bench.abandon().success
 
 
-def updated_again(bench: Bench) -> None:
+def updated_again(bench: ResourceManagerDriver) -> None:
     done = bench.report(
         generation=bench.state().generation, actual=Limits(cpu_limit=4000, memory_limit=1024), attempt=2
     )
@@ -116,7 +116,7 @@ STORIES: dict[str, tuple[list[Step], Limits | None, SyncState]] = {
 
 @pytest.mark.parametrize("story", STORIES)
 def test_a_story_ends_the_same_though_resource_manager_is_killed_before_every_step(
-    bench: Bench, story: str
+    bench: ResourceManagerDriver, story: str
 ) -> None:
     steps, desired, state = STORIES[story]
     bench.restarts = True
@@ -133,7 +133,7 @@ def test_a_story_ends_the_same_though_resource_manager_is_killed_before_every_st
     assert bench.validate("next", cpu=2100).allowed
 
 
-def test_what_was_said_is_said_again_after_a_restart(bench: Bench) -> None:
+def test_what_was_said_is_said_again_after_a_restart(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     before, capacity = bench.state(), bench.capacity()
 
@@ -144,7 +144,7 @@ def test_what_was_said_is_said_again_after_a_restart(bench: Bench) -> None:
     assert bench.all(ResourceState)
 
 
-def test_a_reconcile_that_is_out_is_sent_again_after_a_restart(bench: Bench) -> None:
+def test_a_reconcile_that_is_out_is_sent_again_after_a_restart(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     drifted(bench)
     sent = bench.only(Reconcile)
@@ -156,7 +156,7 @@ def test_a_reconcile_that_is_out_is_sent_again_after_a_restart(bench: Bench) -> 
     assert bench.all(Reconcile) == [sent]
 
 
-def test_what_only_follows_measurements_costs_no_write(bench: Bench) -> None:
+def test_what_only_follows_measurements_costs_no_write(bench: ResourceManagerDriver) -> None:
     path = bench.path
     assert path is not None
     log = path.with_name(path.name + "-wal")
@@ -168,7 +168,7 @@ def test_what_only_follows_measurements_costs_no_write(bench: Bench) -> None:
     assert log.stat().st_size == before
 
 
-def test_closed_rows_answer_for_a_day_and_are_forgotten_then(bench: Bench) -> None:
+def test_closed_rows_answer_for_a_day_and_are_forgotten_then(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     bench.validate("a-2", cpu=6900)
     bench.recorded("a-3", "nav", cpu_limit=3100)
@@ -185,7 +185,7 @@ def test_closed_rows_answer_for_a_day_and_are_forgotten_then(bench: Bench) -> No
     assert row.stage is Stage.RECORDED, "what is open is kept whatever its age"
 
 
-def test_of_very_many_closed_rows_the_latest_are_kept(bench: Bench) -> None:
+def test_of_very_many_closed_rows_the_latest_are_kept(bench: ResourceManagerDriver) -> None:
     bench.recorded("open", "nav", cpu_limit=3100)
     for number in range(5):
         bench.validate(f"a-{number}", cpu=6900)
@@ -198,7 +198,7 @@ def test_of_very_many_closed_rows_the_latest_are_kept(bench: Bench) -> None:
     assert ledger.row("open") is not None
 
 
-def test_pruning_happens_by_itself(bench: Bench) -> None:
+def test_pruning_happens_by_itself(bench: ResourceManagerDriver) -> None:
     bench.validate("a-1", cpu=6900)
     bench.clock.seconds += 24 * 3600
     bench.advance(601)
@@ -206,7 +206,7 @@ def test_pruning_happens_by_itself(bench: Bench) -> None:
     assert bench.component.ledger.row("a-1") is None
 
 
-def test_open_and_held_rows_survive_a_restart_however_old(bench: Bench) -> None:
+def test_open_and_held_rows_survive_a_restart_however_old(bench: ResourceManagerDriver) -> None:
     bench.recorded("a-1", cpu_limit=4000)
     bench.fails("a-1", generation=bench.state().generation, reason=Reason.PARENT_LIMIT)
     bench.component.ledger.prune(bench.now.epoch_ms + 2 * KEEP_CLOSED_MS)
@@ -235,7 +235,7 @@ def test_without_a_place_configured_it_lies_in_the_state_directory(
     assert (tmp_path / "piriscale" / "resource_manager.sqlite3").exists()
 
 
-def test_all_that_matters_is_in_the_file(bench: Bench) -> None:
+def test_all_that_matters_is_in_the_file(bench: ResourceManagerDriver) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.recorded("a-1", cpu_limit=4000)
     bench.snapshot(container("cam", fence=(EPOCH_S + 1, 1)), NAV)
@@ -257,7 +257,7 @@ def test_all_that_matters_is_in_the_file(bench: Bench) -> None:
     bench.component = ResourceManager(Ledger(None, 0), bench.rules, Instant(0.0, 0))
 
 
-def test_a_release_is_in_the_file_too(bench: Bench) -> None:
+def test_a_release_is_in_the_file_too(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     bench.deliver(Cleared(ResourceState, {"node": NODE, "workload_id": "cam"}))
     bench.reopen()

@@ -12,18 +12,18 @@ from schemas.resources import (
     Reconcile,
     ResourceState,
 )
-from tests.resource_manager.bench import EPOCH_S, NODE, Bench, container, settings
+from tests.resource_manager.bench import EPOCH_S, NODE, ResourceManagerDriver, container, settings
 
 CAM, NAV = container("cam"), container("nav", 3000, 2048)
 
 
 @pytest.fixture
-def bench(kept: Bench) -> Bench:
+def bench(kept: ResourceManagerDriver) -> ResourceManagerDriver:
     """All of this is about what survives."""
     return kept
 
 
-def test_generations_grow_with_every_desired_state_and_over_restarts(bench: Bench) -> None:
+def test_generations_grow_with_every_desired_state_and_over_restarts(bench: ResourceManagerDriver) -> None:
     seen = [bench.scaled("a-1", cpu_limit=2500).generation]
     bench.reopen()
     bench.recorded("a-2", cpu_limit=2600)
@@ -36,7 +36,7 @@ def test_generations_grow_with_every_desired_state_and_over_restarts(bench: Benc
     assert seen == [EPOCH_S + 1, EPOCH_S + 2, EPOCH_S + 3, EPOCH_S + 4]
 
 
-def lose_the_ledger(bench: Bench, *, later_s: float = 1000.0) -> None:
+def lose_the_ledger(bench: ResourceManagerDriver, *, later_s: float = 1000.0) -> None:
     """Delete the file, as a new disk would; the broker still has what was retained."""
     bench.component.close()
     assert bench.path is not None
@@ -45,7 +45,7 @@ def lose_the_ledger(bench: Bench, *, later_s: float = 1000.0) -> None:
     bench.clock.seconds += later_s
 
 
-def test_a_new_ledgers_generations_are_above_the_lost_ones(bench: Bench) -> None:
+def test_a_new_ledgers_generations_are_above_the_lost_ones(bench: ResourceManagerDriver) -> None:
     lost = bench.scaled("a-1", cpu_limit=2500).generation
     lose_the_ledger(bench)
     bench.retained = {topic: said for topic, said in bench.retained.items() if not topic.startswith("resources/")}
@@ -54,7 +54,7 @@ def test_a_new_ledgers_generations_are_above_the_lost_ones(bench: Bench) -> None
     assert bench.recorded("a-2", cpu_limit=2600).generation == EPOCH_S + 1001 > lost
 
 
-def test_retained_state_gives_the_desired_limits_back(bench: Bench) -> None:
+def test_retained_state_gives_the_desired_limits_back(bench: ResourceManagerDriver) -> None:
     lost = bench.scaled("a-1", cpu_limit=2500)
     lose_the_ledger(bench)
 
@@ -70,7 +70,9 @@ def test_retained_state_gives_the_desired_limits_back(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize("first", ["the size of the node", "the retained state"])
-def test_a_rollback_to_unlimited_still_counts_by_use_after_the_ledger_was_lost(bench: Bench, first: str) -> None:
+def test_a_rollback_to_unlimited_still_counts_by_use_after_the_ledger_was_lost(
+    bench: ResourceManagerDriver, first: str
+) -> None:
     bench.snapshot(container("cam", None, 1024, usage=(700, 300)), NAV)
     bench.recorded("a-1", cpu_limit=4000)
     bench.fails("a-1", generation=bench.state().generation, reason=Reason.PARENT_LIMIT)
@@ -91,7 +93,7 @@ def test_a_rollback_to_unlimited_still_counts_by_use_after_the_ledger_was_lost(b
 
 
 def test_where_nothing_is_kept_for_the_system_the_whole_node_is_a_limit_like_any_other(tmp_path: Path) -> None:
-    bench = Bench(tmp_path / "ledger.sqlite3", settings(reserved={"cpu": "0", "memory": "0"}))
+    bench = ResourceManagerDriver(tmp_path / "ledger.sqlite3", settings(reserved={"cpu": "0", "memory": "0"}))
     bench.info()
     bench.snapshot(CAM)
     bench.scaled("a-1", cpu_limit=8000)
@@ -104,7 +106,7 @@ def test_where_nothing_is_kept_for_the_system_the_whole_node_is_a_limit_like_any
     bench.component.close()
 
 
-def test_a_fence_that_was_seen_once_counts_for_ever(bench: Bench) -> None:
+def test_a_fence_that_was_seen_once_counts_for_ever(bench: ResourceManagerDriver) -> None:
     ahead = EPOCH_S + 5000
     bench.snapshot(container("cam", fence=(ahead, 1)), NAV)
     bench.agent_restarts(CAM, NAV)
@@ -114,14 +116,16 @@ def test_a_fence_that_was_seen_once_counts_for_ever(bench: Bench) -> None:
     assert bench.recorded("a-1", cpu_limit=2500).generation == ahead + 1
 
 
-def test_a_report_tells_of_a_generation_that_an_old_copy_of_the_ledger_does_not_know(bench: Bench) -> None:
+def test_a_report_tells_of_a_generation_that_an_old_copy_of_the_ledger_does_not_know(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.report("of-the-lost-ledger", generation=EPOCH_S + 700, actual=Limits(cpu_limit=2000))
     bench.advance(61)
 
     assert bench.recorded("a-1", cpu_limit=2500).generation == EPOCH_S + 701
 
 
-def test_revisions_go_on_after_the_ledger_was_lost(bench: Bench) -> None:
+def test_revisions_go_on_after_the_ledger_was_lost(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     revision = bench.state().revision
     lose_the_ledger(bench)
@@ -130,7 +134,9 @@ def test_revisions_go_on_after_the_ledger_was_lost(bench: Bench) -> None:
     assert bench.state().revision > revision
 
 
-def test_an_agents_fence_keeps_generations_growing_though_the_clock_stands_at_its_beginning(bench: Bench) -> None:
+def test_an_agents_fence_keeps_generations_growing_though_the_clock_stands_at_its_beginning(
+    bench: ResourceManagerDriver,
+) -> None:
     lost = bench.scaled("a-1", cpu_limit=2500).generation
     lose_the_ledger(bench)
     bench.retained.clear()
@@ -145,7 +151,7 @@ def test_an_agents_fence_keeps_generations_growing_though_the_clock_stands_at_it
 
 @pytest.mark.parametrize("witness", ["retained state", "a fence", "a file set aside"])
 def test_a_ledger_in_place_of_a_lost_one_grants_nothing_until_a_lease_has_passed(
-    bench: Bench, witness: str
+    bench: ResourceManagerDriver, witness: str
 ) -> None:
     lost = bench.scaled("a-1", cpu_limit=2500).generation
     if witness == "a file set aside":
@@ -174,7 +180,9 @@ def test_a_ledger_in_place_of_a_lost_one_grants_nothing_until_a_lease_has_passed
     assert bench.validate("a-2", cpu=2600, attempt=3).allowed
 
 
-def test_a_ledger_in_place_of_a_lost_one_grants_nothing_on_a_node_not_heard_yet(bench: Bench) -> None:
+def test_a_ledger_in_place_of_a_lost_one_grants_nothing_on_a_node_not_heard_yet(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     lose_the_ledger(bench)
     bench.retained = {topic: said for topic, said in bench.retained.items() if topic != f"node/{NODE}/actual"}
@@ -184,7 +192,7 @@ def test_a_ledger_in_place_of_a_lost_one_grants_nothing_on_a_node_not_heard_yet(
     assert bench.validate("a-2", cpu=2600).reason is Reason.NODE_UNAVAILABLE
 
 
-def test_once_a_lease_has_passed_a_restart_does_not_hold_up_grants_again(bench: Bench) -> None:
+def test_once_a_lease_has_passed_a_restart_does_not_hold_up_grants_again(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     lose_the_ledger(bench)
     bench.reopen()
@@ -198,7 +206,7 @@ def test_once_a_lease_has_passed_a_restart_does_not_hold_up_grants_again(bench: 
 
 
 def test_a_fresh_ledger_beside_nothing_lost_grants_at_once(tmp_path: Path) -> None:
-    bench = Bench(tmp_path / "ledger.sqlite3")
+    bench = ResourceManagerDriver(tmp_path / "ledger.sqlite3")
     bench.info()
     bench.snapshot(CAM)
 
@@ -207,7 +215,7 @@ def test_a_fresh_ledger_beside_nothing_lost_grants_at_once(tmp_path: Path) -> No
     bench.component.close()
 
 
-def scaled_after_a_copy(bench: Bench, copy: Path) -> DesiredReply:
+def scaled_after_a_copy(bench: ResourceManagerDriver, copy: Path) -> DesiredReply:
     """Copy the ledger, and scale once more, which the copy does not know."""
     bench.scaled("a-1", cpu_limit=2500)
     bench.component.close()
@@ -217,7 +225,7 @@ def scaled_after_a_copy(bench: Bench, copy: Path) -> DesiredReply:
     return bench.scaled("a-2", cpu_limit=2600)
 
 
-def put_back(bench: Bench, copy: Path) -> None:
+def put_back(bench: ResourceManagerDriver, copy: Path) -> None:
     """Put an old copy in the place of the ledger; the broker forgot everything too."""
     bench.component.close()
     assert bench.path is not None
@@ -229,7 +237,7 @@ def put_back(bench: Bench, copy: Path) -> None:
 
 
 def test_a_copy_from_before_does_not_use_generations_again_that_nobody_else_remembers(
-    bench: Bench, tmp_path: Path
+    bench: ResourceManagerDriver, tmp_path: Path
 ) -> None:
     newer = scaled_after_a_copy(bench, tmp_path / "copy")
     put_back(bench, tmp_path / "copy")
@@ -240,7 +248,7 @@ def test_a_copy_from_before_does_not_use_generations_again_that_nobody_else_reme
 
 
 def test_a_copy_from_before_takes_over_what_retained_state_remembers_beyond_it(
-    bench: Bench, tmp_path: Path
+    bench: ResourceManagerDriver, tmp_path: Path
 ) -> None:
     newer = scaled_after_a_copy(bench, tmp_path / "copy")
     bench.component.close()
@@ -260,7 +268,9 @@ def test_a_copy_from_before_takes_over_what_retained_state_remembers_beyond_it(
     assert bench.state().desired == Limits(cpu_limit=2600)
 
 
-def test_what_an_old_copy_calls_synchronized_is_not_gone_back_to(bench: Bench, tmp_path: Path) -> None:
+def test_what_an_old_copy_calls_synchronized_is_not_gone_back_to(
+    bench: ResourceManagerDriver, tmp_path: Path
+) -> None:
     """Its room may be another's by now."""
     bench.scaled("a-1", cpu_limit=4000)
     bench.component.close()
@@ -281,11 +291,13 @@ def test_what_an_old_copy_calls_synchronized_is_not_gone_back_to(bench: Bench, t
     assert bench.state().desired == Limits(cpu_limit=1000)
 
 
-def test_while_agents_of_a_lost_ledger_have_not_spoken_their_nodes_are_not_called_unknown(bench: Bench) -> None:
+def test_while_agents_of_a_lost_ledger_have_not_spoken_their_nodes_are_not_called_unknown(
+    bench: ResourceManagerDriver,
+) -> None:
     """An action under way would end with that, for good."""
     bench.scaled("a-1", cpu_limit=2500)
     remembered = bench.state()
-    lost = Bench()
+    lost = ResourceManagerDriver()
 
     assert lost.validate("a-2", "nav", cpu=3100, node="hpc-2").reason is Reason.UNKNOWN_NODE
     lost.deliver(remembered)
@@ -294,7 +306,7 @@ def test_while_agents_of_a_lost_ledger_have_not_spoken_their_nodes_are_not_calle
 
 @pytest.mark.parametrize("old_copy", [False, True], ids=["lost", "an old copy"])
 def test_reconciles_of_a_rebuilt_ledger_have_new_ids_however_many_came_before(
-    bench: Bench, old_copy: bool
+    bench: ResourceManagerDriver, old_copy: bool
 ) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     assert bench.path is not None
@@ -322,7 +334,7 @@ def test_reconciles_of_a_rebuilt_ledger_have_new_ids_however_many_came_before(
     assert again.action_id not in used
 
 
-def test_what_was_taken_over_is_pending_until_it_is_confirmed(bench: Bench) -> None:
+def test_what_was_taken_over_is_pending_until_it_is_confirmed(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     lose_the_ledger(bench)
     bench.retained = {topic: said for topic, said in bench.retained.items() if topic.startswith("resources/")}

@@ -5,13 +5,13 @@ import pytest
 from schemas.enums import ConnectionState, Reason, SnapshotTrigger, SyncState, Verdict
 from schemas.limits import Limits
 from schemas.resources import Reconcile
-from tests.resource_manager.bench import Bench, container
+from tests.resource_manager.bench import ResourceManagerDriver, container
 
 CAM, NAV = container("cam", 700, 1024), container("nav", 3000, 2048)
 
 
 @pytest.fixture
-def away(kept: Bench) -> Bench:
+def away(kept: ResourceManagerDriver) -> ResourceManagerDriver:
     """Machine `a` had cam scaled to 2500m, and its agent is away."""
     kept.machine = "a"
     kept.agent_restarts(container("cam"), NAV)
@@ -21,13 +21,13 @@ def away(kept: Bench) -> Bench:
     return kept
 
 
-def told(bench: Bench) -> str:
+def told(bench: ResourceManagerDriver) -> str:
     return bench.component.misread(bench.now) or ""
 
 
 @pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.parametrize("first", ["info", "snapshot", "answer"])
-def test_another_machine_begins_with_nothing(away: Bench, first: str, *, restarts: bool) -> None:
+def test_another_machine_begins_with_nothing(away: ResourceManagerDriver, first: str, *, restarts: bool) -> None:
     if restarts:
         away.reopen()
     away.machine, away.boot_id = "b", 7
@@ -51,7 +51,7 @@ def test_another_machine_begins_with_nothing(away: Bench, first: str, *, restart
     assert away.validate("a-2", cpu=2100).allowed
 
 
-def test_it_is_told_what_ended_and_what_to_do(away: Bench) -> None:
+def test_it_is_told_what_ended_and_what_to_do(away: ResourceManagerDriver) -> None:
     assert told(away) == ""
     away.machine = "b"
     away.agent_restarts(CAM)
@@ -60,7 +60,7 @@ def test_it_is_told_what_ended_and_what_to_do(away: Bench) -> None:
     assert "node_agent.node" in told(away)
 
 
-def test_an_action_under_way_ends(away: Bench) -> None:
+def test_an_action_under_way_ends(away: ResourceManagerDriver) -> None:
     away.agent_is(ConnectionState.READY)
     recorded = away.recorded("a-2", cpu_limit=2600)
     away.machine = "b"
@@ -71,7 +71,7 @@ def test_an_action_under_way_ends(away: Bench) -> None:
 
 
 @pytest.mark.parametrize("machine", ["a", "a-c", None])
-def test_the_same_machine_has_its_limits_again(away: Bench, machine: str | None) -> None:
+def test_the_same_machine_has_its_limits_again(away: ResourceManagerDriver, machine: str | None) -> None:
     """Also with one network card more, or with an agent that does not tell."""
     away.machine = machine
     away.agent_is(ConnectionState.READY)

@@ -21,14 +21,14 @@ from schemas.resources import (
     ValidateReply,
 )
 from schemas.topics import TOPICS, Role
-from tests.resource_manager.bench import NODE, Bench, container
+from tests.resource_manager.bench import NODE, ResourceManagerDriver, container
 
 CAM, NAV = container("cam"), container("nav", 3000, 2048)
 STATE_OF_CAM = Cleared(ResourceState, {"node": NODE, "workload_id": "cam"})
 INFO = Cleared(NodeInfo, {"node": NODE})
 
 
-def test_it_hears_what_the_registry_says_it_reads(bench: Bench) -> None:
+def test_it_hears_what_the_registry_says_it_reads(bench: ResourceManagerDriver) -> None:
     component: Component = bench.component
     expected = {topic.filter() for topic in TOPICS if Role.RESOURCE_MANAGER in topic.readers}
     expected -= {"component/+/+"}
@@ -56,7 +56,7 @@ REPLIES: dict[str, type[Message]] = {VALIDATE: ValidateReply, DESIRED: DesiredRe
     ],
 )
 def test_a_request_with_a_bad_value_is_answered_in_words(
-    bench: Bench, case: str, topic: str, body: dict[str, Any], reason: Reason, *, wire: Wire
+    bench: ResourceManagerDriver, case: str, topic: str, body: dict[str, Any], reason: Reason, *, wire: Wire
 ) -> None:
     sound = {"id": "bad-1", "node": NODE, "workload_id": "cam", "action_id": "a-1"}
     bench.deliver_bytes(topic, pack({**sound, **body}, wire))
@@ -75,7 +75,7 @@ def test_a_request_with_a_bad_value_is_answered_in_words(
         assert reply.verdict is Verdict.FAILED
 
 
-def test_on_every_connection_all_is_said_again_and_every_agent_is_asked(bench: Bench) -> None:
+def test_on_every_connection_all_is_said_again_and_every_agent_is_asked(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     bench.snapshot(container("cam", 700, 1024), NAV)
     sent = bench.only(Reconcile)
@@ -92,7 +92,7 @@ def test_on_every_connection_all_is_said_again_and_every_agent_is_asked(bench: B
     ]
 
 
-def test_what_was_let_go_is_not_said_on_a_connection(bench: Bench) -> None:
+def test_what_was_let_go_is_not_said_on_a_connection(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     bench.snapshot(NAV)
     bench.snapshot(NAV)
@@ -102,7 +102,7 @@ def test_what_was_let_go_is_not_said_on_a_connection(bench: Bench) -> None:
     assert states == ["nav"]
 
 
-def test_at_its_start_it_judges_what_agents_retained(kept: Bench) -> None:
+def test_at_its_start_it_judges_what_agents_retained(kept: ResourceManagerDriver) -> None:
     kept.scaled(cpu_limit=2500)
     kept.component.close()
     kept.seq += 1
@@ -112,14 +112,14 @@ def test_at_its_start_it_judges_what_agents_retained(kept: Bench) -> None:
     assert kept.only(Reconcile).cause is ReconcileCause.STARTUP
 
 
-def test_what_was_asked_while_it_was_away_is_judged_by_the_ledger_not_refused(kept: Bench) -> None:
+def test_what_was_asked_while_it_was_away_is_judged_by_the_ledger_not_refused(kept: ResourceManagerDriver) -> None:
     kept.component.close()
     kept.component = kept._open()
 
     assert kept.validate(cpu=2500).allowed
 
 
-REPEATS: dict[str, Callable[[Bench], Message | Cleared]] = {
+REPEATS: dict[str, Callable[[ResourceManagerDriver], Message | Cleared]] = {
     "a snapshot": lambda bench: bench.retained[f"node/{NODE}/actual"],
     "an info": lambda bench: bench.retained[f"node/{NODE}/info"],
     "a presence": lambda bench: ComponentStatus(
@@ -132,7 +132,7 @@ REPEATS: dict[str, Callable[[Bench], Message | Cleared]] = {
 
 
 @pytest.mark.parametrize("what", REPEATS)
-def test_a_repeated_message_changes_nothing(bench: Bench, what: str) -> None:
+def test_a_repeated_message_changes_nothing(bench: ResourceManagerDriver, what: str) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled("a-1", cpu_limit=2500)
     bench.recorded("a-2", "nav", cpu_limit=3100)
@@ -147,7 +147,7 @@ def test_a_repeated_message_changes_nothing(bench: Bench, what: str) -> None:
 
 
 def test_two_nodes_are_counted_apart(tmp_path: Path) -> None:
-    bench = Bench(tmp_path / "ledger.sqlite3")
+    bench = ResourceManagerDriver(tmp_path / "ledger.sqlite3")
     bench.info()
     bench.snapshot(CAM, NAV)
     bench.info(node="hpc-2", cpu=4000)
@@ -162,12 +162,12 @@ def test_two_nodes_are_counted_apart(tmp_path: Path) -> None:
     bench.component.close()
 
 
-def asked_all(bench: Bench, seconds: float) -> list[str]:
+def asked_all(bench: ResourceManagerDriver, seconds: float) -> list[str]:
     said = bench.advance(seconds)
     return [message.id for message in said if isinstance(message, StatusRequest) and message.workload_id is None]
 
 
-def test_what_runs_is_asked_again_until_the_agent_answers(bench: Bench) -> None:
+def test_what_runs_is_asked_again_until_the_agent_answers(bench: ResourceManagerDriver) -> None:
     (first,) = [m for m in bench.component.connected(bench.now) if isinstance(m, StatusRequest)]
 
     assert asked_all(bench, 4.0) == [first.id, first.id], "after a second, and after two more"
@@ -177,7 +177,7 @@ def test_what_runs_is_asked_again_until_the_agent_answers(bench: Bench) -> None:
     assert asked_all(bench, 60.0) == []
 
 
-def test_what_runs_is_not_asked_of_an_agent_that_is_away(bench: Bench) -> None:
+def test_what_runs_is_not_asked_of_an_agent_that_is_away(bench: ResourceManagerDriver) -> None:
     bench.component.connected(bench.now)
     bench.agent_is(ConnectionState.LOST)
 

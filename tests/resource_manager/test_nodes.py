@@ -6,19 +6,19 @@ from schemas.enums import ConnectionState, Reason, SnapshotTrigger, SyncState, U
 from schemas.limits import Limits
 from schemas.node import StatusRequest
 from schemas.resources import Reconcile
-from tests.resource_manager.bench import NODE, Bench, container
+from tests.resource_manager.bench import NODE, ResourceManagerDriver, container
 
 CAM, NAV = container("cam"), container("nav", 3000, 2048)
 HOLD_S = 300.0
 SYNC_S = 30.0
 
 
-def vanish(bench: Bench) -> None:
+def vanish(bench: ResourceManagerDriver) -> None:
     """Cam goes, and its NodeAgent says so at once."""
     bench.snapshot(NAV, trigger=SnapshotTrigger.CONTAINER)
 
 
-def test_a_node_that_is_lost_makes_its_workloads_fail_and_heals_with_news(bench: Bench) -> None:
+def test_a_node_that_is_lost_makes_its_workloads_fail_and_heals_with_news(bench: ResourceManagerDriver) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2500)
 
@@ -38,7 +38,7 @@ def test_a_node_that_is_lost_makes_its_workloads_fail_and_heals_with_news(bench:
     assert bench.state("nav").actual == Limits(cpu_limit=3000, memory_limit=2048)
 
 
-def test_a_node_that_returns_with_other_limits_is_reconciled(bench: Bench) -> None:
+def test_a_node_that_returns_with_other_limits_is_reconciled(bench: ResourceManagerDriver) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2500)
     bench.agent_is(ConnectionState.DISCONNECTED)
@@ -52,7 +52,7 @@ def test_a_node_that_returns_with_other_limits_is_reconciled(bench: Bench) -> No
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_an_action_under_way_is_not_failed_by_the_loss_of_its_node(bench: Bench) -> None:
+def test_an_action_under_way_is_not_failed_by_the_loss_of_its_node(bench: ResourceManagerDriver) -> None:
     bench.agent_is(ConnectionState.READY)
     recorded = bench.recorded(cpu_limit=2500)
     bench.agent_is(ConnectionState.LOST)
@@ -62,7 +62,7 @@ def test_an_action_under_way_is_not_failed_by_the_loss_of_its_node(bench: Bench)
     assert reply.verdict is Verdict.RETRY
 
 
-def test_the_will_of_an_earlier_life_is_ignored(bench: Bench) -> None:
+def test_the_will_of_an_earlier_life_is_ignored(bench: ResourceManagerDriver) -> None:
     bench.agent_is(ConnectionState.READY, boot_id=101)
 
     bench.agent_is(ConnectionState.LOST, boot_id=100)
@@ -70,7 +70,7 @@ def test_the_will_of_an_earlier_life_is_ignored(bench: Bench) -> None:
     assert bench.validate(cpu=2100).allowed
 
 
-def test_a_node_away_holds_the_room_of_its_containers(bench: Bench) -> None:
+def test_a_node_away_holds_the_room_of_its_containers(bench: ResourceManagerDriver) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2100)
     vanish(bench)
@@ -88,7 +88,7 @@ def test_a_node_away_holds_the_room_of_its_containers(bench: Bench) -> None:
     assert bench.capacity().allocated.cpu == 3000
 
 
-def test_nothing_of_an_earlier_life_of_an_agent_is_believed(bench: Bench) -> None:
+def test_nothing_of_an_earlier_life_of_an_agent_is_believed(bench: ResourceManagerDriver) -> None:
     bench.agent_restarts(CAM, NAV)
     bench.boot_id = 100
 
@@ -102,7 +102,9 @@ def test_nothing_of_an_earlier_life_of_an_agent_is_believed(bench: Bench) -> Non
     assert bench.state().actual == Limits(cpu_limit=2000, memory_limit=1024)
 
 
-def test_a_report_from_an_earlier_life_is_news_until_the_new_life_has_shown_its_containers(bench: Bench) -> None:
+def test_a_report_from_an_earlier_life_is_news_until_the_new_life_has_shown_its_containers(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.boot_id = 101
     bench.info()
 
@@ -114,7 +116,9 @@ def test_a_report_from_an_earlier_life_is_news_until_the_new_life_has_shown_its_
     assert bench.state().actual == Limits(cpu_limit=2000, memory_limit=1024)
 
 
-def test_an_answer_from_an_earlier_life_does_not_bring_back_a_container_that_is_gone(bench: Bench) -> None:
+def test_an_answer_from_an_earlier_life_does_not_bring_back_a_container_that_is_gone(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.agent_restarts(CAM, NAV)
 
     bench.agent_says("anything", container("radar"), boot_id=100, seq=50)
@@ -123,7 +127,7 @@ def test_an_answer_from_an_earlier_life_does_not_bring_back_a_container_that_is_
     assert bench.validate(workload="radar", cpu=100).reason is Reason.UNKNOWN_WORKLOAD
 
 
-def test_the_answer_to_a_question_is_news_like_a_snapshot(bench: Bench) -> None:
+def test_the_answer_to_a_question_is_news_like_a_snapshot(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
 
     bench.agent_says("all", container("cam", 700, 1024))
@@ -131,13 +135,13 @@ def test_the_answer_to_a_question_is_news_like_a_snapshot(bench: Bench) -> None:
     assert bench.only(Reconcile).desired == Limits(cpu_limit=2500)
 
 
-def test_a_failed_answer_changes_nothing(bench: Bench) -> None:
+def test_a_failed_answer_changes_nothing(bench: ResourceManagerDriver) -> None:
     bench.agent_says("all", container("cam", 700, 1024), success=False, reason=Reason.QUERY_FAILED)
 
     assert bench.state().actual == Limits(cpu_limit=2000, memory_limit=1024)
 
 
-def test_a_reconcile_that_failed_on_a_lost_node_tells_so_and_waits(bench: Bench) -> None:
+def test_a_reconcile_that_failed_on_a_lost_node_tells_so_and_waits(bench: ResourceManagerDriver) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2500)
     bench.snapshot(container("cam", 700, 1024), NAV)
@@ -155,7 +159,7 @@ def test_a_reconcile_that_failed_on_a_lost_node_tells_so_and_waits(bench: Bench)
     assert bench.only(Reconcile).desired == Limits(cpu_limit=2500)
 
 
-def test_an_agent_of_an_earlier_boot_is_told_of_the_later_one(bench: Bench) -> None:
+def test_an_agent_of_an_earlier_boot_is_told_of_the_later_one(bench: ResourceManagerDriver) -> None:
     """It lost its state directory and its clock went back: what it says would be ignored for ever."""
     later = bench.boot_id
     bench.boot_id = 7
@@ -175,7 +179,7 @@ def test_an_agent_of_an_earlier_boot_is_told_of_the_later_one(bench: Bench) -> N
     assert bench.validate("a-1", cpu=2100).allowed
 
 
-def test_a_boot_that_no_agent_can_have_is_not_believed(bench: Bench) -> None:
+def test_a_boot_that_no_agent_can_have_is_not_believed(bench: ResourceManagerDriver) -> None:
     known = bench.boot_id
     bench.boot_id = 2**53
     bench.info()

@@ -4,12 +4,12 @@ from components.resource_manager.containers import WAITS_FOR_A_START
 from schemas.enums import Reason, SyncState
 from schemas.limits import Amount, Limits
 from schemas.resources import NodeCapacity, Reconcile
-from tests.resource_manager.bench import Bench, container, settings
+from tests.resource_manager.bench import ResourceManagerDriver, container, settings
 
 CAM, NAV = container("cam"), container("nav", 3000, 2048)
 
 
-def test_every_container_is_shown_and_counted_ours_or_not(bench: Bench) -> None:
+def test_every_container_is_shown_and_counted_ours_or_not(bench: ResourceManagerDriver) -> None:
     state = bench.state("nav")
 
     assert state.sync_state is SyncState.UNKNOWN
@@ -17,12 +17,12 @@ def test_every_container_is_shown_and_counted_ours_or_not(bench: Bench) -> None:
     assert bench.capacity().allocated == Amount(cpu=5000, memory=3072)
 
 
-def test_a_snapshot_without_news_says_nothing(bench: Bench) -> None:
+def test_a_snapshot_without_news_says_nothing(bench: ResourceManagerDriver) -> None:
     bench.snapshot(CAM, NAV)
     assert bench.last == []
 
 
-def test_a_snapshot_that_came_before_counts_nothing_twice(bench: Bench) -> None:
+def test_a_snapshot_that_came_before_counts_nothing_twice(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     bench.snapshot(container("cam", 700, 1024), NAV)
     assert len(bench.all(Reconcile)) == 1
@@ -33,7 +33,7 @@ def test_a_snapshot_that_came_before_counts_nothing_twice(bench: Bench) -> None:
 
 
 def test_the_capacity_of_a_node_is_said_when_its_size_is_known() -> None:
-    bench = Bench()
+    bench = ResourceManagerDriver()
     bench.snapshot(CAM)
     assert bench.all(NodeCapacity) == []
     bench.info()
@@ -43,14 +43,14 @@ def test_the_capacity_of_a_node_is_said_when_its_size_is_known() -> None:
 
 
 def test_the_reserved_share_follows_the_size_of_the_node() -> None:
-    bench = Bench(rules=settings(reserved={}))
+    bench = ResourceManagerDriver(rules=settings(reserved={}))
     bench.info(4000, 8192)
     assert bench.capacity().reserved == Amount(cpu=400, memory=819)
     bench.info(500, 512)
     assert bench.capacity().reserved == Amount(cpu=100, memory=256)
 
 
-def test_use_that_changes_moves_the_room_only_where_nothing_limits(bench: Bench) -> None:
+def test_use_that_changes_moves_the_room_only_where_nothing_limits(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", usage=(1900, 900)), NAV)
     assert bench.last == []
     bench.snapshot(container("cam", None, 1024, usage=(1900, 900)), NAV)
@@ -59,7 +59,9 @@ def test_use_that_changes_moves_the_room_only_where_nothing_limits(bench: Bench)
     assert bench.only(NodeCapacity).allocated.cpu == 3100
 
 
-def test_an_unlimited_container_that_could_not_be_read_once_counts_what_it_used_last(bench: Bench) -> None:
+def test_an_unlimited_container_that_could_not_be_read_once_counts_what_it_used_last(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.snapshot(container("cam", None, 1024, usage=(3000, 900)), NAV)
 
     bench.snapshot(container("cam", usage=(0, 0), readable=False), NAV)
@@ -68,7 +70,9 @@ def test_an_unlimited_container_that_could_not_be_read_once_counts_what_it_used_
     assert bench.validate("a-1", "nav", cpu=5000).reason is Reason.INSUFFICIENT_CPU
 
 
-def test_a_managed_container_without_a_cpu_limit_keeps_room_for_what_it_used_when_it_stopped(bench: Bench) -> None:
+def test_a_managed_container_without_a_cpu_limit_keeps_room_for_what_it_used_when_it_stopped(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.snapshot(container("cam", None, 1024, usage=(3000, 900)), NAV)
     bench.scaled("a-1", memory_limit=1100)
 
@@ -77,7 +81,9 @@ def test_a_managed_container_without_a_cpu_limit_keeps_room_for_what_it_used_whe
     assert bench.capacity().allocated == Amount(cpu=6000, memory=3148)
 
 
-def test_one_that_restarts_by_itself_has_no_limits_in_force_and_that_is_no_failure(bench: Bench) -> None:
+def test_one_that_restarts_by_itself_has_no_limits_in_force_and_that_is_no_failure(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.scaled(cpu_limit=2500)
     before = bench.state().sync_state
     bench.snapshot(container("cam", readable=False, restarting=True), NAV)
@@ -86,7 +92,7 @@ def test_one_that_restarts_by_itself_has_no_limits_in_force_and_that_is_no_failu
     assert bench.capacity().allocated.cpu == 5500, "it keeps its room"
 
 
-def test_limits_that_cannot_be_read_are_a_failure_that_heals(bench: Bench) -> None:
+def test_limits_that_cannot_be_read_are_a_failure_that_heals(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
 
     bench.snapshot(container("cam", readable=False), NAV)
@@ -99,7 +105,7 @@ def test_limits_that_cannot_be_read_are_a_failure_that_heals(bench: Bench) -> No
     assert (state.sync_state, state.reason) == (SyncState.SYNCHRONIZED, None)
 
 
-def test_limits_that_cannot_be_read_while_busy_are_no_failure(bench: Bench) -> None:
+def test_limits_that_cannot_be_read_while_busy_are_no_failure(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
 
     bench.snapshot(container("cam", readable=False, busy=True), NAV)
@@ -107,7 +113,7 @@ def test_limits_that_cannot_be_read_while_busy_are_no_failure(bench: Bench) -> N
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_limits_that_cannot_be_read_during_an_action_are_left_to_its_verdict(bench: Bench) -> None:
+def test_limits_that_cannot_be_read_during_an_action_are_left_to_its_verdict(bench: ResourceManagerDriver) -> None:
     bench.recorded(cpu_limit=2500)
 
     bench.snapshot(container("cam", readable=False), NAV)
@@ -115,7 +121,7 @@ def test_limits_that_cannot_be_read_during_an_action_are_left_to_its_verdict(ben
     assert bench.state().sync_state is SyncState.APPLYING
 
 
-def test_an_unmanaged_container_that_cannot_be_read_is_just_unknown(bench: Bench) -> None:
+def test_an_unmanaged_container_that_cannot_be_read_is_just_unknown(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", readable=False), NAV)
 
     assert (bench.state().sync_state, bench.state().actual) == (SyncState.UNKNOWN, None)
@@ -123,14 +129,14 @@ def test_an_unmanaged_container_that_cannot_be_read_is_just_unknown(bench: Bench
 
 def test_a_limit_above_the_node_counts_by_use_even_where_nothing_is_reserved() -> None:
     """4 CPUs on a node of 2, and 100 GiB, bind nothing; they blocked the node."""
-    bench = Bench(rules=settings(reserved={"cpu": "0", "memory": "0"}))
+    bench = ResourceManagerDriver(rules=settings(reserved={"cpu": "0", "memory": "0"}))
     bench.info(2000, 4096)
     bench.snapshot(container("wide", 4000, 102_400, usage=(300, 200)), container("cam", 500, 512))
     assert bench.capacity().allocated == Amount(cpu=800, memory=712)
     assert bench.validate("a-1", "cam", cpu=1500).allowed
 
 
-def test_what_waits_for_a_start_says_so_until_that_came(bench: Bench) -> None:
+def test_what_waits_for_a_start_says_so_until_that_came(bench: ResourceManagerDriver) -> None:
     bench.recorded(cpu_limit=2500)
     bench.snapshot(container("cam", readable=False, restarting=True), NAV)
     assert bench.state().sync_state is SyncState.APPLYING

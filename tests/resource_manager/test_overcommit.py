@@ -4,12 +4,12 @@ import pytest
 
 from schemas.enums import Reason
 from schemas.limits import Amount
-from tests.resource_manager.bench import Bench, container, settings
+from tests.resource_manager.bench import ResourceManagerDriver, container, settings
 
 
 def node(*cpus, **overcommit):
     """8000m and 16384 MiB, of which 1000m and 1024 MiB are reserved; cam is the first container."""
-    bench = Bench(rules=settings(overcommit=overcommit))
+    bench = ResourceManagerDriver(rules=settings(overcommit=overcommit))
     bench.info()
     bench.snapshot(*(container(name, cpu) for name, cpu in zip(("cam", "nav", "map"), cpus, strict=False)))
     return bench

@@ -4,13 +4,15 @@ from components.common.labelled import policy_for
 from components.resource_manager import unit_of_work
 from schemas.labels import OwnPolicy
 from schemas.scaling import VehicleMode
-from tests.resource_manager.bench import Bench, container, settings
+from tests.resource_manager.bench import ResourceManagerDriver, container, settings
 
 
 def test_it_is_looked_up_once_and_again_after_a_change_of_labels_or_mode(monkeypatch):
     lookups = []
     monkeypatch.setattr(unit_of_work, "policy_for", lambda *given: lookups.append(given) or policy_for(*given))
-    bench = Bench(rules=settings(policy=[{"workload": "cam", "mode": "parked", "max": {"cpu": "1000m"}}]))
+    bench = ResourceManagerDriver(
+        rules=settings(policy=[{"workload": "cam", "mode": "parked", "max": {"cpu": "1000m"}}])
+    )
     bench.info()
     for _ in range(3):
         bench.snapshot(container("cam"))

@@ -6,10 +6,10 @@ from components.common.storage import StorageError
 from schemas.enums import DesiredOperation
 from schemas.limits import Limits
 from schemas.resources import DesiredReply, DesiredRequest, NodeCapacity, ValidateRequest
-from tests.resource_manager.bench import NODE, Bench
+from tests.resource_manager.bench import NODE, ResourceManagerDriver
 
 
-def ahead(bench: Bench, workload: str = "cam", cpu: int = 3000) -> DesiredRequest:
+def ahead(bench: ResourceManagerDriver, workload: str = "cam", cpu: int = 3000) -> DesiredRequest:
     told = bench.retained[f"resources/capacity/{NODE}"]
     assert isinstance(told, NodeCapacity) and told.term
     return DesiredRequest(
@@ -23,24 +23,26 @@ def ahead(bench: Bench, workload: str = "cam", cpu: int = 3000) -> DesiredReques
     )
 
 
-def holds(bench: Bench, record: DesiredRequest) -> bool:
+def holds(bench: ResourceManagerDriver, record: DesiredRequest) -> bool:
     bench.validate("a-1", record.workload_id, cpu=record.target.cpu_limit)
     bench.deliver(record)
     return bench.only(DesiredReply).success
 
 
 @pytest.mark.parametrize(("cpu", "granted"), [(3000, True), (9000, False)])
-def test_it_holds_only_if_it_was_granted(bench: Bench, cpu: int, granted: bool) -> None:
+def test_it_holds_only_if_it_was_granted(bench: ResourceManagerDriver, cpu: int, granted: bool) -> None:
     assert holds(bench, ahead(bench, cpu=cpu)) is granted
 
 
-def test_it_does_not_hold_under_an_alias(bench: Bench) -> None:
+def test_it_does_not_hold_under_an_alias(bench: ResourceManagerDriver) -> None:
     assert not holds(bench, ahead(bench, bench.component.ledger.workloads[NODE, "cam"].runtime_id))
     assert bench.record(cpu_limit=3000).success
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-def test_a_late_copy_does_not_hold_after_a_refusal_that_left_no_trace(bench: Bench, restarts: bool) -> None:
+def test_a_late_copy_does_not_hold_after_a_refusal_that_left_no_trace(
+    bench: ResourceManagerDriver, restarts: bool
+) -> None:
     record = ahead(bench)
     refused = ValidateRequest(id="v", node=NODE, workload_id="cam", action_id="a-1", reserve=True)
     bench.component.failed(refused, StorageError("the disk is full"), bench.now)

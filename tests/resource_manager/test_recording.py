@@ -5,10 +5,10 @@ import pytest
 from schemas.enums import Reason, ReconcileCause, SyncState, Verdict
 from schemas.limits import Limits
 from schemas.resources import DesiredReply, Reconcile, ResourceState
-from tests.resource_manager.bench import EPOCH_S, Bench, container
+from tests.resource_manager.bench import EPOCH_S, ResourceManagerDriver, container
 
 
-def test_the_answer_is_the_whole_desired_state_and_who_it_is_meant_for(bench: Bench) -> None:
+def test_the_answer_is_the_whole_desired_state_and_who_it_is_meant_for(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     first = bench.state().generation
 
@@ -21,11 +21,11 @@ def test_the_answer_is_the_whole_desired_state_and_who_it_is_meant_for(bench: Be
     assert reply.verdict is None
 
 
-def test_generations_of_a_new_ledger_begin_at_its_creation(bench: Bench) -> None:
+def test_generations_of_a_new_ledger_begin_at_its_creation(bench: ResourceManagerDriver) -> None:
     assert bench.recorded(cpu_limit=2500).generation == EPOCH_S + 1
 
 
-def test_people_see_pending_then_applying_then_synchronized(bench: Bench) -> None:
+def test_people_see_pending_then_applying_then_synchronized(bench: ResourceManagerDriver) -> None:
     bench.validate(cpu=2500)
     assert bench.state().sync_state is SyncState.UNKNOWN
 
@@ -44,7 +44,7 @@ def test_people_see_pending_then_applying_then_synchronized(bench: Bench) -> Non
     assert state.revision > states[1].revision
 
 
-def test_since_says_when_the_state_was_entered(bench: Bench) -> None:
+def test_since_says_when_the_state_was_entered(bench: ResourceManagerDriver) -> None:
     bench.advance(10)
     recorded = bench.recorded(cpu_limit=2500)
     assert bench.state().since == EPOCH_S * 1000 + 10_000
@@ -53,7 +53,7 @@ def test_since_says_when_the_state_was_entered(bench: Bench) -> None:
     assert bench.state().since == EPOCH_S * 1000 + 15_000
 
 
-def test_the_same_record_gets_the_same_answer_and_no_new_generation(bench: Bench) -> None:
+def test_the_same_record_gets_the_same_answer_and_no_new_generation(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=2500)
 
     assert bench.record(cpu_limit=2500) == recorded
@@ -62,7 +62,7 @@ def test_the_same_record_gets_the_same_answer_and_no_new_generation(bench: Bench
     assert (retried.generation, retried.desired) == (recorded.generation, recorded.desired)
 
 
-def test_a_retry_is_told_the_agents_present_boot(bench: Bench) -> None:
+def test_a_retry_is_told_the_agents_present_boot(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=2500)
     bench.agent_restarts(container("cam"), container("nav", 3000, 2048))
 
@@ -71,7 +71,7 @@ def test_a_retry_is_told_the_agents_present_boot(bench: Bench) -> None:
     assert (retried.generation, retried.boot_id) == (recorded.generation, 101)
 
 
-def test_what_was_never_reserved_cannot_be_recorded(bench: Bench) -> None:
+def test_what_was_never_reserved_cannot_be_recorded(bench: ResourceManagerDriver) -> None:
     reply = bench.record("nobody", cpu_limit=2500)
 
     assert not reply.success
@@ -81,14 +81,14 @@ def test_what_was_never_reserved_cannot_be_recorded(bench: Bench) -> None:
     assert bench.state().desired is None
 
 
-def test_what_was_refused_cannot_be_recorded(bench: Bench) -> None:
+def test_what_was_refused_cannot_be_recorded(bench: ResourceManagerDriver) -> None:
     bench.validate(cpu=5000)
 
     assert bench.record(cpu_limit=5000).reason is Reason.EXPIRED
     assert bench.state().desired is None
 
 
-def test_a_target_that_was_not_reserved_cannot_be_recorded(bench: Bench) -> None:
+def test_a_target_that_was_not_reserved_cannot_be_recorded(bench: ResourceManagerDriver) -> None:
     bench.validate(cpu=2500)
 
     reply = bench.record(cpu_limit=6000)
@@ -98,7 +98,7 @@ def test_a_target_that_was_not_reserved_cannot_be_recorded(bench: Bench) -> None
     assert bench.capacity().allocated.cpu == 5000
 
 
-def test_a_container_that_stopped_since_the_grant_is_not_scaled(bench: Bench) -> None:
+def test_a_container_that_stopped_since_the_grant_is_not_scaled(bench: ResourceManagerDriver) -> None:
     bench.validate(cpu=2500)
     bench.snapshot(container("cam", running=False), container("nav", 3000, 2048))
 
@@ -108,7 +108,7 @@ def test_a_container_that_stopped_since_the_grant_is_not_scaled(bench: Bench) ->
     assert bench.state().desired is None
 
 
-def test_one_that_was_refused_at_first_and_recorded_later_may_begin_again(bench: Bench) -> None:
+def test_one_that_was_refused_at_first_and_recorded_later_may_begin_again(bench: ResourceManagerDriver) -> None:
     """Its ActionController crashed; it begins at attempt 1 and must come to where it was."""
     bench.validate(cpu=5000)
     bench.snapshot(container("cam"), container("nav", 1000, 1024))
@@ -119,13 +119,13 @@ def test_one_that_was_refused_at_first_and_recorded_later_may_begin_again(bench:
     assert bench.record(cpu_limit=5000).generation == recorded.generation
 
 
-def test_a_later_decision_never_sees_the_action_that_ended_as_open(bench: Bench) -> None:
+def test_a_later_decision_never_sees_the_action_that_ended_as_open(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
 
     assert bench.validate("a-2", cpu=2600).allowed
 
 
-def test_abandoning_before_record_frees_the_room_for_others(bench: Bench) -> None:
+def test_abandoning_before_record_frees_the_room_for_others(bench: ResourceManagerDriver) -> None:
     bench.validate(cpu=4000)
 
     reply = bench.abandon()
@@ -138,7 +138,7 @@ def test_abandoning_before_record_frees_the_room_for_others(bench: Bench) -> Non
     assert bench.validate(cpu=4000, attempt=2).verdict is Verdict.FAILED
 
 
-def test_abandoning_after_record_rolls_back(bench: Bench) -> None:
+def test_abandoning_after_record_rolls_back(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
 
     reply = bench.abandon()
@@ -153,7 +153,7 @@ def test_abandoning_after_record_rolls_back(bench: Bench) -> None:
     assert (sent.desired, sent.cause) == (Limits(cpu_limit=2000), ReconcileCause.ROLLBACK)
 
 
-def test_abandoning_what_is_not_known_keeps_a_late_copy_out(bench: Bench) -> None:
+def test_abandoning_what_is_not_known_keeps_a_late_copy_out(bench: ResourceManagerDriver) -> None:
     assert bench.abandon("late").success
 
     assert bench.validate("late", cpu=2500).verdict is Verdict.FAILED
@@ -161,14 +161,14 @@ def test_abandoning_what_is_not_known_keeps_a_late_copy_out(bench: Bench) -> Non
     assert bench.capacity().allocated.cpu == 5000
 
 
-def test_abandoning_what_has_ended_tells_how_it_ended(bench: Bench) -> None:
+def test_abandoning_what_has_ended_tells_how_it_ended(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
 
     assert bench.abandon("a-1").verdict is Verdict.SYNCHRONIZED
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_abandoning_twice_rolls_back_once(bench: Bench) -> None:
+def test_abandoning_twice_rolls_back_once(bench: ResourceManagerDriver) -> None:
     bench.recorded(cpu_limit=4000)
     bench.abandon()
     generation = bench.state().generation
@@ -182,7 +182,7 @@ def test_abandoning_twice_rolls_back_once(bench: Bench) -> None:
 
 @pytest.mark.parametrize("seconds", [60.25, 600.0])
 def test_a_reservation_that_ended_cannot_be_recorded_but_the_next_attempt_is_granted(
-    bench: Bench, seconds: float
+    bench: ResourceManagerDriver, seconds: float
 ) -> None:
     bench.validate(cpu=4000)
     bench.advance(seconds)
@@ -194,7 +194,7 @@ def test_a_reservation_that_ended_cannot_be_recorded_but_the_next_attempt_is_gra
     assert bench.record(cpu_limit=4000, attempt=2).success
 
 
-def test_a_record_in_the_very_moment_the_lease_ends_lets_the_next_attempt_in(bench: Bench) -> None:
+def test_a_record_in_the_very_moment_the_lease_ends_lets_the_next_attempt_in(bench: ResourceManagerDriver) -> None:
     bench.validate(cpu=4000)
     bench.clock.seconds += 60.0  # no housekeeping in between
 

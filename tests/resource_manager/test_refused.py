@@ -7,21 +7,21 @@ import pytest
 from schemas.enums import Reason, SyncState, UpdateResult, Verdict
 from schemas.limits import Limits
 from schemas.resources import ActualReply, Reconcile
-from tests.resource_manager.bench import Bench, container
+from tests.resource_manager.bench import ResourceManagerDriver, container
 
 NAV = container("nav", 3000, 2048)
 AS_BEFORE = Limits(cpu_limit=2000, memory_limit=1024)
 
 
 def refuse(
-    bench: Bench, action_id: str = "a-1", *, actual: Limits | None = AS_BEFORE, **told: object
+    bench: ResourceManagerDriver, action_id: str = "a-1", *, actual: Limits | None = AS_BEFORE, **told: object
 ) -> ActualReply:
     """The agent's answer to the recorded target: refused, and nothing was written."""
     fields: dict[str, Any] = {"reason": Reason.BELOW_USAGE, "written": False, "actual": actual, **told}
     return bench.fails(action_id, generation=bench.state().generation, **fields)
 
 
-def seen_again(bench: Bench, *, cpu: int, memory: int | None = 1024) -> list[Reconcile]:
+def seen_again(bench: ResourceManagerDriver, *, cpu: int, memory: int | None = 1024) -> list[Reconcile]:
     """What is sent when the container has these limits by now."""
     bench.snapshot(container("cam", cpu, memory), NAV)
     return bench.all(Reconcile) + [said for said in bench.advance(60) if isinstance(said, Reconcile)]
@@ -31,7 +31,7 @@ def seen_again(bench: Bench, *, cpu: int, memory: int | None = 1024) -> list[Rec
     "limits", [(2000, 1024), (None, None), (9000, 20_000)], ids=["limited", "unlimited", "absurd"]
 )
 def test_a_refused_action_leaves_an_unmanaged_workload_unmanaged(
-    bench: Bench, limits: tuple[int | None, int | None]
+    bench: ResourceManagerDriver, limits: tuple[int | None, int | None]
 ) -> None:
     bench.snapshot(container("cam", *limits), NAV)
     before = bench.capacity().allocated
@@ -49,7 +49,9 @@ def test_a_refused_action_leaves_an_unmanaged_workload_unmanaged(
     assert bench.capacity().allocated.cpu <= before.cpu
 
 
-def test_a_refused_action_on_a_managed_workload_leaves_it_synchronized_at_once(bench: Bench) -> None:
+def test_a_refused_action_on_a_managed_workload_leaves_it_synchronized_at_once(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     bench.recorded("a-2", cpu_limit=3000, memory_limit=300)
 
@@ -68,7 +70,7 @@ def test_a_refused_action_on_a_managed_workload_leaves_it_synchronized_at_once(b
     assert (sent.desired, sent.generation) == (Limits(cpu_limit=2500), state.generation)
 
 
-def test_what_drifted_meanwhile_is_corrected_after_the_refusal(bench: Bench) -> None:
+def test_what_drifted_meanwhile_is_corrected_after_the_refusal(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     bench.recorded("a-2", cpu_limit=3000)
 
@@ -78,7 +80,7 @@ def test_what_drifted_meanwhile_is_corrected_after_the_refusal(bench: Bench) -> 
     assert bench.only(Reconcile).desired == Limits(cpu_limit=2500)
 
 
-def test_without_an_answer_of_the_agent_the_rollback_is_sent_and_then_let_go(bench: Bench) -> None:
+def test_without_an_answer_of_the_agent_the_rollback_is_sent_and_then_let_go(bench: ResourceManagerDriver) -> None:
     generation = bench.recorded(cpu_limit=4000).generation
     for attempt in range(1, 5):
         bench.fails(generation=generation, attempt=attempt, reason=Reason.NODE_UNAVAILABLE)
@@ -92,7 +94,7 @@ def test_without_an_answer_of_the_agent_the_rollback_is_sent_and_then_let_go(ben
     assert seen_again(bench, cpu=300) == []
 
 
-def test_an_earlier_attempt_that_may_have_written_wants_its_rollback(bench: Bench) -> None:
+def test_an_earlier_attempt_that_may_have_written_wants_its_rollback(bench: ResourceManagerDriver) -> None:
     generation = bench.recorded(cpu_limit=4000, memory_limit=300).generation
     part = Limits(cpu_limit=4000, memory_limit=1024)
     bench.fails(
@@ -105,7 +107,7 @@ def test_an_earlier_attempt_that_may_have_written_wants_its_rollback(bench: Benc
     assert bench.only(Reconcile).desired == AS_BEFORE
 
 
-def test_another_boot_of_the_agent_does_not_know_what_the_first_one_did(bench: Bench) -> None:
+def test_another_boot_of_the_agent_does_not_know_what_the_first_one_did(bench: ResourceManagerDriver) -> None:
     bench.recorded(cpu_limit=4000)
     bench.agent_restarts(container("cam", 4000), NAV)
 
@@ -116,7 +118,7 @@ def test_another_boot_of_the_agent_does_not_know_what_the_first_one_did(bench: B
 
 
 def test_what_an_earlier_failure_still_puts_back_is_put_back_though_the_next_action_is_refused(
-    bench: Bench,
+    bench: ResourceManagerDriver,
 ) -> None:
     bench.recorded("a-1", cpu_limit=4000)
     bench.fails("a-1", generation=bench.state().generation, reason=Reason.VERIFY_FAILED, attempt=1)
@@ -133,7 +135,7 @@ def test_what_an_earlier_failure_still_puts_back_is_put_back_though_the_next_act
     assert bench.state().desired is None
 
 
-def test_limits_above_the_node_bind_nothing_and_are_put_back_as_unlimited(bench: Bench) -> None:
+def test_limits_above_the_node_bind_nothing_and_are_put_back_as_unlimited(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", 9000, 1024, usage=(700, 300)), NAV)
     assert bench.capacity().allocated.cpu == 3700
     bench.recorded(cpu_limit=4000)

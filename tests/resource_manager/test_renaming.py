@@ -5,7 +5,7 @@ from schemas.enums import Reason, SyncState, Verdict
 from schemas.limits import Limits
 from schemas.node import ContainerReport
 from schemas.resources import Reconcile
-from tests.resource_manager.bench import Bench, container
+from tests.resource_manager.bench import ResourceManagerDriver, container
 
 NAV = container("nav", 3000, 2048)
 
@@ -14,7 +14,7 @@ def called(name: str, cpu: int, runtime_id: str = "cam-id-1") -> ContainerReport
     return container(name, cpu, 1024, runtime_id=runtime_id)
 
 
-def test_the_workload_goes_on_under_its_new_name(bench: Bench) -> None:
+def test_the_workload_goes_on_under_its_new_name(bench: ResourceManagerDriver) -> None:
     before = bench.scaled(cpu_limit=2500).generation
 
     bench.snapshot(called("camera", 2500), NAV)
@@ -34,7 +34,7 @@ def test_the_workload_goes_on_under_its_new_name(bench: Bench) -> None:
     assert [said for said in bench.advance(60) if isinstance(said, Cleared)] == []
 
 
-def test_an_action_under_way_ends_with_its_name(bench: Bench) -> None:
+def test_an_action_under_way_ends_with_its_name(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     bench.recorded("a-2", cpu_limit=3000)
 
@@ -55,7 +55,7 @@ def test_an_action_under_way_ends_with_its_name(bench: Bench) -> None:
     assert bench.capacity().reservations == ()
 
 
-def test_two_that_exchange_their_names_keep_what_is_desired_of_each(bench: Bench) -> None:
+def test_two_that_exchange_their_names_keep_what_is_desired_of_each(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", "cam", cpu_limit=2500)
     bench.scaled("a-2", "nav", cpu_limit=3500)
 
@@ -66,7 +66,7 @@ def test_two_that_exchange_their_names_keep_what_is_desired_of_each(bench: Bench
     assert bench.capacity().allocated.cpu == 6000
 
 
-def test_an_unmanaged_one_only_changes_its_name(bench: Bench) -> None:
+def test_an_unmanaged_one_only_changes_its_name(bench: ResourceManagerDriver) -> None:
     bench.snapshot(called("camera", 2000), NAV)
 
     assert "resources/state/hpc-1/cam" not in bench.retained
@@ -74,7 +74,7 @@ def test_an_unmanaged_one_only_changes_its_name(bench: Bench) -> None:
     assert bench.capacity().allocated.cpu == 5000
 
 
-def test_a_managed_one_takes_the_name_of_another_that_is_gone(bench: Bench) -> None:
+def test_a_managed_one_takes_the_name_of_another_that_is_gone(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", "cam", cpu_limit=2500)
     bench.scaled("a-2", "nav", cpu_limit=3500)
 
@@ -84,7 +84,7 @@ def test_a_managed_one_takes_the_name_of_another_that_is_gone(bench: Bench) -> N
     assert bench.capacity().allocated.cpu == 2500
 
 
-def test_a_late_snapshot_does_not_bring_back_a_name(bench: Bench) -> None:
+def test_a_late_snapshot_does_not_bring_back_a_name(bench: ResourceManagerDriver) -> None:
     bench.snapshot(called("cam", 2000), NAV, seq=50)
     bench.snapshot(called("camera", 2000), NAV, seq=52)
 
@@ -94,7 +94,9 @@ def test_a_late_snapshot_does_not_bring_back_a_name(bench: Bench) -> None:
     assert bench.capacity().allocated.cpu == 5000, "it counts once"
 
 
-def test_a_late_snapshot_does_not_bring_back_a_name_after_an_answer_about_one_container(bench: Bench) -> None:
+def test_a_late_snapshot_does_not_bring_back_a_name_after_an_answer_about_one_container(
+    bench: ResourceManagerDriver,
+) -> None:
     """Simulation, seeds 470 and 1302 of renamed containers: it was counted under both names."""
     bench.scaled(cpu_limit=2500)
     bench.seq = 60

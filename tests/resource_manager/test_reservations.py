@@ -4,11 +4,11 @@ import pytest
 
 from schemas.enums import Reason
 from schemas.limits import Limits
-from tests.resource_manager.bench import Bench
+from tests.resource_manager.bench import ResourceManagerDriver
 
 
 @pytest.mark.parametrize("who", ["cli/main", "policy_manager/main", "action_controller_2/main"])
-def test_only_action_controller_reserves(bench: Bench, who: str) -> None:
+def test_only_action_controller_reserves(bench: ResourceManagerDriver, who: str) -> None:
     reply = bench.validate("a-9", cpu=3000, source=who)
 
     assert (reply.allowed, reply.reason) == (False, Reason.INVALID_TARGET)
@@ -18,7 +18,7 @@ def test_only_action_controller_reserves(bench: Bench, who: str) -> None:
     assert bench.validate("a-9", cpu=3000, source="action_controller/main").allowed, "and it blocked nothing"
 
 
-def test_what_holds_room_is_told_with_the_capacity_until_it_has_ended(bench: Bench) -> None:
+def test_what_holds_room_is_told_with_the_capacity_until_it_has_ended(bench: ResourceManagerDriver) -> None:
     assert bench.capacity().reservations == ()
     recorded = bench.recorded("a-1", "cam", cpu_limit=2500)
     bench.validate("a-2", "nav", cpu=3100)

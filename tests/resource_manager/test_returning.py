@@ -5,14 +5,14 @@ import pytest
 from schemas.enums import SnapshotTrigger, SyncState
 from schemas.labels import OwnPolicy
 from schemas.resources import Reconcile
-from tests.resource_manager.bench import Bench, container
+from tests.resource_manager.bench import ResourceManagerDriver, container
 
 HOLD_S = 300.0
 
 
 @pytest.mark.parametrize(("priority", "first"), [(60, "map"), (40, "cam")])
 def test_the_more_important_one_has_its_limits_again_first(priority: int, first: str) -> None:
-    bench, own = Bench(), OwnPolicy(priority=priority)
+    bench, own = ResourceManagerDriver(), OwnPolicy(priority=priority)
     bench.info()
     bench.snapshot(container("cam", 1000), container("map", 1000, policy=own), container("nav", 1000))
     for name in ("cam", "map"):

@@ -13,21 +13,25 @@ from schemas.enums import (
 )
 from schemas.limits import Amount, Limits
 from schemas.resources import ActualReply, Fence, Reconcile
-from tests.resource_manager.bench import Bench, container
+from tests.resource_manager.bench import ResourceManagerDriver, container
 
 
-def fail(bench: Bench, action_id: str = "a-1", reason: Reason = Reason.PARENT_LIMIT, **target: int) -> ActualReply:
+def fail(
+    bench: ResourceManagerDriver, action_id: str = "a-1", reason: Reason = Reason.PARENT_LIMIT, **target: int
+) -> ActualReply:
     """An action that is recorded and then refused by the agent."""
     recorded = bench.recorded(action_id, "cam", **target)
     return bench.fails(action_id, generation=recorded.generation, reason=reason, message="the pod allows less")
 
 
-def rollback_sent(bench: Bench) -> Reconcile:
+def rollback_sent(bench: ResourceManagerDriver) -> Reconcile:
     bench.advance(0.25)
     return bench.only(Reconcile)
 
 
-def test_the_workload_is_failed_with_the_reason_until_the_rollback_is_confirmed(bench: Bench) -> None:
+def test_the_workload_is_failed_with_the_reason_until_the_rollback_is_confirmed(
+    bench: ResourceManagerDriver,
+) -> None:
     reply = fail(bench, cpu_limit=4000)
 
     state = bench.state()
@@ -49,7 +53,9 @@ def test_the_workload_is_failed_with_the_reason_until_the_rollback_is_confirmed(
     assert state.last_failure.action_id == "a-1"
 
 
-def test_the_rollback_is_a_new_generation_and_is_sent_though_the_kernel_shows_it_already(bench: Bench) -> None:
+def test_the_rollback_is_a_new_generation_and_is_sent_though_the_kernel_shows_it_already(
+    bench: ResourceManagerDriver,
+) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     reply = bench.fails(
         generation=recorded.generation,
@@ -66,7 +72,7 @@ def test_the_rollback_is_a_new_generation_and_is_sent_though_the_kernel_shows_it
     assert (sent.attempt, sent.boot_id, sent.runtime_id) == (1, 100, "cam-id-1")
 
 
-def test_a_snapshot_that_shows_the_rollback_does_not_confirm_it(bench: Bench) -> None:
+def test_a_snapshot_that_shows_the_rollback_does_not_confirm_it(bench: ResourceManagerDriver) -> None:
     fail(bench, cpu_limit=4000)
     bench.snapshot(container("cam"), container("nav", 3000, 2048))
 
@@ -75,7 +81,7 @@ def test_a_snapshot_that_shows_the_rollback_does_not_confirm_it(bench: Bench) ->
     assert bench.only(Reconcile).cause is ReconcileCause.ROLLBACK
 
 
-def test_target_and_rollback_stay_allocated_until_the_rollback_is_confirmed(bench: Bench) -> None:
+def test_target_and_rollback_stay_allocated_until_the_rollback_is_confirmed(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", 2000, 2048), container("nav", 3000, 2048))
     fail(bench, cpu_limit=4000, memory_limit=1024)
     assert bench.capacity().allocated == Amount(cpu=7000, memory=4096)
@@ -87,7 +93,7 @@ def test_target_and_rollback_stay_allocated_until_the_rollback_is_confirmed(benc
     assert bench.validate("a-3", "nav", cpu=5000).allowed
 
 
-def test_a_rollback_that_fails_is_sent_again_and_all_stays_allocated(bench: Bench) -> None:
+def test_a_rollback_that_fails_is_sent_again_and_all_stays_allocated(bench: ResourceManagerDriver) -> None:
     fail(bench, cpu_limit=4000)
     sent = rollback_sent(bench)
     for attempt in range(1, 5):
@@ -107,7 +113,7 @@ def test_a_rollback_that_fails_is_sent_again_and_all_stays_allocated(bench: Benc
     assert bench.state().sync_state is SyncState.UNKNOWN
 
 
-def test_each_limit_goes_back_to_what_was_last_synchronized(bench: Bench) -> None:
+def test_each_limit_goes_back_to_what_was_last_synchronized(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
 
     fail(bench, "a-2", cpu_limit=3000, memory_limit=2048)
@@ -116,7 +122,7 @@ def test_each_limit_goes_back_to_what_was_last_synchronized(bench: Bench) -> Non
     assert rollback_sent(bench).desired == Limits(cpu_limit=2500, memory_limit=1024)
 
 
-def test_a_drifted_limit_goes_back_to_what_was_synchronized_not_to_the_drift(bench: Bench) -> None:
+def test_a_drifted_limit_goes_back_to_what_was_synchronized_not_to_the_drift(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     bench.snapshot(container("cam", 700, 1024), container("nav", 3000, 2048))
 
@@ -125,13 +131,13 @@ def test_a_drifted_limit_goes_back_to_what_was_synchronized_not_to_the_drift(ben
     assert bench.state().desired == Limits(cpu_limit=2500)
 
 
-def test_limits_that_nobody_scaled_stay_out_of_the_desired_state(bench: Bench) -> None:
+def test_limits_that_nobody_scaled_stay_out_of_the_desired_state(bench: ResourceManagerDriver) -> None:
     fail(bench, cpu_limit=4000)
 
     assert bench.state().desired == Limits(cpu_limit=2000)
 
 
-def test_unlimited_is_written_as_the_nodes_total_and_counts_by_use(bench: Bench) -> None:
+def test_unlimited_is_written_as_the_nodes_total_and_counts_by_use(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", None, None, usage=(700, 300)), container("nav", 3000, 2048))
     fail(bench, cpu_limit=4000, memory_limit=1024)
     assert bench.state().desired == Limits(cpu_limit=8000, memory_limit=16_384)
@@ -146,7 +152,7 @@ def test_unlimited_is_written_as_the_nodes_total_and_counts_by_use(bench: Bench)
     assert bench.capacity().unlimited == ("cam",)
 
 
-def test_after_a_rollback_to_unlimited_an_action_counts_by_its_target_again(bench: Bench) -> None:
+def test_after_a_rollback_to_unlimited_an_action_counts_by_its_target_again(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", None, 1024, usage=(700, 300)), container("nav", 3000, 2048))
     fail(bench, "a-1", cpu_limit=4000)
     bench.reconciled(rollback_sent(bench))
@@ -160,7 +166,9 @@ def test_after_a_rollback_to_unlimited_an_action_counts_by_its_target_again(benc
     assert bench.capacity().allocated.cpu == 6600
 
 
-def test_the_nodes_total_that_stands_for_unlimited_is_never_gone_back_to_as_a_limit(bench: Bench) -> None:
+def test_the_nodes_total_that_stands_for_unlimited_is_never_gone_back_to_as_a_limit(
+    bench: ResourceManagerDriver,
+) -> None:
     """Simulation, seed 202146: an action came after the total was in force, and before that was reported."""
     nav = container("nav", 3000, 2048)
     bench.snapshot(container("cam", None, 1024, usage=(700, 300)), nav)
@@ -176,7 +184,9 @@ def test_the_nodes_total_that_stands_for_unlimited_is_never_gone_back_to_as_a_li
     assert bench.capacity().allocated.cpu == 4000
 
 
-def test_a_second_failure_on_an_unlimited_container_goes_back_to_unlimited_too(bench: Bench) -> None:
+def test_a_second_failure_on_an_unlimited_container_goes_back_to_unlimited_too(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.snapshot(container("cam", None, 1024, usage=(700, 300)), container("nav", 3000, 2048))
     fail(bench, "a-1", cpu_limit=4000)
     bench.snapshot(container("cam", 4000, 1024, usage=(700, 300)), container("nav", 3000, 2048))
@@ -188,7 +198,7 @@ def test_a_second_failure_on_an_unlimited_container_goes_back_to_unlimited_too(b
     assert bench.capacity().allocated.cpu == 3700
 
 
-def test_a_failed_target_in_force_is_not_what_the_next_failure_goes_back_to(bench: Bench) -> None:
+def test_a_failed_target_in_force_is_not_what_the_next_failure_goes_back_to(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded("a-1", cpu_limit=4000)
     bench.report(
         "a-1",
@@ -204,7 +214,7 @@ def test_a_failed_target_in_force_is_not_what_the_next_failure_goes_back_to(benc
     assert bench.capacity().allocated.cpu == 5000
 
 
-def test_weights_and_cpu_lists_nobody_set_go_back_to_the_kernels_own(bench: Bench) -> None:
+def test_weights_and_cpu_lists_nobody_set_go_back_to_the_kernels_own(bench: ResourceManagerDriver) -> None:
     bench.validate()
     recorded = bench.record(cpu_shares=512, cpuset_cpus="0-1")
     bench.fails(generation=recorded.generation, reason=Reason.UNSUPPORTED)
@@ -212,7 +222,9 @@ def test_weights_and_cpu_lists_nobody_set_go_back_to_the_kernels_own(bench: Benc
     assert bench.state().desired == Limits(cpu_shares=1024, cpuset_cpus="0-7")
 
 
-def test_a_newer_action_takes_the_place_of_the_rollback_and_frees_both_when_confirmed(bench: Bench) -> None:
+def test_a_newer_action_takes_the_place_of_the_rollback_and_frees_both_when_confirmed(
+    bench: ResourceManagerDriver,
+) -> None:
     fail(bench, "a-1", cpu_limit=4000)
     sent = rollback_sent(bench)
 
@@ -225,7 +237,7 @@ def test_a_newer_action_takes_the_place_of_the_rollback_and_frees_both_when_conf
     assert bench.state().desired == Limits(cpu_limit=2200)
 
 
-def test_the_room_of_a_failed_action_is_free_when_its_container_is_gone(bench: Bench) -> None:
+def test_the_room_of_a_failed_action_is_free_when_its_container_is_gone(bench: ResourceManagerDriver) -> None:
     fail(bench, cpu_limit=4000)
     bench.snapshot(container("nav", 3000, 2048))
     bench.snapshot(container("nav", 3000, 2048))
@@ -235,7 +247,7 @@ def test_the_room_of_a_failed_action_is_free_when_its_container_is_gone(bench: B
     assert bench.capacity().allocated.cpu == 3000
 
 
-def test_a_rollback_waits_for_its_node_and_is_sent_when_it_returns(bench: Bench) -> None:
+def test_a_rollback_waits_for_its_node_and_is_sent_when_it_returns(bench: ResourceManagerDriver) -> None:
     bench.agent_is(ConnectionState.READY)
     recorded = bench.recorded(cpu_limit=4000)
     for attempt in range(1, 5):
@@ -249,7 +261,7 @@ def test_a_rollback_waits_for_its_node_and_is_sent_when_it_returns(bench: Bench)
     assert bench.only(Reconcile).cause is ReconcileCause.ROLLBACK
 
 
-def test_a_rollback_waits_while_its_container_is_busy(bench: Bench) -> None:
+def test_a_rollback_waits_while_its_container_is_busy(bench: ResourceManagerDriver) -> None:
     fail(bench, cpu_limit=4000)
     bench.snapshot(container("cam", 4000, 1024, busy=True), container("nav", 3000, 2048))
     bench.advance(5)
@@ -260,7 +272,9 @@ def test_a_rollback_waits_while_its_container_is_busy(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize("seen_by", ["report", "snapshot"])
-def test_a_rollback_starts_above_the_attempts_its_generation_had(bench: Bench, seen_by: str) -> None:
+def test_a_rollback_starts_above_the_attempts_its_generation_had(
+    bench: ResourceManagerDriver, seen_by: str
+) -> None:
     fail(bench, cpu_limit=4000)
     sent = rollback_sent(bench)
     fence = Fence(generation=sent.generation, attempt=7)
@@ -276,7 +290,7 @@ def test_a_rollback_starts_above_the_attempts_its_generation_had(bench: Bench, s
     assert again.attempt == 8
 
 
-def test_a_failure_tells_where_the_state_goes(bench: Bench) -> None:
+def test_a_failure_tells_where_the_state_goes(bench: ResourceManagerDriver) -> None:
     reply = fail(bench, cpu_limit=4000)
 
     assert reply.sync_state is SyncState.FAILED

@@ -11,10 +11,10 @@ from schemas.limits import Amount, Limits
 from schemas.message import Wire
 from schemas.node import Capability
 from schemas.resources import NodeCapacity, ValidateReply, ValidateRequest
-from tests.resource_manager.bench import NODE, Bench, container, settings
+from tests.resource_manager.bench import NODE, ResourceManagerDriver, container, settings
 
 
-def test_the_example_of_the_requirements_is_refused_with_its_numbers(bench: Bench) -> None:
+def test_the_example_of_the_requirements_is_refused_with_its_numbers(bench: ResourceManagerDriver) -> None:
     reply = bench.validate(cpu=5000)
 
     assert not reply.allowed
@@ -27,7 +27,7 @@ def test_the_example_of_the_requirements_is_refused_with_its_numbers(bench: Benc
     assert (reply.node, reply.workload_id) == (NODE, "cam")
 
 
-def test_both_short_names_cpu_as_the_reason_and_both_in_the_message(bench: Bench) -> None:
+def test_both_short_names_cpu_as_the_reason_and_both_in_the_message(bench: ResourceManagerDriver) -> None:
     reply = bench.validate(cpu=5000, memory=15_000)
 
     assert reply.reason is Reason.INSUFFICIENT_CPU
@@ -35,7 +35,7 @@ def test_both_short_names_cpu_as_the_reason_and_both_in_the_message(bench: Bench
     assert "more memory" in reply.message
 
 
-def test_what_is_available_is_granted_and_is_a_reservation(bench: Bench) -> None:
+def test_what_is_available_is_granted_and_is_a_reservation(bench: ResourceManagerDriver) -> None:
     reply = bench.validate(cpu=4000)
 
     assert reply.allowed
@@ -44,7 +44,7 @@ def test_what_is_available_is_granted_and_is_a_reservation(bench: Bench) -> None
     assert bench.capacity().allocated.cpu == 7000
 
 
-def test_asking_without_reserving_takes_no_room_and_leaves_nothing(bench: Bench) -> None:
+def test_asking_without_reserving_takes_no_room_and_leaves_nothing(bench: ResourceManagerDriver) -> None:
     assert bench.validate(cpu=4000, reserve=False).allowed
 
     assert bench.last == bench.all(ValidateReply)
@@ -54,11 +54,11 @@ def test_asking_without_reserving_takes_no_room_and_leaves_nothing(bench: Bench)
     assert bench.component.ledger.row("a-1") is None
 
 
-def test_somebody_without_an_action_may_ask_too(bench: Bench) -> None:
+def test_somebody_without_an_action_may_ask_too(bench: ResourceManagerDriver) -> None:
     assert bench.validate(action_id=None, cpu=4000, reserve=False).allowed
 
 
-def test_of_two_that_ask_for_the_last_room_exactly_one_gets_it(bench: Bench) -> None:
+def test_of_two_that_ask_for_the_last_room_exactly_one_gets_it(bench: ResourceManagerDriver) -> None:
     first = bench.validate("a-1", "cam", cpu=4000)
     second = bench.validate("a-2", "nav", cpu=5000)
 
@@ -68,7 +68,7 @@ def test_of_two_that_ask_for_the_last_room_exactly_one_gets_it(bench: Bench) -> 
     assert "2000m more CPU, node hpc-1 has 0m available" in second.message
 
 
-def test_the_same_question_gets_the_same_answer_and_changes_nothing(bench: Bench) -> None:
+def test_the_same_question_gets_the_same_answer_and_changes_nothing(bench: ResourceManagerDriver) -> None:
     assert bench.validate("a-1", "cam", cpu=4000).allowed
     refused = bench.validate("a-2", "nav", cpu=5000)
     capacity = bench.capacity()
@@ -80,7 +80,7 @@ def test_the_same_question_gets_the_same_answer_and_changes_nothing(bench: Bench
     assert bench.capacity().allocated.cpu == capacity.allocated.cpu - 2000
 
 
-def test_a_refused_one_leaves_a_closed_row_that_a_late_copy_cannot_open(bench: Bench) -> None:
+def test_a_refused_one_leaves_a_closed_row_that_a_late_copy_cannot_open(bench: ResourceManagerDriver) -> None:
     bench.validate("a-1", "cam", cpu=5000)
     row = bench.component.ledger.row("a-1")
     assert row is not None
@@ -91,7 +91,7 @@ def test_a_refused_one_leaves_a_closed_row_that_a_late_copy_cannot_open(bench: B
     assert bench.capacity().allocated.cpu == 3000
 
 
-def test_the_next_attempt_of_a_refused_action_is_judged_anew(bench: Bench) -> None:
+def test_the_next_attempt_of_a_refused_action_is_judged_anew(bench: ResourceManagerDriver) -> None:
     bench.validate("a-1", "cam", cpu=5000)
     bench.snapshot(container("cam"), container("nav", 1000, 1024))
 
@@ -99,7 +99,7 @@ def test_the_next_attempt_of_a_refused_action_is_judged_anew(bench: Bench) -> No
     assert bench.capacity().allocated.cpu == 6000
 
 
-def test_an_action_that_begins_again_after_a_crash_is_told_of_what_it_holds(bench: Bench) -> None:
+def test_an_action_that_begins_again_after_a_crash_is_told_of_what_it_holds(bench: ResourceManagerDriver) -> None:
     bench.validate("a-1", "cam", cpu=5000)
     bench.snapshot(container("cam"), container("nav", 1000, 1024))
     bench.validate("a-1", "cam", cpu=5000, attempt=2)
@@ -108,7 +108,7 @@ def test_an_action_that_begins_again_after_a_crash_is_told_of_what_it_holds(benc
     assert bench.capacity().allocated.cpu == 6000
 
 
-def test_a_late_copy_of_an_attempt_whose_answer_is_forgotten_opens_nothing(bench: Bench) -> None:
+def test_a_late_copy_of_an_attempt_whose_answer_is_forgotten_opens_nothing(bench: ResourceManagerDriver) -> None:
     for attempt in range(1, 19):
         bench.validate("a-1", "cam", cpu=5000, attempt=attempt)
     bench.snapshot(container("cam"), container("nav", 1000, 1024))
@@ -120,14 +120,14 @@ def test_a_late_copy_of_an_attempt_whose_answer_is_forgotten_opens_nothing(bench
     assert bench.capacity().allocated.cpu == 3000
 
 
-def test_a_later_attempt_meets_the_reservation_it_already_has(bench: Bench) -> None:
+def test_a_later_attempt_meets_the_reservation_it_already_has(bench: ResourceManagerDriver) -> None:
     bench.validate("a-1", "cam", cpu=4000)
 
     assert bench.validate("a-1", "cam", cpu=4000, attempt=2).allowed
     assert bench.capacity().allocated.cpu == 7000
 
 
-def test_while_another_action_is_under_way_the_answer_is_to_try_again(bench: Bench) -> None:
+def test_while_another_action_is_under_way_the_answer_is_to_try_again(bench: ResourceManagerDriver) -> None:
     bench.validate("a-1", "cam", cpu=2500)
 
     reply = bench.validate("a-2", "cam", cpu=2600)
@@ -139,13 +139,13 @@ def test_while_another_action_is_under_way_the_answer_is_to_try_again(bench: Ben
     assert bench.validate("a-2", "cam", cpu=2600, attempt=2).reason is Reason.OVERLOADED
 
 
-def test_other_workloads_are_not_held_up_by_it(bench: Bench) -> None:
+def test_other_workloads_are_not_held_up_by_it(bench: ResourceManagerDriver) -> None:
     bench.validate("a-1", "cam", cpu=2500)
 
     assert bench.validate("a-2", "nav", cpu=3500).allowed
 
 
-def test_lowering_needs_no_room_even_on_a_full_node(bench: Bench) -> None:
+def test_lowering_needs_no_room_even_on_a_full_node(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", 6000, 1024), container("nav", 6000, 2048))
 
     assert bench.capacity().available.cpu == 0
@@ -153,7 +153,7 @@ def test_lowering_needs_no_room_even_on_a_full_node(bench: Bench) -> None:
     assert bench.validate("a-2", "nav", cpu=6001).reason is Reason.INSUFFICIENT_CPU
 
 
-def test_a_lowered_one_holds_its_old_room_until_the_kernel_shows_less(bench: Bench) -> None:
+def test_a_lowered_one_holds_its_old_room_until_the_kernel_shows_less(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded("a-1", "cam", cpu_limit=500)
     assert bench.capacity().allocated.cpu == 5000
 
@@ -161,7 +161,7 @@ def test_a_lowered_one_holds_its_old_room_until_the_kernel_shows_less(bench: Ben
     assert bench.capacity().allocated.cpu == 3500
 
 
-def test_a_container_without_limits_counts_by_what_it_uses(bench: Bench) -> None:
+def test_a_container_without_limits_counts_by_what_it_uses(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", None, None, usage=(700, 300)), container("nav", 3000, 2048))
 
     assert bench.capacity().allocated == Amount(cpu=3700, memory=2348)
@@ -179,7 +179,7 @@ def test_a_container_without_limits_counts_by_what_it_uses(bench: Bench) -> None
     ],
 )
 def test_what_can_never_be_given_says_so(case: str, asked: dict[str, Any], reason: Reason, text: str) -> None:
-    bench = Bench(rules=settings(policy=({"workload": "ca*", "max": {"cpu": "2100m"}},)))
+    bench = ResourceManagerDriver(rules=settings(policy=({"workload": "ca*", "max": {"cpu": "2100m"}},)))
     bench.info()
     bench.snapshot(container("cam"))
 
@@ -198,7 +198,9 @@ def test_what_can_never_be_given_says_so(case: str, asked: dict[str, Any], reaso
         ("a decision on an older state", {"base_generation": 7}, Reason.SUPERSEDED),
     ],
 )
-def test_what_cannot_be_scaled_says_why(bench: Bench, case: str, asked: dict[str, Any], reason: Reason) -> None:
+def test_what_cannot_be_scaled_says_why(
+    bench: ResourceManagerDriver, case: str, asked: dict[str, Any], reason: Reason
+) -> None:
     bench.snapshot(container("cam"), container("nav"), container("old", running=False))
 
     reply = bench.validate(**{"cpu": 2100, **asked})
@@ -208,14 +210,14 @@ def test_what_cannot_be_scaled_says_why(bench: Bench, case: str, asked: dict[str
 
 
 def test_a_node_whose_agent_only_said_its_size_cannot_be_scaled_yet() -> None:
-    bench = Bench()
+    bench = ResourceManagerDriver()
     bench.info()
 
     assert bench.validate(cpu=100).reason is Reason.NODE_UNAVAILABLE
 
 
 def test_a_node_of_unknown_size_grants_nothing() -> None:
-    bench = Bench()
+    bench = ResourceManagerDriver()
     bench.snapshot(container("cam"))
 
     reply = bench.validate(cpu=100)
@@ -223,7 +225,7 @@ def test_a_node_of_unknown_size_grants_nothing() -> None:
     assert "how large the node is" in reply.message
 
 
-def asked_of(bench: Bench, node: str = NODE) -> list[ValidateReply]:
+def asked_of(bench: ResourceManagerDriver, node: str = NODE) -> list[ValidateReply]:
     """What is answered to one and the same request."""
     request = ValidateRequest(
         id="v-1", node=node, workload_id="cam", action_id="a-1", requested_cpu=2100, reserve=True
@@ -234,7 +236,7 @@ def asked_of(bench: Bench, node: str = NODE) -> list[ValidateReply]:
 
 def test_an_action_waits_a_moment_for_an_agent_that_has_just_started() -> None:
     """It is asked again until it is answered, so it succeeds as soon as the agent has told all."""
-    bench = Bench()
+    bench = ResourceManagerDriver()
     bench.agent_is(ConnectionState.READY)
     assert asked_of(bench) == []
     bench.info()
@@ -244,7 +246,7 @@ def test_an_action_waits_a_moment_for_an_agent_that_has_just_started() -> None:
 
 
 def test_an_agent_that_cannot_tell_what_its_node_is_is_not_waited_for_long() -> None:
-    bench = Bench()
+    bench = ResourceManagerDriver()
     bench.agent_is(ConnectionState.READY)
     bench.advance(COMING_S)
     (reply,) = asked_of(bench)
@@ -253,7 +255,7 @@ def test_an_agent_that_cannot_tell_what_its_node_is_is_not_waited_for_long() -> 
 
 
 def test_a_limit_the_node_cannot_change_is_refused_with_the_remedy() -> None:
-    bench = Bench()
+    bench = ResourceManagerDriver()
     bench.info(capabilities={"cpu_limit": Capability(supported=False, reason="delegate the cpu controller")})
     bench.snapshot(container("cam"))
 
@@ -264,7 +266,7 @@ def test_a_limit_the_node_cannot_change_is_refused_with_the_remedy() -> None:
     assert bench.validate("a-2", memory=1100).allowed
 
 
-def test_a_full_container_id_is_answered_with_the_name(bench: Bench) -> None:
+def test_a_full_container_id_is_answered_with_the_name(bench: ResourceManagerDriver) -> None:
     reply = bench.validate(workload="nav-id-1", cpu=3500)
 
     assert reply.allowed
@@ -272,7 +274,7 @@ def test_a_full_container_id_is_answered_with_the_name(bench: Bench) -> None:
     assert bench.validate("a-2", "nav", cpu=3600).reason is Reason.OVERLOADED
 
 
-def test_a_decision_on_the_present_state_is_granted_and_a_copy_of_it_is_not(bench: Bench) -> None:
+def test_a_decision_on_the_present_state_is_granted_and_a_copy_of_it_is_not(bench: ResourceManagerDriver) -> None:
     assert bench.validate("x", "cam", cpu=2000, base_generation=0, reserve=False).allowed  # unmanaged is 0
     first = bench.scaled("a-1", cpu_limit=2500)
 
@@ -286,13 +288,13 @@ def test_a_decision_on_the_present_state_is_granted_and_a_copy_of_it_is_not(benc
     assert bench.validate("a-2", cpu=3000, base_generation=first.generation).allowed
 
 
-def test_a_json_question_gets_a_json_answer(bench: Bench) -> None:
+def test_a_json_question_gets_a_json_answer(bench: ResourceManagerDriver) -> None:
     bench.deliver_json("resources/validate", id="q", node=NODE, workload_id="cam", requested_cpu=2100)
 
     assert bench.only(ValidateReply).wire is Wire.JSON
 
 
-def test_the_verdict_of_an_ended_action_answers_for_a_day(bench: Bench) -> None:
+def test_the_verdict_of_an_ended_action_answers_for_a_day(bench: ResourceManagerDriver) -> None:
     done = bench.scaled("a-1", cpu_limit=2500)
 
     reply = bench.validate("a-1", cpu=2500, attempt=9)
@@ -303,7 +305,7 @@ def test_the_verdict_of_an_ended_action_answers_for_a_day(bench: Bench) -> None:
     assert bench.record("a-1", cpu_limit=2500, attempt=9).verdict is Verdict.SYNCHRONIZED
 
 
-def test_an_action_for_weights_only_needs_no_room(bench: Bench) -> None:
+def test_an_action_for_weights_only_needs_no_room(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", 7000, 1024), container("nav", 3000, 2048))
 
     assert bench.validate("a-1", "cam").allowed
@@ -311,7 +313,7 @@ def test_an_action_for_weights_only_needs_no_room(bench: Bench) -> None:
     assert bench.state().desired == Limits(cpu_shares=512)
 
 
-def test_a_reservation_for_no_action_is_refused_since_nothing_would_end_it(bench: Bench) -> None:
+def test_a_reservation_for_no_action_is_refused_since_nothing_would_end_it(bench: ResourceManagerDriver) -> None:
     before = bench.capacity()
 
     reply = bench.validate(None, cpu=3000)
@@ -320,7 +322,7 @@ def test_a_reservation_for_no_action_is_refused_since_nothing_would_end_it(bench
     assert bench.capacity() == before
 
 
-def test_every_answer_says_what_is_available(bench: Bench) -> None:
+def test_every_answer_says_what_is_available(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     bench.recorded("a-2", "nav", cpu_limit=3100)
 
@@ -331,7 +333,7 @@ def test_every_answer_says_what_is_available(bench: Bench) -> None:
 
 
 def test_after_a_restart_nothing_is_granted_beside_unlimited_containers_until_their_use_is_told(
-    kept: Bench,
+    kept: ResourceManagerDriver,
 ) -> None:
     """Use is not written down: the ledger knows that of an earlier time."""
     nav = container("nav", 3000, 2048)

@@ -6,10 +6,10 @@ from components.resource_manager.records import Stage
 from schemas.enums import Reason, SyncState, UpdateResult, Verdict
 from schemas.limits import Limits
 from schemas.resources import ActualReply, Fence, Reconcile
-from tests.resource_manager.bench import Bench, container, settings
+from tests.resource_manager.bench import ResourceManagerDriver, container, settings
 
 
-def test_the_kernel_showing_what_is_desired_is_success(bench: Bench) -> None:
+def test_the_kernel_showing_what_is_desired_is_success(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000, memory_limit=2048)
 
     reply = bench.report(generation=recorded.generation, actual=Limits(cpu_limit=4000, memory_limit=2048))
@@ -32,7 +32,7 @@ def test_the_kernel_showing_what_is_desired_is_success(bench: Bench) -> None:
     ],
 )
 def test_success_is_believed_only_when_the_kernel_shows_it(
-    bench: Bench, case: str, actual: Limits, verdict: Verdict
+    bench: ResourceManagerDriver, case: str, actual: Limits, verdict: Verdict
 ) -> None:
     recorded = bench.recorded(cpu_limit=4000, memory_limit=2048)
 
@@ -45,7 +45,7 @@ def test_success_is_believed_only_when_the_kernel_shows_it(
         assert "in force" in reply.message
 
 
-def test_success_without_what_is_in_force_is_not_believed(bench: Bench) -> None:
+def test_success_without_what_is_in_force_is_not_believed(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
 
     reply = bench.report(generation=recorded.generation, actual=None)
@@ -53,7 +53,7 @@ def test_success_without_what_is_in_force_is_not_believed(bench: Bench) -> None:
     assert (reply.verdict, reply.reason) == (Verdict.RETRY, Reason.QUERY_FAILED)
 
 
-def test_the_whole_desired_state_is_compared_not_only_the_target(bench: Bench) -> None:
+def test_the_whole_desired_state_is_compared_not_only_the_target(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     recorded = bench.recorded("a-2", memory_limit=2048)
 
@@ -63,7 +63,7 @@ def test_the_whole_desired_state_is_compared_not_only_the_target(bench: Bench) -
     assert "cpu_limit 2500m desired, 2000m in force" in reply.message
 
 
-def test_what_may_pass_is_tried_three_times_more_and_then_failed(bench: Bench) -> None:
+def test_what_may_pass_is_tried_three_times_more_and_then_failed(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
 
     verdicts = []
@@ -78,7 +78,7 @@ def test_what_may_pass_is_tried_three_times_more_and_then_failed(bench: Bench) -
     assert verdicts == [Verdict.RETRY, Verdict.RETRY, Verdict.RETRY, Verdict.FAILED]
 
 
-def test_a_refusal_is_final_at_once(bench: Bench) -> None:
+def test_a_refusal_is_final_at_once(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
 
     reply = bench.fails(generation=recorded.generation, reason=Reason.BELOW_USAGE)
@@ -86,7 +86,9 @@ def test_a_refusal_is_final_at_once(bench: Bench) -> None:
     assert (reply.verdict, reply.reason) == (Verdict.FAILED, Reason.BELOW_USAGE)
 
 
-def test_partial_without_a_reason_is_called_partial_and_failure_a_runtime_error(bench: Bench) -> None:
+def test_partial_without_a_reason_is_called_partial_and_failure_a_runtime_error(
+    bench: ResourceManagerDriver,
+) -> None:
     recorded = bench.recorded(cpu_limit=4000)
 
     partly = bench.report(
@@ -98,7 +100,7 @@ def test_partial_without_a_reason_is_called_partial_and_failure_a_runtime_error(
 
 
 def test_the_number_of_retries_is_configured() -> None:
-    bench = Bench(rules=settings(action_controller={"retries": 0}))
+    bench = ResourceManagerDriver(rules=settings(action_controller={"retries": 0}))
     bench.info()
     bench.snapshot(container("cam"))
     recorded = bench.recorded(cpu_limit=4000)
@@ -106,7 +108,7 @@ def test_the_number_of_retries_is_configured() -> None:
     assert bench.fails(generation=recorded.generation).verdict is Verdict.FAILED
 
 
-def test_the_same_report_gets_the_same_verdict_and_counts_once(bench: Bench) -> None:
+def test_the_same_report_gets_the_same_verdict_and_counts_once(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     first = bench.fails(generation=recorded.generation, message="first")
     for _ in range(5):
@@ -117,7 +119,7 @@ def test_the_same_report_gets_the_same_verdict_and_counts_once(bench: Bench) -> 
     assert second.verdict is Verdict.RETRY
 
 
-def test_a_container_that_was_created_anew_is_not_retried(bench: Bench) -> None:
+def test_a_container_that_was_created_anew_is_not_retried(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     bench.snapshot(container("cam", runtime_id="cam-id-2"), container("nav", 3000, 2048))
 
@@ -126,14 +128,14 @@ def test_a_container_that_was_created_anew_is_not_retried(bench: Bench) -> None:
     assert reply.verdict is Verdict.FAILED
 
 
-def test_a_container_that_stopped_is_not_retried(bench: Bench) -> None:
+def test_a_container_that_stopped_is_not_retried(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     bench.snapshot(container("cam", running=False), container("nav", 3000, 2048))
 
     assert bench.fails(generation=recorded.generation).verdict is Verdict.FAILED
 
 
-def test_a_report_of_another_generation_is_sent_back_for_the_present_one(bench: Bench) -> None:
+def test_a_report_of_another_generation_is_sent_back_for_the_present_one(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
 
     reply = bench.report(generation=recorded.generation - 1, actual=Limits(cpu_limit=4000))
@@ -142,7 +144,7 @@ def test_a_report_of_another_generation_is_sent_back_for_the_present_one(bench: 
     assert bench.state().sync_state is SyncState.APPLYING
 
 
-def test_while_it_retries_the_state_tells_why(bench: Bench) -> None:
+def test_while_it_retries_the_state_tells_why(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     bench.fails(generation=recorded.generation, message="crun: busy")
 
@@ -150,33 +152,35 @@ def test_while_it_retries_the_state_tells_why(bench: Bench) -> None:
     assert (bench.state().reason, bench.state().message) == (Reason.RUNTIME_ERROR, "crun: busy")
 
 
-def test_a_report_of_an_unknown_action_fails_and_so_does_what_comes_late_of_it(bench: Bench) -> None:
+def test_a_report_of_an_unknown_action_fails_and_so_does_what_comes_late_of_it(
+    bench: ResourceManagerDriver,
+) -> None:
     assert bench.report("ghost", generation=5, actual=Limits(cpu_limit=4000)).verdict is Verdict.FAILED
     assert bench.validate("ghost", cpu=4000).verdict is Verdict.FAILED
 
 
-def test_what_an_unknown_action_did_is_taken_in_all_the_same(bench: Bench) -> None:
+def test_what_an_unknown_action_did_is_taken_in_all_the_same(bench: ResourceManagerDriver) -> None:
     bench.report("ghost", generation=5, actual=Limits(cpu_limit=4000, memory_limit=1024))
 
     assert bench.state().actual == Limits(cpu_limit=4000, memory_limit=1024)
     assert bench.capacity().allocated.cpu == 7000
 
 
-def test_a_report_for_a_container_nobody_knows_is_answered_too(bench: Bench) -> None:
+def test_a_report_for_a_container_nobody_knows_is_answered_too(bench: ResourceManagerDriver) -> None:
     reply = bench.report("ghost", "radar", generation=5)
 
     assert reply.verdict is Verdict.FAILED
     assert (reply.sync_state, reply.generation, reply.desired) == (SyncState.UNKNOWN, 0, None)
 
 
-def test_a_report_before_anything_was_recorded_ends_the_action(bench: Bench) -> None:
+def test_a_report_before_anything_was_recorded_ends_the_action(bench: ResourceManagerDriver) -> None:
     bench.validate(cpu=4000)
 
     assert bench.fails(generation=0).verdict is Verdict.FAILED
     assert bench.capacity().allocated.cpu == 5000
 
 
-def test_an_older_observation_does_not_replace_a_newer(bench: Bench) -> None:
+def test_an_older_observation_does_not_replace_a_newer(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", 3500, 1024), container("nav", 3000, 2048), seq=50)
 
     bench.report("ghost", generation=1, actual=Limits(cpu_limit=100), seq=49)
@@ -189,7 +193,7 @@ def test_an_older_observation_does_not_replace_a_newer(bench: Bench) -> None:
     assert bench.state().actual == Limits(cpu_limit=3500, memory_limit=1024)
 
 
-def test_what_a_report_shows_counts_until_a_newer_stamp(bench: Bench) -> None:
+def test_what_a_report_shows_counts_until_a_newer_stamp(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     bench.report(generation=recorded.generation, actual=Limits(cpu_limit=4000, memory_limit=1024), seq=60)
 
@@ -200,7 +204,7 @@ def test_what_a_report_shows_counts_until_a_newer_stamp(bench: Bench) -> None:
     assert bench.all(Reconcile) == []
 
 
-def test_a_fence_above_ours_in_a_report_raises_the_next_generation(bench: Bench) -> None:
+def test_a_fence_above_ours_in_a_report_raises_the_next_generation(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     ahead = Fence(generation=recorded.generation + 100, attempt=3)
 
@@ -209,7 +213,7 @@ def test_a_fence_above_ours_in_a_report_raises_the_next_generation(bench: Bench)
     assert bench.state().generation == recorded.generation + 101
 
 
-def test_a_verdict_is_given_again_after_the_state_moved_on(bench: Bench) -> None:
+def test_a_verdict_is_given_again_after_the_state_moved_on(bench: ResourceManagerDriver) -> None:
     first = bench.recorded("a-1", cpu_limit=2500)
     done = bench.report("a-1", generation=first.generation, actual=Limits(cpu_limit=2500))
     bench.scaled("a-2", cpu_limit=2600)
@@ -220,7 +224,7 @@ def test_a_verdict_is_given_again_after_the_state_moved_on(bench: Bench) -> None
 
 
 def test_a_late_copy_of_the_first_of_many_failures_is_no_failure_of_its_own() -> None:
-    bench = Bench(rules=settings(action_controller={"retries": 40}))
+    bench = ResourceManagerDriver(rules=settings(action_controller={"retries": 40}))
     bench.info()
     bench.snapshot(container("cam"), container("nav", 3000, 2048))
     generation = bench.recorded(cpu_limit=2500).generation
