@@ -107,7 +107,7 @@ class MetricsAdapter(Component):
         outputs: list[Output] = []
         for source in self._sources.values():
             if isinstance(source, Probe):
-                outputs += self._sample(source, source.overdue, now)
+                outputs += self._sample(source, source.next_sample, now)
             if isinstance(source, Topic):
                 source.check_silence(now)
             elif isinstance(source, Polled | Probe):

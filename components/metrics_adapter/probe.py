@@ -5,6 +5,7 @@ crosses the threshold, or the container reaches its CPU limit or gets another on
 """
 
 import math
+from collections import deque
 from collections.abc import Callable
 from typing import Final
 
@@ -33,7 +34,8 @@ OPEN_MAX: Final = 3
 OVERDUE_S: Final = 0.25
 """A request that began while all was well is a bad sample when it is this much beyond the threshold."""
 AT_LIMIT: Final = 0.8
-"""The share of its CPU limit from which a container may be about to slow down."""
+THROTTLED_PERCENT: Final = 10.0
+"""From this share of its CPU limit, or of throttled periods, a container may be about to slow down."""
 
 
 class Probe(Source):
@@ -45,9 +47,11 @@ class Probe(Source):
         """From seconds to the metric's unit."""
         self._bad_s = self.threshold.value / self._factor if self.threshold else math.inf
         self._timeout_s = max(TIMEOUT_S, 2 * self._bad_s) if self.threshold else TIMEOUT_S
-        self._due_at = self._asked_at = self._hurry_until = -math.inf
+        self._due_at = self._asked_at = self._sampled_at = self._hurry_until = -math.inf
         self._open: dict[float, bool] = {}
         """The open requests by their start, each with whether it has given its sample."""
+        self._times_s: deque[float] = deque()
+        """Measured times that are not published yet."""
         self._bad = False
         """Whether the last request that ended was beyond the threshold."""
         self._fastest_s: float | None = None
@@ -60,7 +64,7 @@ class Probe(Source):
         if not self._bad and any(began - earlier > self._bad_s for earlier in self._open):
             self._hurry(now)
         pause_s = max(HURRIED_INTERVAL_S, (self._fastest_s or 0) / LOAD_MAX)
-        hurried = self._asked_at + pause_s <= began < self._hurry_until
+        hurried = self._asked_at + pause_s <= began < self._hurry_until and not self._times_s
         at_once = OPEN_MAX if hurried and self._fastest_s is not None else 1
         if len(self._open) >= at_once or not (hurried or began >= self._due_at):
             return None
@@ -68,13 +72,20 @@ class Probe(Source):
         self._asked_at, self._open[began] = began, False
         return lambda: get(self.settings.address, self._timeout_s)
 
-    def overdue(self, now: Instant) -> Reading | None:
-        """The time so far of a request that is already too slow. Its answer may be seconds away."""
+    def next_sample(self, now: Instant) -> Reading | None:
+        """The oldest unpublished time. A request that is already too slow counts with its time so far.
+
+        A throttled container answers overlapping requests at one moment. Their samples are spaced out, because
+        MonitoringServer takes samples that arrive together for a backlog.
+        """
         for began, sampled in self._open.items():
             if not (self._bad or sampled) and now.monotonic - began > self._bad_s + OVERDUE_S:
                 self._open[began] = True
-                return self.reading((now.monotonic - began) * self._factor, now)
-        return None
+                self._times_s.append(now.monotonic - began)
+        if not self._times_s or now.monotonic < self._sampled_at + HURRIED_INTERVAL_S:
+            return None
+        self._sampled_at = now.monotonic
+        return self.reading(self._times_s.popleft() * self._factor, now)
 
     def take(self, began: float, outcome: Answer | SourceError, now: Instant) -> Reading | None:
         """The sample of a request that ended. A time-out is a bad sample; a failed connection is none."""
@@ -93,14 +104,15 @@ class Probe(Source):
         if bad != self._bad:
             self._bad = bad
             self._hurry(now)
-        if sampled or (self.error and not bad and isinstance(outcome, Answer)):
-            return None
-        return self.reading(took_s * self._factor, now)
+        if not sampled and (bad or not self.error or isinstance(outcome, NoAnswerError)):
+            self._times_s.append(took_s)
+        return self.next_sample(now)
 
     def see(self, use: ContainerUse, now: Instant) -> None:
         """Hurry when the container reaches its CPU limit, or gets another one."""
         limit = use.limits.cpu_limit
-        at_limit = limit is not None and use.usage.cpu >= AT_LIMIT * limit
+        throttled = (use.cpu_throttled_percent or 0) >= THROTTLED_PERCENT
+        at_limit = throttled or (limit is not None and use.usage.cpu >= AT_LIMIT * limit)
         before, self._use = self._use, (limit, at_limit)
         if self.threshold and before is not None and (limit != before[0] or at_limit > before[1]):
             self._hurry(now)

@@ -109,7 +109,7 @@ class Prometheus(Polled):
         elif before and 0 < (span_s := now.monotonic - before[0]) <= GAP_INTERVALS * self.settings.interval_s:
             value = self._since(before[1], parsed, span_s)
         if value is None:
-            self.note = self.note or "nothing new since the last scrape"
+            self.note = self.note or ("nothing new since the last scrape" if parsed.values else "no series yet")
             return None
         return self.reading(value * self.factor(parsed.name), now)
 

@@ -1,5 +1,7 @@
 """The probe's samples, and its pace."""
 
+import pytest
+
 from components.metrics_adapter.source import Answer, NoAnswerError, SourceError
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
@@ -14,8 +16,8 @@ def probing():
     return adapter
 
 
-def use(cpu, limit=200):
-    one = ContainerUse(workload_id="nav", usage=Amount(cpu=cpu), limits=Limits(cpu_limit=limit))
+def use(cpu, limit=200, **strain):
+    one = ContainerUse(workload_id="nav", usage=Amount(cpu=cpu), limits=Limits(cpu_limit=limit), **strain)
     return ContainerMetrics(node=NODE, containers=(one,))
 
 
@@ -35,14 +37,15 @@ def test_a_bad_sample_is_soon_followed_by_others_but_not_for_ever():
     assert len(values(adapter.advance(10, run=True))) == 10
 
 
-def test_a_container_that_reaches_its_limit_is_asked_at_once_but_not_for_as_long_as_it_stays_there():
+@pytest.mark.parametrize("at_limit", [use(200), use(90, cpu_throttled_percent=40)])
+def test_a_container_that_reaches_its_limit_is_asked_at_once_but_not_for_as_long_as_it_stays_there(at_limit):
     adapter = probing()
     adapter.deliver(use(10))
     assert not adapter.calls
-    adapter.deliver(use(200))
+    adapter.deliver(at_limit)
     assert len(adapter.calls) == 1
     adapter.advance(5, run=True)
-    adapter.deliver(use(200))
+    adapter.deliver(at_limit)
     assert len(values(adapter.advance(10, run=True))) == 10
 
 
@@ -56,7 +59,8 @@ def test_answers_that_take_seconds_give_three_bad_samples_before_the_first_has_c
     adapter.answer = Answer(200, b"", 2.7)
     assert values(adapter.run()) == [], "each request gives one sample"
     assert values(adapter.advance(2)) == [], "from now on the whole time counts, so that relief shows"
-    assert values(adapter.run()) == [{"latency_ms": 2700}] * 3
+    spaced = [values(adapter.run()), values(adapter.advance(0.05)), values(adapter.advance(0.05))]
+    assert spaced == [[{"latency_ms": 2700}]] * 3, "samples that come together would pass for a backlog"
 
 
 def test_a_costly_endpoint_is_not_made_slow_by_the_probe():
