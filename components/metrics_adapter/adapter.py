@@ -29,6 +29,8 @@ from schemas.topics import DEBUG_PREFIX, Role, lookup, topic_of
 _log = logging.getLogger(__name__)
 
 SOURCES_MAX: Final = 256
+SPREAD: Final = 0.618034
+"""Multiples of it spread any number of sources evenly over a second. Requests in a heap would slow the probes."""
 STATUS_S: Final = 5.0
 """How often new values are published in the status."""
 STATUS_SOON_S: Final = 0.5
@@ -140,6 +142,7 @@ class MetricsAdapter(Component):
                 continue
             source = before.get(key := repr(found)) or _KINDS[found.settings.kind](found)
             if len(self._sources) < SOURCES_MAX:
+                source.schedule.shift = len(self._sources) * SPREAD % 1
                 self._sources[key] = source
             else:
                 source.error = f"not read: a node has at most {SOURCES_MAX} sources"

@@ -19,7 +19,6 @@ from components.metrics_adapter.source import (
     Source,
     SourceError,
     Spec,
-    next_on_grid,
 )
 from schemas.metrics import ContainerUse
 
@@ -47,7 +46,7 @@ class Probe(Source):
         """From seconds to the metric's unit."""
         self._bad_s = self.threshold.value / self._factor if self.threshold else math.inf
         self._timeout_s = max(TIMEOUT_S, 2 * self._bad_s) if self.threshold else TIMEOUT_S
-        self._due_at = self._asked_at = self._sampled_at = self._hurry_until = -math.inf
+        self._asked_at = self._sampled_at = self._hurry_until = -math.inf
         self._open: dict[float, bool] = {}
         """The open requests by their start, each with whether it has given its sample."""
         self._times_s: deque[float] = deque()
@@ -66,9 +65,8 @@ class Probe(Source):
         pause_s = max(HURRIED_INTERVAL_S, (self._fastest_s or 0) / LOAD_MAX)
         hurried = self._asked_at + pause_s <= began < self._hurry_until and not self._times_s
         at_once = OPEN_MAX if hurried and self._fastest_s is not None else 1
-        if len(self._open) >= at_once or not (hurried or began >= self._due_at):
+        if len(self._open) >= at_once or not (self.schedule.due(began) or hurried):
             return None
-        self._due_at = next_on_grid(min(self._due_at, began), self.settings.interval_s, began)
         self._asked_at, self._open[began] = began, False
         return lambda: get(self.settings.address, self._timeout_s)
 

@@ -99,6 +99,7 @@ class Source:
         self.settings = spec.settings
         self.metric = self.settings.as_ or LATENCY
         """The name under which its value is published."""
+        self.schedule = Schedule(self.settings.interval_s)
         self.error: str | None = None
         self.note: str | None = None
         self.logged: str | None = None
@@ -156,21 +157,40 @@ class Source:
         return Reading({self.metric: value}, stamp_ms)
 
 
+class Schedule:
+    """When a source is asked: at once, then at a fixed pace. Missed requests are not made up for."""
+
+    def __init__(self, interval_s: float) -> None:
+        self.shift = 0.0
+        """Delays the pace by this share of a second, or of a shorter interval."""
+        self._interval_s = interval_s
+        self._due_at: float | None = None
+
+    def due(self, now: float) -> bool:
+        """Whether a request is due. If so, it counts as made."""
+        interval_s = self._interval_s
+        if self._due_at is None:
+            self._due_at = now + interval_s + self.shift * min(interval_s, 1)
+        elif now >= self._due_at:
+            self._due_at += interval_s * (1 + round((now - self._due_at) / interval_s))
+        else:
+            return False
+        return True
+
+
 class Polled(Source):
     """A source that is asked over HTTP. It has one open request at most."""
 
     def __init__(self, spec: Spec) -> None:
         super().__init__(spec)
         self.url = self.settings.address
-        self._due_at = -math.inf
         self._open = False
 
     def request(self, get: Get, now: Instant) -> Callable[[], Any] | None:
         """The blocking work that is due now. Its result, or its SourceError, goes to `take`."""
-        if self._open or now.monotonic < self._due_at:
+        if self._open or not self.schedule.due(now.monotonic):
             return None
         self._open = True
-        self._due_at = next_on_grid(self._due_at, self.settings.interval_s, now.monotonic)
         return lambda: self.parse(get(self.url, TIMEOUT_S).content())
 
     def take(self, began: float, result: Any, now: Instant) -> Reading | None:
@@ -189,8 +209,3 @@ class Polled(Source):
     def read(self, parsed: Any, now: Instant) -> Reading | None:
         """The sample in a parsed answer. Raises SourceError."""
         raise NotImplementedError
-
-
-def next_on_grid(due_at: float, interval_s: float, now: float) -> float:
-    """When the next request is due. A late tick does not slow the pace, and a long pause is not made up for."""
-    return due_at + interval_s if now - due_at < interval_s / 2 else now + interval_s

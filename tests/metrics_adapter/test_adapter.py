@@ -69,8 +69,17 @@ def test_a_request_that_hangs_delays_no_other_and_is_not_repeated():
     adapter = AdapterDriver(container("a", prometheus=":1"), container("b", probe=":2"))
     adapter.tick()
     adapter.calls.pop(0)
-    assert len(values(adapter.advance(4.5, run=True))) == 5
+    assert len(values(adapter.advance(4.9, run=True))) == 5
     assert set(adapter.asked) == {"http://10.0.0.2:2/"}
+
+
+def test_many_sources_are_spread_over_the_second_also_after_a_pause():
+    adapter = AdapterDriver(*(container(f"c{number}", probe=":80") for number in range(100)))
+    adapter.advance(3, run=True)
+    adapter.clock.sleep(7)
+    adapter.advance(2, run=True)
+    per_tick = [len(values(adapter.advance(0.05, run=True))) for _ in range(40)]
+    assert max(per_tick) <= 8 and 190 <= sum(per_tick) <= 210
 
 
 def test_a_bug_in_a_request_does_not_end_its_source():

@@ -77,6 +77,13 @@ def test_a_counter_that_restarts_is_no_spike_and_an_idle_service_no_sample():
     assert polls == [[], [{"throughput": 10}], [], [{"throughput": 10}], []]
 
 
+def test_a_restart_is_seen_even_if_the_sum_of_the_series_grew():
+    adapter = AdapterDriver(prometheus=URL, metric="jobs_total")
+    adapter.poll('jobs_total{a="1"} 10\njobs_total{a="2"} 5\n')
+    assert adapter.poll('jobs_total{a="1"} 1\njobs_total{a="2"} 50\n') == []
+    assert (adapter.status.error, adapter.status.note) == (None, "its counters restarted")
+
+
 def test_a_series_that_comes_or_goes_is_no_spike():
     adapter = AdapterDriver(prometheus=URL, metric="jobs_total")
     adapter.poll('jobs_total{a="1"} 10\njobs_total{a="2"} 500\n')

@@ -236,7 +236,11 @@ def _add(process: Process, role: Role, settings: Settings, *, optional: bool) ->
     except Exception as error:
         _log.debug("%s cannot be built", role, exc_info=True)
         if optional:
-            _log.warning("%s cannot start, the others go on without it: %s", role, error)
+            locked = role is Role.METRICS_ADAPTER and settings.broker.names_identities
+            remedy = "; make its identity with `piriscale certs DIR` and `piriscale broker-config DIR`"
+            _log.warning(
+                "%s cannot start, the others go on without it: %s%s", role, error, remedy if locked else ""
+            )
             return
         process.stop()
         raise CliError(f"{role} cannot start: {error}") from error
