@@ -165,8 +165,8 @@ examples:
   metrics/hpc-1/app/navigation:
     {v: 1, id: '', node: hpc-1, workload_id: navigation, latency_ms: 450.0, throughput: 18.5, fps: 24.0, values: {
     queue_length: 12.0}}
-  metrics/hpc-1/app/navigation/latency_ms:
-    {v: 1, id: '', node: hpc-1, workload_id: navigation, metric: latency_ms, value: 450.0}
+  metrics/hpc-1/app/navigation/queue_length:
+    {v: 1, id: '', node: hpc-1, workload_id: navigation, metric: queue_length, value: 12.0}
   perf/degraded:
     {v: 1, id: msg-4, ts: 1780000000004, source: monitoring_server/main, event_id: e-7f3a, episode_id: ep-51c0, node: hpc-1,
     workload_id: navigation, indicators: [{metric: latency_ms, value: 450.0, threshold: 300.0}], usage: {cpu: 990,

@@ -14,7 +14,13 @@ from tests.system.bench import COMPONENTS, NODE, Bench
 
 MIB = 1024 * 1024
 SUBSCRIBED = [topic for topic in TOPICS if topic.readers & {Role(name) for name in COMPONENTS}]
-LEVELS = {"node": NODE, "workload_id": "garbage-1", "component": "node_agent", "instance": "garbage-1"}
+LEVELS = {
+    "metric": "fps",
+    "node": NODE,
+    "workload_id": "garbage-1",
+    "component": "node_agent",
+    "instance": "garbage-1",
+}
 HUGE = 10**30
 
 
