@@ -2394,15 +2394,15 @@ components:
       payload:
         $ref: '#/components/schemas/AppValue'
       examples:
-      - summary: metrics/hpc-1/app/navigation/latency_ms
+      - summary: metrics/hpc-1/app/navigation/queue_length
         payload:
           v: 1
           id: ''
           node: hpc-1
           workload_id: navigation
-          metric: latency_ms
-          value: 450.0
-      x-messagepack-hex: 86a17601a26964a0a46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6ea66d6574726963aa6c6174656e63795f6d73a576616c7565cb407c200000000000
+          metric: queue_length
+          value: 12.0
+      x-messagepack-hex: 86a17601a26964a0a46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6ea66d6574726963ac71756575655f6c656e677468a576616c7565cb4028000000000000
     PerfDegraded:
       name: PerfDegraded
       summary: A workload performs worse than its thresholds allow.
@@ -2701,12 +2701,14 @@ components:
             cpu_limit: 1000
           demand:
             cpu_limit: 2000
+          given:
+            cpu_limit: 2000
           extra:
             cpu: 1000
             memory: 0
           observe: false
           message: ''
-      x-messagepack-hex: 8ca17601a26964a66d73672d3333a27473cf0000019e70448821a6736f75726365b3706f6c6963795f6d616e616765722f6d61696ea46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6ea87072696f7269747932a8626173656c696e6581a96370755f6c696d6974cd03e8a664656d616e6481a96370755f6c696d6974cd07d0a5657874726182a3637075cd03e8a66d656d6f727900a76f627365727665c2a76d657373616765a0
+      x-messagepack-hex: 8da17601a26964a66d73672d3333a27473cf0000019e70448821a6736f75726365b3706f6c6963795f6d616e616765722f6d61696ea46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6ea87072696f7269747932a8626173656c696e6581a96370755f6c696d6974cd03e8a664656d616e6481a96370755f6c696d6974cd07d0a5676976656e81a96370755f6c696d6974cd07d0a5657874726182a3637075cd03e8a66d656d6f727900a76f627365727665c2a76d657373616765a0
     Recommendation:
       name: Recommendation
       summary: The limits that a container should be created with, from its use in the present mode.
@@ -3165,7 +3167,8 @@ components:
             metric: latency_ms
             value: 180.0
             at: 1780000000030
-      x-messagepack-hex: 86a17601a26964a66d73672d3335a27473cf0000019e70448823a6736f75726365b56d6574726963735f616461707465722f6870632d31a46e6f6465a56870632d31a7736f75726365739186ab776f726b6c6f61645f6964aa6e617669676174696f6ea46b696e64a570726f6265a761646472657373bc687474703a2f2f31302e38382e302e353a383038302f6865616c7468a66d6574726963aa6c6174656e63795f6d73a576616c7565cb4066800000000000a26174cf0000019e7044881e
+          unlisted: 0
+      x-messagepack-hex: 87a17601a26964a66d73672d3335a27473cf0000019e70448823a6736f75726365b56d6574726963735f616461707465722f6870632d31a46e6f6465a56870632d31a7736f75726365739186ab776f726b6c6f61645f6964aa6e617669676174696f6ea46b696e64a570726f6265a761646472657373bc687474703a2f2f31302e38382e302e353a383038302f6865616c7468a66d6574726963aa6c6174656e63795f6d73a576616c7565cb4066800000000000a26174cf0000019e7044881ea8756e6c697374656400
     ComponentStatus:
       name: ComponentStatus
       summary: The state of a component. The broker publishes `lost` as the component's MQTT will.
@@ -6253,6 +6256,17 @@ components:
           - $ref: '#/components/schemas/Limits'
         demand:
           description: what it should have now if the node were empty
+          allOf:
+          - $ref: '#/components/schemas/Limits'
+        given:
+          default:
+            cpu_limit: null
+            memory_limit: null
+            cpu_shares: null
+            cpuset_cpus: null
+            pids_limit: null
+            cpu_burst: null
+          description: what it has now
           allOf:
           - $ref: '#/components/schemas/Limits'
         extra:

@@ -208,7 +208,8 @@ examples:
     lent: {cpu: 900, memory: 0}, had: {cpu: 1500, memory: 512}, since: 1780000000000}]}
   scaling/demand/hpc-1/navigation:
     {v: 1, id: msg-33, ts: 1780000000033, source: policy_manager/main, node: hpc-1, workload_id: navigation, priority: 50,
-    baseline: {cpu_limit: 1000}, demand: {cpu_limit: 2000}, extra: {cpu: 1000, memory: 0}, observe: false, message: ''}
+    baseline: {cpu_limit: 1000}, demand: {cpu_limit: 2000}, given: {cpu_limit: 2000},
+    extra: {cpu: 1000, memory: 0}, observe: false, message: ''}
   scaling/recommendation/hpc-1/navigation:
     {v: 1, id: msg-34, ts: 1780000000034, source: policy_manager/main, node: hpc-1, workload_id: navigation, observed_s: 3600,
     current: {cpu_limit: 1000}, recommended: {cpu_limit: 1500}, message: ''}
@@ -274,7 +275,7 @@ examples:
     cpu_limit: {supported: true}, cpuset_cpus: {supported: false, reason: the cpuset controller is not delegated}}}
   node/hpc-1/sources:
     {v: 1, id: msg-35, ts: 1780000000035, source: metrics_adapter/hpc-1, node: hpc-1, sources: [{workload_id: navigation,
-    kind: probe, address: 'http://10.88.0.5:8080/health', metric: latency_ms, value: 180.0, at: 1780000000030}]}
+    kind: probe, address: 'http://10.88.0.5:8080/health', metric: latency_ms, value: 180.0, at: 1780000000030}], unlisted: 0}
   component/node_agent/hpc-1:
     {v: 1, id: msg-30, ts: 1780000000030, source: node_agent/hpc-1, component: node_agent, instance: hpc-1, state: ready,
     boot_id: 1779990000, version: 0.2.0, misread: 'metrics/hpc-1/app/nav measures nothing: it has latency (latency_ms?);

@@ -23,13 +23,28 @@ _EACH: Final = frozenset(Role) - {Role.CLI, Role.APPLICATION, Role.ANYONE}
 _PAGE: Final = """\
 # Messages
 
-<!-- Made by `piriscale schema --markdown` from the code beside it; not to be edited by hand. -->
+<!-- Made by `piriscale schema --markdown` from the package `schemas`; not to be edited by hand. -->
 
-This page lists every message with its topic, its fields and an example. The [README](README.md) explains how
-messages are read, and has the table of topics. [asyncapi.yaml](asyncapi.yaml) has the same for machines.
+Every message with its topic, its fields and an example. [asyncapi.yaml](../../schemas/asyncapi.yaml) has the same
+for machines. A client in any language needs nothing else, and MQTT 3.1.1 is enough.
 
-A field in **bold** is required on input. Fields that are part of the topic are not listed, and may be left out of
-the body. Every message also has these fields:
+## How a message is read
+
+- It is a MessagePack map, or JSON if the first byte is `{` or white space. JSON is answered in JSON.
+- It has at most 128 KiB and 16 levels, and no NaN, binary values or extensions.
+  [An application's metrics](metrics.md#what-is-read) are read more leniently.
+- Fields that are part of the topic are not listed here, and may be left out. A body that contradicts its topic is
+  refused.
+- An unknown field is ignored, but an unknown limit is refused (`UNSUPPORTED`).
+- A request with a bad value is answered if its ids are valid. Anything else that is unusable is reported on
+  `deadletter/{component}`.
+- An empty payload deletes a retained message.
+- CPU is in millicores, memory in MiB. Absent values are left out, never null. A limit that is absent in `target`
+  or `desired` is not asked for. In `actual` it is unlimited. Without `actual` the limits are not known.
+- `anyone` is any client that the [access rules](security.md) allow. The generated rules allow none.
+- Fields may be added. To rename or remove one, or to change its meaning, takes a new `v`.
+
+A field in **bold** is required on input. Every message also has these fields:
 """
 
 
@@ -183,33 +198,36 @@ def as_markdown() -> str:
 
 
 def _reasons() -> Iterator[str]:
-    yield "| reason | means | a failed update is retried |"
-    yield "|---|---|---|"
     for one in Reason:
-        yield f"| [`{one}`](reasons.md#{one.lower()}) | {one.short} | {'yes' if one.retried else ''} |"
+        yield f"- `{one}`: {one.short}{'; a failed update is retried' if one.retried else ''}"
+    yield "\n[Troubleshooting](troubleshooting.md) has the remedies."
 
 
 def _section(topic: Topic, message: Mapping[str, Any], schema: Mapping[str, Any]) -> Iterator[str]:
     (example,) = message["examples"]
     needed = {name for name, field in topic.message.model_fields.items() if field.is_required()}
-    payload = {name: value for name, value in example["payload"].items() if name in needed or name not in _COMMON}
-    shown = [field for field in schema["properties"] if field not in (*_COMMON, *topic.fields)]
+    implied = {*_COMMON, *topic.fields}
+    payload = {
+        name: value
+        for name, value in example["payload"].items()
+        if name not in topic.fields and (name in needed or name not in implied)
+    }
     retained = ", retained" if topic.retained else ""
     yield f"## {_name(topic)}\n"
     yield f"`{topic.template}` · QoS {topic.qos}{retained} · {_roles(topic.writers)} → {_roles(topic.readers)}\n"
     yield " ".join(part for part in (message["summary"], message.get("description", "")) if part) + "\n"
-    yield from _fields(schema, shown)
-    yield f"\n`{example['summary']}`\n```json\n{json.dumps(payload, ensure_ascii=False)}\n```\n"
+    for base in (one.message for one in TOPICS if one is not topic and issubclass(topic.message, one.message)):
+        implied |= base.model_fields.keys()
+        yield f"- all fields of [{base.__name__}](#{base.__name__.lower()})"
+    yield from _fields(schema, [field for field in schema["properties"] if field not in implied])
+    yield f"\n```json\n{json.dumps(payload, ensure_ascii=False, separators=(', ', ':'))}\n```\n"
 
 
 def _fields(schema: Mapping[str, Any], shown: Iterable[str] | None = None) -> Iterator[str]:
-    yield "| field | is | meaning |"
-    yield "|---|---|---|"
     for name in schema["properties"] if shown is None else shown:
         field = schema["properties"][name]
-        written = f"**{name}**" if name in schema.get("required", []) else name
-        meaning = field["description"].replace("schemas/reasons.md", "[reasons](reasons.md)")
-        yield f"| {written} | {_type(field)} | {meaning} |"
+        written = f"**`{name}`**" if name in schema.get("required", []) else f"`{name}`"
+        yield f"- {written} {_type(field)}: {field['description']}"
 
 
 def _type(field: Mapping[str, Any]) -> str:

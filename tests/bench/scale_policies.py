@@ -25,7 +25,9 @@ def run(scale, progress):
             time.sleep(1)
         used = {count: (cpu_seconds(pid) - before[count]) / seconds * 100 for count, pid in pids.items()}
     report.add(f"idle CPU with {many:,} policies", used[many], "%", baseline=max(used[FEW], 0.01), most=1.2)
-    report.remarks.append(f"{containers} simulated containers; as many thresholds as policies; baseline: {FEW} of each")
+    report.remarks.append(
+        f"{containers} simulated containers; as many thresholds as policies; baseline: {FEW} of each"
+    )
     return report
 
 
