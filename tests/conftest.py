@@ -15,6 +15,9 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     # A shell without job control starts what runs in the background like this, and children would inherit it: no
     # Ctrl-C would reach them.
     signal.signal(signal.SIGINT, signal.default_int_handler)
+if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
+    # The same under nohup, where `piriscale reload` would reach no child. A handler is not inherited.
+    signal.signal(signal.SIGHUP, lambda *_: None)
 
 ALONE = {
     "test_demo.py",

@@ -207,6 +207,3 @@ class ActionControllerDriver(Driver):
                 if step is phase:
                     break
         return self
-
-
-Bench = ActionControllerDriver
