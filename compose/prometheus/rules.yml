@@ -65,6 +65,18 @@ groups:
             demand of {{ $value }} cores.
           runbook: components/docs/observing.md#alerts
 
+      - alert: PiriscaleWorkloadNeedsAttention
+        expr: piriscale_workload_needs_attention == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.workload }} on {{ $labels.node }} needs attention"
+          description: >-
+            It probably leaks memory, or a limit of its mode was refused. It has
+            {{ with printf `piriscale_extra_memory_bytes{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}B{{ else }}no{{ end }} extra memory.
+          runbook: components/docs/observing.md#alerts
+
       - alert: PiriscaleOomKills
         expr: increase(piriscale_oom_kills_total[10m]) > 0
         labels:

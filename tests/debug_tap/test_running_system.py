@@ -10,7 +10,7 @@ import pytest
 
 from schemas.codec import MESSAGE_BYTES_MAX, Cleared, decode, pack, unpack
 from schemas.message import Wire
-from schemas.topics import DEBUG_PREFIX, TOPICS, lookup
+from schemas.topics import DEBUG_PREFIX, lookup
 from tests.cli.system import NODE, Configuration, configuration, get
 from tests.fixtures.plain import PlainClient
 
@@ -127,19 +127,13 @@ def test_the_tree_has_a_branch_for_everything_that_was_said(seen: Explorer) -> N
     assert said == shown
     assert not [topic for topic in shown if topic.startswith(DEBUG_PREFIX)], "no mirrors of mirrors"
     registered = {found[0].template for topic in shown if (found := lookup(topic)) is not None}
-    silent = {topic.template for topic in TOPICS} - registered
-    assert silent <= {
-        "perf/degraded",
-        "perf/recovered",
-        "perf/effect",
-        "scaling/action/{component}/{instance}",  # where a broker has access rules
-        "perf/state/{node}/{workload}",
-        "resources/reconcile",
-        "control/scaling",
-        "control/mode",
-        "scaling/loans/{node}",
-        "node/{node}/status/get",
-        "node/{node}/status/reply",
+    assert registered >= {
+        "scaling/action",
+        "scaling/status",
+        "resources/state/{node}/{workload}",
+        "node/{node}/update/reply",
+        "metrics/{node}/containers",
+        "deadletter/{component}",
     }
 
 

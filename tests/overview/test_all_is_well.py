@@ -9,7 +9,7 @@ from schemas.codec import Cleared
 from schemas.enums import Reason, SnapshotTrigger, SyncState
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits
-from schemas.metrics import AppMetrics
+from schemas.metrics import AppMetrics, AppValue
 from schemas.node import ContainerReport, NodeSnapshot
 from schemas.performance import WorkloadHealth
 from schemas.resources import ResourceState
@@ -89,7 +89,7 @@ def test_a_container_that_was_stopped_or_a_failed_command_only_shows_its_exit_co
 
 
 def test_metrics_that_come_one_by_one_are_shown_together_with_their_thresholds():
-    samples = (AppMetrics(values={"queue": 12}, **about("camera")), AppMetrics(fps=30, **about("camera")))
+    samples = (AppValue(metric="queue", value=12, **about("camera")), AppMetrics(fps=30, **about("camera")))
     seen = picture([*shared(), health("camera", "queue", 100), *samples])
 
     assert workload_row(seen, (NODE, "camera"), NOW_MS).measured == "queue 12 (threshold 100)"

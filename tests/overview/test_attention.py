@@ -302,8 +302,8 @@ def test_a_label_that_cannot_be_read_is_named_with_the_reason() -> None:
     )
     texts = [need.text for need in attention(seen(told))]
     assert (
-        "cam · hpc-1 · its label piriscale.cpu-max cannot be read: 'lots' is not a CPU quantity; its CPU limit is not changed"
-        in texts
+        "cam · hpc-1 · its label piriscale.cpu-max cannot be read: 'lots' is not a CPU quantity; "
+        "its CPU limit is not changed" in texts
     )
 
 

@@ -20,7 +20,7 @@ from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared, Decoded
 from schemas.enums import ActionOutcome, CauseType
 from schemas.message import Message
-from schemas.metrics import AppMetrics, ContainerMetrics, NodeMetrics
+from schemas.metrics import AppMetrics, AppValue, ContainerMetrics, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus, DeadLetter
 from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState, WorkloadHealth
@@ -58,6 +58,7 @@ TRANSIENT: Final[tuple[type[Message], ...]] = (
     DeadLetter,
     ContainerMetrics,
     AppMetrics,
+    AppValue,
 )
 """These are not retained. They keep the picture live."""
 
@@ -160,6 +161,8 @@ class Overview:
             self._swept_ms = now_ms
             self.measures.expire(now_ms)
             self.history.expire(now_ms)
+        if isinstance(message, AppValue):
+            message = message.metrics
         if isinstance(message, AppMetrics):
             name = self.measures.name_of(message.node, message.workload_id)
             message = message if name == message.workload_id else message.model_copy(update={"workload_id": name})

@@ -21,7 +21,7 @@ from components.tools.overview.words import (
 )
 from schemas.kinds import Kind
 from schemas.limits import ROOMS, Amount, Limits
-from schemas.metrics import MEASURES, AppMetrics, Strain
+from schemas.metrics import AppMetrics, Strain
 from schemas.resources import NodeCapacity
 from schemas.topics import Role
 from schemas.wording import describe, describe_actual, for_people
@@ -140,8 +140,7 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
 def _measured(app: AppMetrics, thresholds: dict[str, float]) -> str:
     parts = []
     for metric in thresholds or ("latency_ms",):
-        value = getattr(app, metric) if metric in MEASURES[:-1] else app.values.get(metric)
-        if value is not None:
+        if (value := app.measures.get(metric)) is not None:
             threshold = f" (threshold {number(thresholds[metric])})" if thresholds else ""
             parts.append(measure(metric, value) + threshold)
     return ", ".join(parts)

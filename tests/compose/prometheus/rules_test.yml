@@ -169,6 +169,25 @@ tests:
               description: For more than 2 minutes nav on hpc-1 has been degraded, and has not got its demand of 2 cores.
               runbook: components/docs/observing.md#alerts
 
+  - name: a likely leak
+    interval: 1m
+    input_series:
+      - series: 'piriscale_workload_needs_attention{node="hpc-1",workload="nav"}'
+        values: 0x2 1x5
+      - series: 'piriscale_extra_memory_bytes{node="hpc-1",workload="nav"}'
+        values: 201326592x8
+    alert_rule_test:
+      - alertname: PiriscaleWorkloadNeedsAttention
+        eval_time: 2m
+      - alertname: PiriscaleWorkloadNeedsAttention
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: hpc-1, workload: nav}
+            exp_annotations:
+              summary: nav on hpc-1 needs attention
+              description: It probably leaks memory, or a limit of its mode was refused. It has 192MiB extra memory.
+              runbook: components/docs/observing.md#alerts
+
   - name: OOM kills
     interval: 1m
     input_series:
