@@ -73,7 +73,7 @@ groups:
         annotations:
           summary: "{{ $labels.workload }} on {{ $labels.node }} needs attention"
           description: >-
-            It probably leaks memory, or a limit of its mode was refused. It has
+            It probably leaks memory, or a limit is refused again and again. It has
             {{ with printf `piriscale_extra_memory_bytes{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}B{{ else }}no{{ end }} extra memory.
           runbook: components/docs/observing.md#alerts
 

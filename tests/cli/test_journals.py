@@ -6,8 +6,10 @@ from pathlib import Path
 import pytest
 
 from components.action_controller.journal import Journal as Inbox
+from components.common.component import Instant
 from components.common.pauses import Pause
 from components.common.settings import Settings, load_settings
+from components.policy_manager.journal import Change
 from components.policy_manager.journal import Journal as Decisions
 from components.tools.cli import journals
 from components.tools.cli.assembly import temporary_name
@@ -31,7 +33,7 @@ def open_action(folder: Path, accepted_ms: int = NOW_MS - 9_000) -> None:
 
 def paused(folder: Path, *pauses: Pause) -> None:
     decisions = Decisions(folder / "policy_manager.sqlite3")
-    decisions.write_pauses(pauses)
+    decisions.write(Change(pauses=pauses), Instant(0, 0))
     decisions.database.close()
 
 

@@ -24,7 +24,7 @@ from schemas.performance import Indicator, PerfDegraded, PerfOutcome
 from schemas.resources import ResourceState
 from schemas.scaling import DECIDER, Cause, ScalingAction, ScalingStatus, SignedAction, signed
 from schemas.topics import topic_of
-from tests.dashboard.desk import NODE, START, WORKLOAD, Desk, capacity, refused, state, status
+from tests.dashboard.desk import NODE, START, WORKLOAD, DashboardDriver, capacity, refused, state, status
 
 
 def cleared(workload: str = WORKLOAD) -> Delivery:
@@ -33,7 +33,7 @@ def cleared(workload: str = WORKLOAD) -> Delivery:
 
 
 def test_who_begins_to_watch_gets_the_whole_picture_and_then_only_what_changes() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     desk.hear(capacity(), state(), state("cam"), retained=True)
 
     screen = desk.watch()
@@ -53,7 +53,7 @@ def test_who_begins_to_watch_gets_the_whole_picture_and_then_only_what_changes()
 
 
 def test_a_workload_that_is_gone_leaves_the_page() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     desk.hear(state(), retained=True)
     screen = desk.watch()
 
@@ -64,7 +64,7 @@ def test_a_workload_that_is_gone_leaves_the_page() -> None:
 
 
 def test_all_browsers_end_with_the_same_picture_whenever_they_came() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     screens = []
     for number in range(5):
         desk.hear(state(f"w-{number}"), status(f"a-{number}"))
@@ -79,7 +79,7 @@ def test_all_browsers_end_with_the_same_picture_whenever_they_came() -> None:
 
 
 def test_changes_are_gathered_so_that_a_busy_system_does_not_flood_a_browser() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     screen = desk.watch()
     for number in range(100):
         desk.hear(state(generation=number + 10))
@@ -89,7 +89,7 @@ def test_changes_are_gathered_so_that_a_busy_system_does_not_flood_a_browser() -
 
 
 def test_a_page_hears_that_the_server_lives_even_if_nothing_changes() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     screen = desk.watch()
     before = len(screen.events)
 
@@ -102,7 +102,7 @@ def test_a_page_hears_that_the_server_lives_even_if_nothing_changes() -> None:
 
 
 def test_a_browser_that_left_is_sent_nothing_and_without_any_nothing_is_drawn() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     screen = desk.watch()
     desk.leave(screen)
     heard = len(screen.events)
@@ -114,7 +114,7 @@ def test_a_browser_that_left_is_sent_nothing_and_without_any_nothing_is_drawn() 
 
 
 def test_a_refusal_shows_its_reason_in_words_and_its_numbers() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     screen = desk.watch()
     desk.hear(ScalingAction(action_id="a-1", node=NODE, workload_id=WORKLOAD, target=Limits(cpu_limit=5000)))
     desk.hear(refused("a-1"))
@@ -127,7 +127,7 @@ def test_a_refusal_shows_its_reason_in_words_and_its_numbers() -> None:
 
 
 def test_a_picture_without_a_connection_says_so_at_once_and_calls_nothing_well() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     desk.dashboard.connected(desk.now)
     desk.hear(state(), retained=True)
     screen = desk.watch()
@@ -146,7 +146,7 @@ def test_a_picture_without_a_connection_says_so_at_once_and_calls_nothing_well()
 
 
 def test_one_scaling_can_be_looked_at_step_by_step_from_the_metric_on() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     over = (Indicator(metric="latency_ms", value=450, threshold=300),)
     said: list[Message] = [
         PerfDegraded(event_id="e-1", episode_id="p", node=NODE, workload_id=WORKLOAD, indicators=over),
@@ -182,12 +182,12 @@ def test_one_scaling_can_be_looked_at_step_by_step_from_the_metric_on() -> None:
 
 def test_a_scaling_nobody_knows_is_said_to_be_unknown() -> None:
     with pytest.raises(QueryError, match="not known") as caught:
-        Desk().ask(Query("timeline", ("nothing",)))
+        DashboardDriver().ask(Query("timeline", ("nothing",)))
     assert caught.value.status == 404
 
 
 def test_a_workload_tells_what_it_suffers_from_its_limits_while_it_does() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     screen = desk.watch()
     desk.hear(state(), retained=True)
     used = ContainerUse(workload_id=WORKLOAD, usage=Amount(cpu=300, memory=64), cpu_throttled_percent=36)
@@ -198,7 +198,7 @@ def test_a_workload_tells_what_it_suffers_from_its_limits_while_it_does() -> Non
 
 
 def test_latency_and_limit_of_a_workload_come_together_and_then_only_what_is_new() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     desk.hear(state(), retained=True)
     desk.hear(AppMetrics(node=NODE, workload_id=WORKLOAD, latency_ms=450))
     used = ContainerUse(workload_id=WORKLOAD, usage=Amount(cpu=900, memory=64), limits=Limits(cpu_limit=1000))
@@ -224,12 +224,12 @@ def test_latency_and_limit_of_a_workload_come_together_and_then_only_what_is_new
 
 def test_measures_of_a_workload_nobody_knows_are_refused_and_make_no_room_for_it() -> None:
     with pytest.raises(QueryError) as caught:
-        Desk().ask(Query("series", (NODE, "ghost", 0)))
+        DashboardDriver().ask(Query("series", (NODE, "ghost", 0)))
     assert caught.value.status == 404
 
 
 def test_what_is_garbage_on_the_bus_does_not_trouble_the_page() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     screen = desk.watch()
     for payload in (b"\xff\xfe", b"{", json.dumps({"node": 1}).encode(), b""):
         desk.dashboard.handle(Delivery("scaling/status", payload), desk.now)
@@ -239,7 +239,7 @@ def test_what_is_garbage_on_the_bus_does_not_trouble_the_page() -> None:
 
 
 def test_what_was_retained_is_shown_but_is_no_news_while_a_change_is() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     screen = desk.watch()
     desk.hear(state(), retained=True)
     desk.pass_time(1)
@@ -252,7 +252,7 @@ def test_what_was_retained_is_shown_but_is_no_news_while_a_change_is() -> None:
 
 
 def test_a_simulated_node_is_said_to_be_one() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     desk.hear(NodeInfo(node=NODE, boot_id=1, total=Amount(cpu=1, memory=1), simulated=True), retained=True)
     screen = desk.watch()
     assert screen.sections["about"]["page"]["simulated"] is True
@@ -260,14 +260,14 @@ def test_a_simulated_node_is_said_to_be_one() -> None:
 
 
 def test_it_hears_every_message_that_a_time_line_or_the_picture_is_made_of() -> None:
-    filters = [one.filter for one in Desk().dashboard.subscriptions()]
+    filters = [one.filter for one in DashboardDriver().dashboard.subscriptions()]
     for topic in ("perf/degraded", "resources/desired/reply", f"node/{NODE}/update", f"metrics/{NODE}/app/nav"):
         assert any(matches(one, topic) for one in filters), topic
     assert topic_of(ScalingStatus).filter() in filters
 
 
 def test_it_counts_who_watches_and_what_was_asked_for() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     desk.watch()
     desk.submit()
     desk.submit(dry_run=True)
@@ -282,7 +282,7 @@ def test_it_counts_who_watches_and_what_was_asked_for() -> None:
 
 
 def test_its_health_is_that_of_its_server_which_ends_with_it() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     assert desk.dashboard.problem is None
     desk.server.problem = "the web server has ended"
     assert desk.dashboard.problem == "the web server has ended"
@@ -298,7 +298,7 @@ def test_times_less_than_a_millisecond_apart_stay_in_order_until_the_clock_is_se
 
 
 def test_the_chart_of_a_container_has_what_its_application_measures_under_the_containers_id() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     report = ContainerReport(workload_id=WORKLOAD, runtime_id="f" * 64)
     desk.hear(
         state(),
@@ -310,15 +310,15 @@ def test_the_chart_of_a_container_has_what_its_application_measures_under_the_co
 
 
 def test_where_names_are_proved_the_page_asks_below_its_own() -> None:
-    _, (action,) = Desk(signs=True).submit()
+    _, (action,) = DashboardDriver(signs=True).submit()
     assert isinstance(action, SignedAction)
     assert action.asked_by == "dashboard/main"
-    _, (action,) = Desk().submit()
+    _, (action,) = DashboardDriver().submit()
     assert not isinstance(action, SignedAction)
 
 
 def test_where_names_are_proved_nobody_changes_on_the_page_what_another_asked() -> None:
-    desk = Desk(signs=True)
+    desk = DashboardDriver(signs=True)
     assert any(matches(one.filter, "scaling/action/cli/alice") for one in desk.dashboard.subscriptions())
     asked = ScalingAction(
         action_id="act-e-1",
@@ -341,7 +341,7 @@ def test_where_names_are_proved_nobody_changes_on_the_page_what_another_asked() 
 
 
 def test_the_form_says_at_once_that_512m_is_not_podman_s() -> None:
-    answer, (action,) = Desk().submit(memory="512M")
+    answer, (action,) = DashboardDriver().submit(memory="512M")
 
     assert action.target.memory_limit == 488
     assert "512M is 488 MiB" in answer["warnings"][0]

@@ -7,7 +7,7 @@ import pytest
 from components.tools.dashboard.items import Query
 from schemas.metrics import AppMetrics, NodeMetrics
 from tests.cli.fleet import use
-from tests.dashboard.desk import Desk
+from tests.dashboard.desk import DashboardDriver
 from tests.overview.shared_node import NODE, about, shared, taken_back
 
 TIMELINE = (
@@ -30,7 +30,7 @@ SECTIONS = {
 
 @pytest.fixture(scope="module")
 def desk():
-    desk = Desk()
+    desk = DashboardDriver()
     load = NodeMetrics(node=NODE, cpu_usage=12.34, cpu_count=8, used_memory=2**30, total_memory=2**34)
     desk.hear(*shared(), *taken_back(), load, use(NODE, camera=900), AppMetrics(latency_ms=9, **about("camera")))
     desk.submit()

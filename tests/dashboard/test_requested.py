@@ -5,11 +5,11 @@ from components.tools.dashboard.items import QueryError
 from components.tools.dashboard.requested import OPEN_MAX, PATIENCE_S
 from schemas.enums import CauseType, OnShortage
 from schemas.limits import Limits
-from tests.dashboard.desk import Desk, refused
+from tests.dashboard.desk import DashboardDriver, refused
 
 
 def test_the_form_is_said_as_any_client_would_say_it_and_again_until_its_end() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
 
     answer, (action,) = desk.submit(cpu="2", memory="2Gi", on_shortage=OnShortage.WAIT, wait_s=30)
 
@@ -25,7 +25,7 @@ def test_the_form_is_said_as_any_client_would_say_it_and_again_until_its_end() -
 
 
 def test_what_nobody_answers_is_given_up_and_the_page_says_so() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     screen = desk.watch()
     desk.submit(wait_s=10)
     desk.pass_time(0.5)
@@ -39,7 +39,7 @@ def test_what_nobody_answers_is_given_up_and_the_page_says_so() -> None:
 
 
 def test_the_form_keeps_only_so_much_under_way() -> None:
-    desk = Desk()
+    desk = DashboardDriver()
     for _ in range(OPEN_MAX):
         desk.submit()
 
@@ -52,7 +52,7 @@ def test_the_form_keeps_only_so_much_under_way() -> None:
 
 
 def test_switched_off_the_form_still_asks_but_never_scales() -> None:
-    desk = Desk(form_use=FormUse.ASK)
+    desk = DashboardDriver(form_use=FormUse.ASK)
 
     answer, said = desk.submit()
     assert isinstance(answer, QueryError) and answer.status == 403
@@ -63,7 +63,7 @@ def test_switched_off_the_form_still_asks_but_never_scales() -> None:
 
 
 def test_a_form_that_means_nothing_is_told_what_to_write() -> None:
-    answer, said = Desk().submit(cpu="fast")
+    answer, said = DashboardDriver().submit(cpu="fast")
     assert isinstance(answer, QueryError) and answer.status == 422
     assert "'fast' is not a CPU quantity" in str(answer)
     assert said == []

@@ -19,8 +19,8 @@ from tests.system.prometheus import PROMETHEUS, Prometheus, eventually, scraping
 DASHBOARD = PROMETHEUS.parent / "grafana" / "dashboards" / "piriscale.json"
 CAPPED, DRIFTING, SCALED = "sim-1", "sim-2", "sim-3"
 """Simulated containers, and what happens to each before anything is asked."""
-WITHOUT_SAMPLES = "piriscale_certificate_expires_timestamp_seconds"
-"""There is no certificate here."""
+WITHOUT_SAMPLES = {"piriscale_certificate_expires_timestamp_seconds", "piriscale_workload_needs_attention"}
+"""There is no certificate here, and no leak."""
 OURS = re.compile(r"\b(piriscale_[a-z_]+|process_[a-z_]+)")
 
 
@@ -137,8 +137,8 @@ def test_the_rules_are_in_force_and_each_rests_on_metrics_that_exist(
 ) -> None:
     loaded = [rule for group in prometheus.ask("rules")["groups"] for rule in group["rules"]]
     assert sorted(rule["name"] for rule in loaded) == sorted(rule["alert"] for rule in RULES)
-    assert WITHOUT_SAMPLES in families(system)
-    names = {*prometheus.ask("label/__name__/values"), WITHOUT_SAMPLES}
+    assert families(system).keys() >= WITHOUT_SAMPLES
+    names = {*prometheus.ask("label/__name__/values"), *WITHOUT_SAMPLES}
     for rule in loaded:
         assert set(OURS.findall(rule["query"])) <= names, rule["name"]
     asked = {name for rule in RULES for name in OURS.findall(rule["annotations"]["description"])}

@@ -51,12 +51,13 @@ def add_journals(overview: Overview, settings: Settings) -> None:
     adds nothing. The picture then says what it does not know.
     """
     settings = as_kept(settings)
+    here = settings.broker.transport == "unix" or settings.broker.addresses[0][0] in _HERE
     for role, add in (
         (Role.ACTION_CONTROLLER, _add_open_actions),
         (Role.ACTION_CONTROLLER, _add_endings),
         (Role.POLICY_MANAGER, _add_pauses),
     ):
-        ours = getattr(settings, role).database is not None or settings.broker.addresses[0][0] in _HERE
+        ours = getattr(settings, role).database is not None or here
         with suppress(StorageError, ValueError, PermissionError):  # `history` says why
             if ours and (path := database_of(role, settings)).exists():
                 add(overview, path)

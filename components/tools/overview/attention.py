@@ -88,6 +88,8 @@ def _components(overview: Overview) -> Iterable[Need]:
         states = [status.state for status in overview.instances(role).values()]
         if not states:
             text = f"{role} was never seen: start it with `piriscale run {role}`, or all with `piriscale up`"
+            if not overview.components:
+                text += "; if they run, `piriscale doctor` tests the broker"
             yield Need(text, Level.BAD, f"component {role}")
         elif ConnectionState.READY not in states:
             yield Need(f"{role} is {states[0]}", LEVEL_OF_PRESENCE[states[0]], f"component {role}")

@@ -185,7 +185,7 @@ tests:
           - exp_labels: {severity: warning, node: hpc-1, workload: nav}
             exp_annotations:
               summary: nav on hpc-1 needs attention
-              description: It probably leaks memory, or a limit of its mode was refused. It has 192MiB extra memory.
+              description: It probably leaks memory, or a limit is refused again and again. It has 192MiB extra memory.
               runbook: components/docs/observing.md#alerts
 
   - name: OOM kills
