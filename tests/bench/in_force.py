@@ -89,7 +89,7 @@ def _taken(scale: Scale, progress: Progress, *, together: bool = False) -> Taken
         with (
             PrivatePodman(folder / "podman") as podman,
             Fleet(
-                folder, f"mqtt://127.0.0.1:{broker.port}", _agent(podman), _sections(), together=together
+                folder, f"mqtt://127.0.0.1:{broker.port}", _agent(podman), sections(), together=together
             ) as fleet,
         ):
             with Bystander(broker.port) as client:
@@ -101,7 +101,7 @@ def _agent(podman: PrivatePodman) -> dict[str, Any]:
     return {"podman_url": podman.url}
 
 
-def _sections() -> dict[str, Any]:
+def sections() -> dict[str, Any]:
     return {
         "monitoring": {
             "window": 1,
@@ -118,15 +118,15 @@ def _measure(podman: PrivatePodman, port: int, scale: Scale, progress: Progress)
     identity = podman.run(ECU, "sh", "-c", "while :; do :; done", cpus=FEW_CPU / 100_000, memory_mib=64)
     box = Box(podman, ECU, identity)
     rest = BareRest(podman.socket)
-    quota = os.open(box.directory("cpu") / _quota_file(box), os.O_RDWR)
+    quota = os.open(box.directory("cpu") / quota_file(box), os.O_RDWR)
     taken = Taken()
     with Bystander(port) as bystander:
         bystander.state(NODE, ECU, lambda body: "actual" in body)
-        _await_use(bystander, bystander.mark())
+        await_use(bystander, bystander.mark())
         since = bystander.mark()
         _hops(bystander, quota, Taken())  # the first of all is not counted
         chain = chain_of(bystander.order(since), f"metrics/{NODE}/app/{ECU}", f"node/{NODE}/update")
-    _back(port)
+    back(port)
     with Floor(port, chain) as floor:
         for number in progress.each(range(scale.of(100, short=5)), "event to in force"):
             with ForeignClient(port, subscribe=("perf/outcome",)) as client:
@@ -139,15 +139,15 @@ def _measure(podman: PrivatePodman, port: int, scale: Scale, progress: Progress)
                     taken.command.append(update_by_command(podman, box.name, FEW_CPU - UNDER_THE_TOLERANCE))
                 rest.update(box.id, _limits(FEW_CPU))
                 time.sleep(REST_S)
-                _one_scaling(client, quota, taken)
+                one_scaling(client, quota, taken)
             if number % COMMAND_EVERY == 1:
                 taken.by_hand.append(_by_hand(port))
-            _back(port)
+            back(port)
     for _ in progress.each(range(scale.of(15, short=2)), "hop by hop"):
         with Bystander(port) as bystander:
             time.sleep(EPISODE_S)
             _hops(bystander, quota, taken)
-        _back(port)
+        back(port)
     os.close(quota)
     rest.close()
     return taken
@@ -175,11 +175,11 @@ def _limits(quota_us: int) -> dict[str, Any]:
     return {"cpu": {"quota": quota_us, "period": 100_000}}
 
 
-def _quota_file(box: Box) -> str:
+def quota_file(box: Box) -> str:
     return "cpu.max" if (box.directory("cpu") / "cpu.max").exists() else "cpu.cfs_quota_us"
 
 
-def _one_scaling(client: ForeignClient, quota: int, taken: Taken) -> None:
+def one_scaling(client: ForeignClient, quota: int, taken: Taken) -> None:
     began, in_force = _degrade(client, quota)
     taken.in_force.append(in_force - began)
     client.await_message("perf/outcome", lambda body: body["outcome"] == "COMPLETED")
@@ -231,7 +231,7 @@ class QuotaWatcher:
             time.sleep(LOOK_S)
 
 
-def _back(port: int) -> None:
+def back(port: int) -> None:
     """Healthy again, and small again, ready for the next round."""
     with ForeignClient(port) as client:
         client.state(NODE, ECU, lambda body: "actual" in body)  # by then it hears
@@ -240,10 +240,10 @@ def _back(port: int) -> None:
         client.await_message("perf/recovered", since=since)
         told = client.final(client.scale(NODE, ECU, target={"cpu_limit": FEW_CPU // 100}))
         assert told["outcome"] == "COMPLETED", told
-        _await_use(client, since)
+        await_use(client, since)
 
 
-def _await_use(client: ForeignClient, since: int) -> None:
+def await_use(client: ForeignClient, since: int) -> None:
     """Policy asks what the container uses; it must have been told."""
 
     def used(body: Body) -> bool:

@@ -14,7 +14,7 @@ from schemas.enums import ConnectionState
 from schemas.operations import ComponentStatus
 from schemas.resources import NodeCapacity
 from schemas.topics import Role
-from tests.shell.bench import BOOT_ID, VALIDATE, Bench, capacity_of
+from tests.shell.bench import BOOT_ID, VALIDATE, SteppedDispatcher, capacity_of
 from tests.shell.doubles import Probe, delivery
 from tests.shell.test_process import until
 
@@ -31,8 +31,8 @@ class Agent(Probe):
         self.machine = machine
 
 
-def connected(machine: str | None = "ours") -> Bench:
-    bench = Bench(Agent(machine))
+def connected(machine: str | None = "ours") -> SteppedDispatcher:
+    bench = SteppedDispatcher(Agent(machine))
     bench.probe.on_connected = lambda: [capacity_of()]
     bench.dispatcher.connected(Connected(1, session_present=False))
     return bench
@@ -53,7 +53,7 @@ def of(
 ECHO = of(INIT, "ours", BOOT_ID)
 
 
-def speaks(bench: Bench) -> bool:
+def speaks(bench: SteppedDispatcher) -> bool:
     """Whether it says what it has to say."""
     return any(isinstance(said, NodeCapacity) for said in bench.bus.said)
 
@@ -70,7 +70,7 @@ def test_a_name_that_nobody_has_is_ours_as_soon_as_our_own_word_comes_back() -> 
 
 
 def test_time_that_passes_without_a_connection_makes_no_name_ours() -> None:
-    bench = Bench(Agent())
+    bench = SteppedDispatcher(Agent())
     bench.probe.on_connected = lambda: [capacity_of()]
     for _ in range(2):
         bench.dispatcher.tick()
@@ -83,7 +83,7 @@ def test_time_that_passes_without_a_connection_makes_no_name_ours() -> None:
 
 def test_our_own_word_may_come_back_before_the_news_that_we_are_connected() -> None:
     """The broker sends both at once. Not heard, it cost three seconds after each second start."""
-    bench = Bench(Agent())
+    bench = SteppedDispatcher(Agent())
     bench.probe.on_connected = lambda: [capacity_of()]
     bench.dispatcher.delivered(ECHO)
     assert not speaks(bench)
@@ -92,7 +92,7 @@ def test_our_own_word_may_come_back_before_the_news_that_we_are_connected() -> N
 
 
 def test_a_rival_that_is_heard_before_that_news_keeps_its_time_to_answer() -> None:
-    bench = Bench(Agent())
+    bench = SteppedDispatcher(Agent())
     bench.dispatcher.delivered(of(READY, retained=True))
     bench.dispatcher.connected(Connected(1, session_present=False))
     bench.pass_time(ECHO_S + 1)

@@ -5,7 +5,7 @@ import pytest
 from components.common.shell.outbox import BURST
 from schemas.operations import DeadLetter
 from schemas.topics import TOPICS, Topic
-from tests.shell.bench import Bench
+from tests.shell.bench import SteppedDispatcher
 from tests.shell.doubles import delivery
 
 
@@ -22,7 +22,7 @@ from tests.shell.doubles import delivery
 def test_what_nobody_can_use_becomes_a_dead_letter_counted_by_reason(
     topic: str, payload: bytes, reason: str
 ) -> None:
-    bench = Bench()
+    bench = SteppedDispatcher()
 
     bench.dispatcher.delivered(delivery(topic, payload))
 
@@ -36,12 +36,12 @@ def test_what_nobody_can_use_becomes_a_dead_letter_counted_by_reason(
 
 
 REQUESTS = [topic for topic in TOPICS if not topic.retained]
-NAMES = {"node": "hpc-1", "workload_id": "nav", "component": "node_agent", "instance": "hpc-1"}
+NAMES = {"node": "hpc-1", "workload_id": "nav", "component": "node_agent", "instance": "hpc-1", "metric": "fps"}
 
 
 @pytest.mark.parametrize("topic", REQUESTS, ids=[topic.template for topic in REQUESTS])
 def test_who_deletes_a_retained_request_as_the_dead_letter_says_gets_no_other_letter(topic: Topic) -> None:
-    bench = Bench()
+    bench = SteppedDispatcher()
     address = topic.address(NAMES)
 
     bench.dispatcher.delivered(delivery(address, b"{}", retained=True))
@@ -58,7 +58,7 @@ def test_who_deletes_a_retained_request_as_the_dead_letter_says_gets_no_other_le
 
 
 def test_nothing_on_a_topic_that_nobody_uses_is_still_told() -> None:
-    bench = Bench()
+    bench = SteppedDispatcher()
 
     bench.dispatcher.delivered(delivery("no/such/topic", b""))
 
@@ -66,7 +66,7 @@ def test_nothing_on_a_topic_that_nobody_uses_is_still_told() -> None:
 
 
 def test_a_flood_of_rubbish_does_not_become_a_flood_of_dead_letters() -> None:
-    bench = Bench()
+    bench = SteppedDispatcher()
 
     for _ in range(1000):
         bench.dispatcher.delivered(delivery("resources/validate", b"\xc1"))
@@ -82,7 +82,7 @@ def test_a_flood_of_rubbish_does_not_become_a_flood_of_dead_letters() -> None:
 
 
 def test_a_dead_letter_about_a_long_topic_is_itself_sendable() -> None:
-    bench = Bench()
+    bench = SteppedDispatcher()
 
     bench.dispatcher.delivered(delivery("x/" * 30_000, b"\xc1"))
 
@@ -90,7 +90,7 @@ def test_a_dead_letter_about_a_long_topic_is_itself_sendable() -> None:
 
 
 def test_own_dead_letters_are_not_consumed() -> None:
-    bench = Bench()
+    bench = SteppedDispatcher()
 
     bench.dispatcher.delivered(delivery("deadletter/resource_manager", b"\xc1", qos=0))
 

@@ -13,7 +13,7 @@ from schemas.message import Wire
 from schemas.operations import DeadLetter, RejectReason
 from schemas.resources import DesiredReply, NodeCapacity, ResourceState, ValidateReply, ValidateRequest
 from schemas.scaling import ScalingStatus
-from tests.shell.bench import BOOT_ID, VALIDATE, Bench, capacity_of
+from tests.shell.bench import BOOT_ID, VALIDATE, SteppedDispatcher, capacity_of
 from tests.shell.doubles import Probe, delivery
 
 
@@ -38,7 +38,7 @@ def fail_times(
 
 
 def test_the_answer_is_published_before_the_request_is_acknowledged() -> None:
-    bench = Bench(Probe(on_handle=answer_to))
+    bench = SteppedDispatcher(Probe(on_handle=answer_to))
     request = delivery("resources/validate", VALIDATE)
 
     bench.dispatcher.delivered(request)
@@ -55,7 +55,7 @@ def test_what_is_said_of_an_action_is_logged_once_all_of_it_has_gone(caplog: pyt
         def emit(self, record: logging.LogRecord) -> None:
             lines.append((getattr(record, "topic", ""), len(bench.bus.frames)))
 
-    bench, lines = Bench(Probe(on_handle=decide)), list[tuple[str, int]]()
+    bench, lines = SteppedDispatcher(Probe(on_handle=decide)), list[tuple[str, int]]()
     noting = Noting()
     logging.getLogger().addHandler(noting)
     try:
@@ -79,7 +79,9 @@ def ended(action_id: str) -> ScalingStatus:
 
 
 def test_what_the_author_left_out_is_stamped_and_what_he_wrote_is_kept() -> None:
-    bench = Bench(Probe(on_handle=lambda _: [capacity_of(id="mine", ts=7, source="me"), capacity_of()]))
+    bench = SteppedDispatcher(
+        Probe(on_handle=lambda _: [capacity_of(id="mine", ts=7, source="me"), capacity_of()])
+    )
 
     bench.dispatcher.returned("anything")
 
@@ -92,7 +94,7 @@ def test_what_the_author_left_out_is_stamped_and_what_he_wrote_is_kept() -> None
 
 
 def test_a_json_request_is_answered_in_json_and_the_rest_as_configured() -> None:
-    bench = Bench(Probe(on_handle=lambda _: [capacity_of(wire=Wire.JSON), capacity_of()]))
+    bench = SteppedDispatcher(Probe(on_handle=lambda _: [capacity_of(wire=Wire.JSON), capacity_of()]))
 
     bench.dispatcher.returned("anything")
 
@@ -100,7 +102,7 @@ def test_a_json_request_is_answered_in_json_and_the_rest_as_configured() -> None
 
 
 def test_with_wire_json_all_output_is_json() -> None:
-    bench = Bench(Probe(on_handle=lambda _: [capacity_of()]), wire=Wire.JSON)
+    bench = SteppedDispatcher(Probe(on_handle=lambda _: [capacity_of()]), wire=Wire.JSON)
 
     bench.dispatcher.returned("anything")
 
@@ -108,7 +110,7 @@ def test_with_wire_json_all_output_is_json() -> None:
 
 
 def test_a_handler_that_fails_three_times_is_tried_again_and_answers() -> None:
-    bench = Bench(Probe(on_handle=fail_times(3)))
+    bench = SteppedDispatcher(Probe(on_handle=fail_times(3)))
 
     bench.dispatcher.delivered(delivery("resources/validate", VALIDATE))
 
@@ -118,7 +120,7 @@ def test_a_handler_that_fails_three_times_is_tried_again_and_answers() -> None:
 
 
 def test_a_handler_that_keeps_failing_lets_the_component_answer_and_the_message_is_acknowledged() -> None:
-    bench = Bench(Probe(on_handle=fail_times(99)))
+    bench = SteppedDispatcher(Probe(on_handle=fail_times(99)))
     refusal = ValidateReply(
         in_reply_to="r1", allowed=False, reason=Reason.STORAGE_ERROR, node="n", workload_id="w"
     )
@@ -135,7 +137,7 @@ def test_a_handler_that_keeps_failing_lets_the_component_answer_and_the_message_
 
 @pytest.mark.parametrize("answer_fails", [False, True])
 def test_without_an_answer_the_message_goes_to_the_dead_letters_and_is_acknowledged(*, answer_fails: bool) -> None:
-    bench = Bench(Probe(on_handle=fail_times(99)))
+    bench = SteppedDispatcher(Probe(on_handle=fail_times(99)))
     if answer_fails:
 
         def raise_again(_item: object, _error: Exception) -> None:
@@ -155,7 +157,7 @@ def test_without_an_answer_the_message_goes_to_the_dead_letters_and_is_acknowled
 
 
 def test_after_a_poisonous_message_the_next_one_is_handled() -> None:
-    bench = Bench(Probe(on_handle=fail_times(4)))
+    bench = SteppedDispatcher(Probe(on_handle=fail_times(4)))
 
     bench.dispatcher.delivered(delivery("resources/validate", VALIDATE))
     bench.dispatcher.delivered(delivery("resources/validate", VALIDATE, packet_id=2))
@@ -164,7 +166,7 @@ def test_after_a_poisonous_message_the_next_one_is_handled() -> None:
 
 
 def test_a_readable_request_with_a_bad_value_is_handed_to_the_component_to_be_answered() -> None:
-    bench = Bench()
+    bench = SteppedDispatcher()
 
     bench.dispatcher.delivered(delivery("resources/validate", {**VALIDATE, "requested_cpu": -1}))
 
@@ -176,7 +178,7 @@ def test_a_readable_request_with_a_bad_value_is_handed_to_the_component_to_be_an
 
 def test_a_cleared_retained_topic_is_handed_to_the_component_and_one_it_clears_is_deleted() -> None:
     cleared = Cleared(ResourceState, {"node": "hpc-1", "workload_id": "cam"})
-    bench = Bench(Probe(on_handle=lambda _: [cleared]))
+    bench = SteppedDispatcher(Probe(on_handle=lambda _: [cleared]))
 
     bench.dispatcher.delivered(delivery("resources/state/hpc-1/cam", b""))
 
@@ -186,7 +188,7 @@ def test_a_cleared_retained_topic_is_handed_to_the_component_and_one_it_clears_i
 
 def test_a_message_too_large_to_send_is_counted_and_the_others_still_go_out() -> None:
     huge = capacity_of(unlimited=tuple(f"container-{n}" for n in range(20_000)))
-    bench = Bench(Probe(on_handle=lambda _: [huge, capacity_of(node="no/level"), capacity_of()]))
+    bench = SteppedDispatcher(Probe(on_handle=lambda _: [huge, capacity_of(node="no/level"), capacity_of()]))
 
     bench.dispatcher.delivered(delivery("resources/validate", VALIDATE))
 
@@ -196,7 +198,7 @@ def test_a_message_too_large_to_send_is_counted_and_the_others_still_go_out() ->
 
 
 def test_a_frame_above_the_brokers_limit_is_counted_and_not_fatal() -> None:
-    bench = Bench(Probe(on_handle=lambda _: [capacity_of()]))
+    bench = SteppedDispatcher(Probe(on_handle=lambda _: [capacity_of()]))
 
     bench.bus.packet_bytes_max = 10
     bench.dispatcher.delivered(delivery("resources/validate", VALIDATE))
@@ -207,7 +209,7 @@ def test_a_frame_above_the_brokers_limit_is_counted_and_not_fatal() -> None:
 
 def test_what_is_no_message_at_all_is_counted_and_the_others_still_go_out() -> None:
     nonsense: Any = "not a message"
-    bench = Bench(Probe(on_handle=lambda _: [nonsense, capacity_of()]))
+    bench = SteppedDispatcher(Probe(on_handle=lambda _: [nonsense, capacity_of()]))
 
     bench.dispatcher.delivered(delivery("resources/validate", VALIDATE))
 
@@ -217,7 +219,7 @@ def test_what_is_no_message_at_all_is_counted_and_the_others_still_go_out() -> N
 
 def test_calls_are_submitted_and_not_published() -> None:
     call = Call("inspect", lambda: 1)
-    bench = Bench(Probe(on_handle=lambda _: [call]))
+    bench = SteppedDispatcher(Probe(on_handle=lambda _: [call]))
 
     bench.dispatcher.returned("anything")
 
@@ -226,7 +228,7 @@ def test_calls_are_submitted_and_not_published() -> None:
 
 
 def test_a_request_that_the_broker_kept_is_not_carried_out_again_at_each_connection() -> None:
-    bench = Bench(Probe(on_handle=answer_to))
+    bench = SteppedDispatcher(Probe(on_handle=answer_to))
     request = delivery("resources/validate", VALIDATE, retained=True)
 
     bench.dispatcher.delivered(request)
@@ -246,7 +248,7 @@ class Choosy(Probe):
 
 
 def test_what_is_another_instances_is_acknowledged_and_nothing_more() -> None:
-    bench = Bench(Choosy(on_handle=answer_to))
+    bench = SteppedDispatcher(Choosy(on_handle=answer_to))
     unreadable = delivery("resources/validate", b"\xc1 neither this nor that")
 
     bench.dispatcher.delivered(unreadable)

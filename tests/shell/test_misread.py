@@ -3,7 +3,7 @@
 from broker.bus import Delivery
 from schemas.codec import Malformed
 from schemas.topics import Role
-from tests.shell.bench import Bench
+from tests.shell.bench import SteppedDispatcher
 from tests.shell.doubles import Probe
 from tests.shell.stage import running, until
 
@@ -16,7 +16,7 @@ def test_doubts_about_the_configuration_stand_in_policy_managers_status() -> Non
 
 def test_a_component_that_asks_for_malformed_messages_gets_them() -> None:
     got = []
-    bench = Bench(Probe(on_handle=lambda item: got.append(item) or []))
+    bench = SteppedDispatcher(Probe(on_handle=lambda item: got.append(item) or []))
     garbage = Delivery("resources/validate", b"\xc1")
     bench.dispatcher.delivered(garbage)
     assert got == []
@@ -27,7 +27,7 @@ def test_a_component_that_asks_for_malformed_messages_gets_them() -> None:
 
 def test_a_foreign_message_comes_undecoded_and_is_no_dead_letter() -> None:
     got = []
-    bench = Bench(Probe(on_handle=lambda item: got.append(item) or []))
+    bench = SteppedDispatcher(Probe(on_handle=lambda item: got.append(item) or []))
     theirs = Delivery("collectd/load", b"1:2\0", retained=True, qos=0, foreign=True)
     bench.dispatcher.delivered(theirs)
     assert (got, bench.bus.frames) == ([theirs], [])

@@ -10,12 +10,12 @@ from schemas.enums import ConnectionState
 from schemas.operations import ComponentStatus
 from schemas.resources import NodeCapacity
 from schemas.topics import Role
-from tests.shell.bench import BOOT_ID, Bench, capacity_of
+from tests.shell.bench import BOOT_ID, SteppedDispatcher, capacity_of
 from tests.shell.doubles import Probe, delivery
 
 
 def test_what_is_said_at_start_waits_for_the_connection_and_ready_comes_last() -> None:
-    bench = Bench()
+    bench = SteppedDispatcher()
     bench.probe.on_start = lambda: [capacity_of(node="start")]
     bench.probe.on_connected = lambda: [capacity_of(node="retained")]
 
@@ -39,7 +39,7 @@ def test_what_is_said_at_start_waits_for_the_connection_and_ready_comes_last() -
 
 
 def test_a_component_that_cannot_say_its_retained_state_is_ready_all_the_same() -> None:
-    bench = Bench()
+    bench = SteppedDispatcher()
 
     def broken() -> list[Output]:
         raise OSError("disk is full")
@@ -51,7 +51,7 @@ def test_a_component_that_cannot_say_its_retained_state_is_ready_all_the_same() 
 
 
 def test_a_tick_that_fails_makes_it_unhealthy_until_one_works() -> None:
-    bench = Bench()
+    bench = SteppedDispatcher()
 
     def broken() -> list[Output]:
         raise OSError("disk is full")
@@ -67,7 +67,7 @@ def test_a_tick_that_fails_makes_it_unhealthy_until_one_works() -> None:
 
 
 def test_what_keeps_it_from_its_work_is_said_on_the_bus_and_that_it_is_over() -> None:
-    bench = Bench()
+    bench = SteppedDispatcher()
     bench.dispatcher.connected(Connected(1, session_present=False))
     bench.bus.log.clear()
 
@@ -108,7 +108,7 @@ def _own(state: str, boot_id: int = BOOT_ID) -> dict[str, object]:
     ],
 )
 def test_an_untrue_status_topic_is_overwritten(body: dict[str, object] | bytes, *, untrue: bool) -> None:
-    bench = Bench()
+    bench = SteppedDispatcher()
     bench.dispatcher.connected(Connected(1, session_present=False))
     bench.bus.log.clear()
 
@@ -122,7 +122,7 @@ def test_an_untrue_status_topic_is_overwritten(body: dict[str, object] | bytes, 
 
 
 def test_two_that_contradict_each_other_do_not_flood_the_status_topic() -> None:
-    bench = Bench()
+    bench = SteppedDispatcher()
     for _ in range(20):
         bench.dispatcher.delivered(delivery("component/resource_manager/main", _own("lost")))
         bench.dispatcher.tick()
@@ -134,7 +134,7 @@ def test_two_that_contradict_each_other_do_not_flood_the_status_topic() -> None:
 
 
 def test_a_component_that_listens_to_all_statuses_sees_its_own_too() -> None:
-    bench = Bench(wants_status=True)
+    bench = SteppedDispatcher(wants_status=True)
 
     bench.dispatcher.delivered(delivery("component/resource_manager/main", _own("ready")))
 
@@ -147,7 +147,7 @@ class RawProbe(Probe):
 
 def test_a_raw_component_gets_deliveries_as_they_came_and_may_send_frames() -> None:
     copy = Frame("debug/resources/validate", b"{}", 0)
-    bench = Bench(RawProbe(Role.DEBUG_TAP, on_handle=lambda _: [copy]))
+    bench = SteppedDispatcher(RawProbe(Role.DEBUG_TAP, on_handle=lambda _: [copy]))
     rubbish = delivery("resources/validate", b"\xc1")
 
     bench.dispatcher.delivered(rubbish)
@@ -157,7 +157,7 @@ def test_a_raw_component_gets_deliveries_as_they_came_and_may_send_frames() -> N
 
 
 def test_a_raw_component_gets_its_own_status_raw_as_well() -> None:
-    bench = Bench(RawProbe(Role.DEBUG_TAP), wants_status=True)
+    bench = SteppedDispatcher(RawProbe(Role.DEBUG_TAP), wants_status=True)
     own = delivery("component/debug_tap/main", {**_own("lost"), "component": "debug_tap"})
 
     bench.dispatcher.delivered(own)

@@ -15,7 +15,7 @@ from components.common.shell.shell import OBSERVER_DELAY_S
 from components.common.storage import Database, StorageError
 from schemas.enums import Phase, TaskState
 from schemas.scaling import ScalingStatus
-from tests.shell.bench import VALIDATE, Bench, capacity_of
+from tests.shell.bench import VALIDATE, SteppedDispatcher, capacity_of
 from tests.shell.doubles import Probe, delivery
 from tests.shell.stage import running, until
 
@@ -23,9 +23,9 @@ THREE = [delivery("resources/validate", VALIDATE, packet_id=number) for number i
 
 
 @pytest.fixture
-def bench(tmp_path: Path) -> Iterator[Bench]:
+def bench(tmp_path: Path) -> Iterator[SteppedDispatcher]:
     """Its component writes each message down, tells its status, and answers."""
-    made = Bench()
+    made = SteppedDispatcher()
     made.probe.database = database = Database(tmp_path / "state", ("CREATE TABLE heard (one)",))
     database.sync()
 
@@ -42,12 +42,12 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
     database.close()
 
 
-def take_three(bench: Bench) -> None:
+def take_three(bench: SteppedDispatcher) -> None:
     bench.dispatcher.turn(lambda: list(map(bench.dispatcher.delivered, THREE)))
 
 
 def test_the_disk_is_synced_once_before_anything_leaves(
-    bench: Bench, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    bench: SteppedDispatcher, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     synced = []
     monkeypatch.setattr(os, "fdatasync", lambda file: synced.append((os.fstat(file), len(bench.bus.log))))
@@ -56,7 +56,7 @@ def test_the_disk_is_synced_once_before_anything_leaves(
     assert synced == [((tmp_path / "state-wal").stat(), 0)]
 
 
-def test_messages_in_their_order_and_then_acknowledgements_leave_in_one_write(bench: Bench) -> None:
+def test_messages_in_their_order_and_then_acknowledgements_leave_in_one_write(bench: SteppedDispatcher) -> None:
     take_three(bench)
     about = [vars(said).get("action_id", vars(said)["node"]) for said in bench.bus.said]
     assert about == ["a1", "n1", "a2", "n2", "a3", "n3"]
@@ -64,7 +64,9 @@ def test_messages_in_their_order_and_then_acknowledgements_leave_in_one_write(be
     assert bench.bus.flushed_at == [9]
 
 
-def test_after_a_failed_sync_nothing_is_said_any_more(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_after_a_failed_sync_nothing_is_said_any_more(
+    bench: SteppedDispatcher, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def fail_once(_file: int) -> None:
         monkeypatch.undo()
         raise OSError(errno.EIO, "Input/output error")

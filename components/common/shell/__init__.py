@@ -1,4 +1,20 @@
 """The one shell: it connects a component, which is logic without I/O, to the bus, to threads, logs and HTTP.
 
-All components use this shell. It knows nothing of their decisions.
+All components use this shell. It knows nothing of their decisions. One loop serves all components of a process.
+
+A turn takes all that has arrived for one component:
+
+1. The component handles each message, in its own transaction (`dispatch`). A handler that raises is tried three
+   more times. Then `failed` answers, or a dead letter reports it. The message is acknowledged in any case.
+2. The disk is synced once (`outbox`). If that fails, nothing is sent, and the component stops.
+3. Its messages leave in their order, and then the acknowledgements.
+4. Blocking work begins in a few threads (`calls`). Results come back through `handle`.
+
+Metrics that do not fit into a turn wait in `fair`, where senders alternate. Components that only observe get their
+turn 30 ms later, so that they delay no scaling.
+
+`shell` ticks one component and ends it. `status` holds its client id, birth and will, and settles which of two
+machines keeps a node's name. `run` joins several components in a process: if one stops for good, all do, unless it
+was replaced or is not needed. `counters`, `exposition` and `http` serve /metrics and /healthz, without Starlette,
+which an agent must not load. `logs` writes one line for each event.
 """

@@ -1,4 +1,7 @@
-"""`doctor`: what of broker, Podman, cgroups and storage works on this machine, and how to mend the rest."""
+"""`doctor`: what of broker, Podman, cgroups and storage works on this machine, and how to mend the rest.
+
+Each module holds the checks of one area. `checks` runs them at the same time, each with a deadline.
+"""
 
 import json
 from collections.abc import Sequence

@@ -1,0 +1,98 @@
+"""`piriscale up` of this tree against that of the last release. Both run all the time, and scale in turns."""
+
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from components.node_agent.podman.private import PrivatePodman
+from tests.bench.baselines import cpu_seconds, resident_mib
+from tests.bench.in_force import ECU, FEW_CPU, REST_S, Taken, await_use, back, one_scaling, quota_file, sections
+from tests.bench.report import Report, quantile
+from tests.bench.scale import Progress, Scale
+from tests.fixtures.broker import running_broker
+from tests.fixtures.podman import Box
+from tests.fixtures.up import toml
+from tests.releases.release import OURS, SECOND, Release, install
+from tests.system.fleet import COMPONENTS, NODE
+from tests.system.foreign import ForeignClient
+
+
+@dataclass
+class Side:
+    """One `up`, with its own broker, Podman and container."""
+
+    pid: int
+    port: int
+    quota: int
+    taken: Taken = field(default_factory=Taken)
+
+    def scale(self, taken: Taken) -> None:
+        with ForeignClient(self.port, subscribe=("perf/outcome",)) as client:
+            time.sleep(REST_S)
+            one_scaling(client, self.quota, taken)
+        back(self.port)
+
+
+@contextmanager
+def side(release: Release, folder: Path) -> Iterator[Side]:
+    folder.mkdir()
+    with running_broker() as broker, PrivatePodman(folder / "podman") as podman:
+        body = {
+            **sections(),
+            "broker": {"url": f"mqtt://127.0.0.1:{broker.port}"},
+            "node_agent": {"node": NODE, "state_dir": str(folder / "agent"), "podman_url": podman.url},
+            "metrics": {"port": 0},
+            **{name: {"database": str(folder / f"{name}.sqlite3")} for name in COMPONENTS[:3]},
+        }
+        (folder / "up.toml").write_text(toml(body), encoding="utf-8")
+        made = podman.run(ECU, "sh", "-c", "while :; do :; done", cpus=FEW_CPU / 100_000, memory_mib=64)
+        box = Box(podman, ECU, made)
+        command = release.command("up", "-c", folder / "up.toml")
+        with (
+            (box.directory("cpu") / quota_file(box)).open("rb") as quota,
+            subprocess.Popen(
+                command, env=release.environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+            ) as process,
+        ):
+            try:
+                with ForeignClient(broker.port) as client:
+                    for name in COMPONENTS:
+                        topic = f"component/{name}/{NODE if name == 'node_agent' else 'main'}"
+                        client.await_message(topic, lambda told: told["state"] == "ready", timeout_s=90)
+                    client.state(NODE, ECU, lambda told: "actual" in told)
+                    await_use(client, client.mark())
+                yield Side(process.pid, broker.port, quota.fileno())
+            finally:
+                process.terminate()
+
+
+def run(scale: Scale, progress: Progress) -> Report:
+    """Metric to limit in force, then what each costs while nothing happens."""
+    report = Report(f"against the release {SECOND}")
+    with tempfile.TemporaryDirectory(prefix="ps-bench-", dir="/tmp") as name:
+        folder = Path(name)
+        (folder / "release").mkdir()
+        with side(OURS, folder / "a") as ours, side(install(SECOND, folder / "release"), folder / "b") as theirs:
+            for each in (ours, theirs):
+                each.scale(Taken())  # the first is not counted
+            for number in progress.each(range(scale.of(60, short=4)), "in turns"):
+                for each in (ours, theirs) if number % 2 else (theirs, ours):
+                    each.scale(each.taken)
+            idle_s, before = scale.of(30, short=3), [cpu_seconds(each.pid) for each in (ours, theirs)]
+            time.sleep(idle_s)
+            idle = [
+                (cpu_seconds(each.pid) - was) / idle_s * 100
+                for each, was in zip((ours, theirs), before, strict=True)
+            ]
+            memory = [resident_mib(each.pid) for each in (ours, theirs)]
+    for what, share, most in (("in_force", 0.5, 1.1), ("in_force", 0.9, None), ("verified", 0.5, None)):
+        now, then = (quantile(getattr(each.taken, what), share) * 1000 for each in (ours, theirs))
+        report.add(f"metric → {what.replace('_', ' ')}, p{share * 100:.0f}", now, "ms", baseline=then, most=most)
+    report.add("idle, share of a core", idle[0], "%", baseline=idle[1])
+    report.add("memory", memory[0], "MiB", baseline=memory[1])
+    report.remarks.append(f"baseline: `up` of {SECOND}; {len(ours.taken.in_force)} rounds each")
+    return report
