@@ -2,7 +2,7 @@
 
 It decides nothing about scaling, allocates nothing, and touches no runtime.
 
-`server` is the component. `fleet` holds the nodes and their workloads. A `workload` is judged by its `rules`, with a
+`server` is the component. `fleet` holds the nodes and workloads. A `workload` is judged by its `rules`, with a
 `window` for each metric; `pace` and `memory` tell bursts and growth, and `evidence` goes with an event. `episodes`
 and `health` keep the retained topics, `unmatched` reports unusable input, and `exposition` serves Prometheus.
 """
