@@ -14,6 +14,8 @@ SAMPLES_MAX: Final = 64
 """Six seconds at the fastest sampling rate, a minute at the usual one."""
 
 SHORTEST_SPAN_S: Final = 0.001
+SPAN_MAX_S: Final = 1.0
+"""The first sample, or one after a gap, weighs as much as one at the usual rate."""
 
 _SHARES: Final = ("cpu_throttled_percent", "cpu_pressure_percent", "memory_pressure_percent")
 _COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "oom_kills")
@@ -30,15 +32,10 @@ class Recent:
         self._samples: deque[Sample] = deque(maxlen=SAMPLES_MAX)
         self._memory = 0
 
-    def add(self, use: ContainerUse, now: float) -> None:
-        """Add a sample."""
-        span = now - self._samples[-1][0] if self._samples else 1.0
-        self._samples.append((now, max(span, SHORTEST_SPAN_S), use.usage.cpu, _strain_of(use)))
+    def add(self, use: ContainerUse, now: float, span_s: float = SPAN_MAX_S) -> None:
+        """Add a sample. `span_s` is the time since the container's previous one."""
+        self._samples.append((now, min(max(span_s, SHORTEST_SPAN_S), SPAN_MAX_S), use.usage.cpu, _strain_of(use)))
         self._memory = use.usage.memory
-
-    def reset(self) -> None:
-        """Forget the samples from before a change of limits."""
-        self._samples.clear()
 
     def count_since(self, moment: float) -> int:
         """How many samples came since a moment."""

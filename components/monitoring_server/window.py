@@ -25,6 +25,8 @@ class Window:
         """When the newest sample came, monotonic seconds."""
         self.over = False
         """Whether `needed` of the last samples are over the threshold."""
+        self.calm = True
+        """Whether none of them is."""
         self.sign_at = NEVER
         """When the first bad sample of the latest series arrived."""
         self.good_at = NEVER
@@ -44,7 +46,7 @@ class Window:
         """Forget all samples: they are out of date."""
         self._samples.clear()
         self._over_bits = self._unclear_bits = self._taken = 0
-        self.over = False
+        self.over, self.calm = False, True
         self.at = NEVER
 
     def add(self, value: float, now: float, *, excused: bool = False, spent: bool = False) -> None:
@@ -69,6 +71,7 @@ class Window:
         self._over_bits = ((self._over_bits << 1) | bad) & self._full
         self._unclear_bits = ((self._unclear_bits << 1) | unclear) & self._full
         self.over = self._over_bits.bit_count() >= self.needed
+        self.calm = not self._over_bits
 
     def prove(self, value: float, now: float) -> None:
         """Add a sample that is proof by itself: it counts `needed` times."""
@@ -107,11 +110,6 @@ class Window:
     def good(self) -> bool:
         """Whether the newest sample is well under the threshold."""
         return bool(self._taken) and not self._unclear_bits & 1
-
-    @property
-    def calm(self) -> bool:
-        """Whether none of the last samples is over the threshold."""
-        return not self._over_bits
 
     @property
     def enough(self) -> bool:

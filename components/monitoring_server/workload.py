@@ -21,7 +21,7 @@ KILL_PENDING_S: Final = 30.0
 """How long a kill waits for its event. The labels that give the threshold may come after it."""
 NAMES_KEPT: Final = 8
 """Of the values without a threshold, this many are remembered, to tell what an application does publish."""
-_is_over: Final = attrgetter("over")
+_is_calm: Final = attrgetter("calm")
 _scaled: Final = attrgetter(*SCALED)
 """The values of the limits that a policy scales."""
 
@@ -114,7 +114,8 @@ class Workload:
         self._uses = tuple(uses.values())
         self.windows = (*self.own, *self._uses)
         self._without_cpu = tuple(one for one in self.windows if one is not self._cpu or CPU in rules.named)
-        self._recent = Recent() if self.windows else None
+        self._recent: Recent | None = None
+        """Container samples are kept only from the first bad sample on. Most workloads never have one."""
         self._growth: Growth | None = None
 
     @property
@@ -146,19 +147,23 @@ class Workload:
             # Older agents add kills to an ordinary sample. If that spans a change, either limit may have killed.
             spans = before is not None and before.limits.memory_limit != limits.memory_limit
             self.add_kills(use, now, proof=not spans or use.memory_limit_hits is None)
-        if self._recent is None:
+        if not self.windows:
             return False
         if changed:
             self.reset(now)  # this sample spans the change, so it is skipped too
             return self.pending_kills is not None
-        self._recent.add(use, now)
         if self._cpu is not None and limits.cpu_limit:
             self._cpu.add(100 * use.usage.cpu / limits.cpu_limit, now)
         if self._throttled is not None and use.cpu_throttled_percent is not None:
             self._throttled.add(use.cpu_throttled_percent, now)
         if self._memory is not None and limits.memory_limit:
             self._add_memory(self._memory, before, use, span, now)
-        return self.episode is not None or self.pending_kills is not None or any(map(_is_over, self.windows))
+        if self.episode is None and self.pending_kills is None and all(map(_is_calm, self.windows)):
+            self._recent = None
+            return False
+        self._recent = self._recent or Recent()
+        self._recent.add(use, now, span)
+        return True
 
     def _add_memory(
         self, window: Window, before: ContainerUse | None, use: ContainerUse, span_s: float, now: float
@@ -212,11 +217,9 @@ class Workload:
     def reset(self, now: float) -> None:
         """Drop the samples, because they were measured under other limits."""
         self.changed_at = self.acted_at = now
-        self._growth = None
+        self._growth = self._recent = None
         for window in self.windows:
             window.reset()
-        if self._recent is not None:
-            self._recent.reset()
 
     def apply_report(self, report: ContainerReport, now: float) -> None:
         """Apply a snapshot's report of the container. A stopped container loses its measurements."""
@@ -361,9 +364,12 @@ class Workload:
 
     def evidence(self, now: float) -> tuple[Amount, Strain] | None:
         """The workload's usage and signs of shortage during the judged period; None: not known."""
-        if self._recent is None or self.use is None or now - self.used_at > self.rules.settings.stale_s:
+        if not self.windows or self.use is None or now - self.used_at > self.rules.settings.stale_s:
             return None
-        found = self._recent.since(min((window.since for window in self._indicating(now)), default=now))
+        recent = self._recent or Recent()
+        if self._recent is None and self.used_at > self.changed_at:
+            recent.add(self.use, self.used_at)
+        found = recent.since(min((window.since for window in self._indicating(now)), default=now))
         if self.pending_kills is None:
             return found
         usage, strain = found or (self.use.usage, Strain())

@@ -1,10 +1,14 @@
-"""A minute of samples is kept of every workload, so each must be small."""
+"""A minute of samples is kept of every degraded workload, so each must be small."""
 
+import pickle
 import tracemalloc
+
+import pytest
 
 from components.monitoring_server.evidence import SAMPLES_MAX, Recent
 from schemas.limits import Amount, Limits
-from schemas.metrics import ContainerUse
+from schemas.metrics import AppMetrics, ContainerUse
+from tests.monitoring_server.driver import MonitorDriver
 
 
 def test_a_minute_of_one_workload_takes_less_than_30_kilobytes() -> None:
@@ -19,3 +23,15 @@ def test_a_minute_of_one_workload_takes_less_than_30_kilobytes() -> None:
     kept, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert kept < 30_000
+
+
+def test_a_healthy_workload_takes_no_more_memory_as_time_goes_by():
+    monitor = MonitorDriver()
+
+    def run(seconds):
+        for _ in range(seconds):
+            monitor.use(300)
+            monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", latency_ms=20))
+        return len(pickle.dumps(monitor.server.fleet.find("hpc-1", "nav")))
+
+    assert run(10) == pytest.approx(run(100), abs=100)

@@ -106,9 +106,10 @@ def test_use_is_the_median_so_that_a_gap_between_two_bursts_does_not_decide() ->
 def test_what_works_in_bursts_uses_their_mean_though_most_looks_see_nothing() -> None:
     monitor = MonitorDriver(SLOW)
     told = looks(monitor, 3, 0)
-    for cpu in (300, 0, 0):
-        look(monitor, cpu)
+    for course in ((300, 0), (0,), ()):
         told += monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", latency_ms=450))
+        for cpu in course:
+            look(monitor, cpu)
     assert [event.usage for event in told] == [Amount(cpu=100, memory=100)]
 
 
