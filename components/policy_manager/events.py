@@ -7,7 +7,7 @@ from components.policy_manager import need
 from components.policy_manager.exposition import EVENT_TO_VERIFIED
 from components.policy_manager.facts import Facts
 from components.policy_manager.fleet import Foreign, Refused, Workload
-from components.policy_manager.messages import effect_of, identity_of
+from components.policy_manager.messages import action_id_of, effect_of, identity_of
 from components.policy_manager.record import Record
 from components.policy_manager.state import State, Work
 from schemas.enums import ActionOutcome, CauseType, EventOutcome, Phase, Reason
@@ -91,11 +91,12 @@ def _ended(facts: Facts, workload: Workload, action: ScalingAction, status: Scal
 
 
 def _answer(state: State, action: ScalingAction, status: ScalingStatus, work: Work) -> None:
-    """The end of an action is the outcome of its event, unless that has one."""
-    decided = state.decided(action.cause.event_id) if action.cause.event_id else None
+    """The end of an event's own action is its outcome. Later actions only name the event."""
+    event_id = action.cause.event_id or ""
+    decided = state.decided(event_id) if action.action_id.startswith(action_id_of(event_id)) else None
     if decided is None or decided.outcome is not None:
         return
-    identity = {"event_id": action.cause.event_id, "wire": decided.wire}
+    identity = {"event_id": event_id, "wire": decided.wire}
     identity |= action.model_dump(include={"node", "workload_id", "action_id"})
     work.answer(identity, EventOutcome(status.outcome or ActionOutcome.FAILED), status.reason, status.message)
     if action.cause.type is CauseType.PERF and status.outcome is ActionOutcome.COMPLETED:

@@ -38,16 +38,15 @@ class Facts:
 
     def account(self, name: str) -> Account:
         """The account of a limit. One that piriscale has not touched is as its owner set it."""
-        limit = self.limits[name]
-        return self.record.accounts.get(name) or Account(own=limit, given=limit, need=limit)
+        return self.record.accounts.get(name) or self._untouched(name, None)
 
     def opened(self, name: str) -> Account:
         """The account of a limit that is about to change. From then on the policy's baseline is its own limit."""
-        limit, baseline = (
-            self.limits[name],
-            None if name in self.set_by_hand else self.policy.baseline.number(name),
-        )
-        return self.record.accounts.get(name) or Account(own=baseline or limit, given=limit, need=limit)
+        baseline = None if name in self.set_by_hand else self.policy.baseline.number(name)
+        return self.record.accounts.get(name) or self._untouched(name, baseline)
+
+    def _untouched(self, name: str, own: int | None) -> Account:
+        return Account(own=own or self.limits[name], given=self.limits[name], need=self.limits[name])
 
     @property
     def boosted(self) -> bool:

@@ -198,7 +198,8 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
         lends = cause.type in (CauseType.LEND, CauseType.RETURN) and target[name] < account.own
         account = replace(account, given=target[name], cause=cause.type, lent_to=lent_to if lends else None)
         record = record.having(**{name: account})
-    record = replace(record, ended_at=facts.now, generation=generation)
+    shrinks = target.get(MEMORY_LIMIT, 0) < before.get(MEMORY_LIMIT, 0)
+    record = replace(record, ended_at=facts.now, generation=generation, growth=None if shrinks else record.growth)
     if record.episode is not None:
         return replace(record, episode=_stepped(record.episode, action))
     if cause.type is CauseType.RESTORE and cause.for_workload is not None:
@@ -252,7 +253,7 @@ def _needless(facts: Facts) -> Record | None:
     if not seen or safe is None or safe > account.on_trial_from or facts.now - since < NEEDLESS_S:
         return None
     account = account.needing(account.on_trial_from, "the raise was needless: its memory is steady")
-    return replace(facts.record.having(memory_limit=replace(account, on_trial_from=None, cure=0)), growth=None)
+    return facts.record.having(memory_limit=replace(account, on_trial_from=None, cure=0))
 
 
 def _stepped_back(facts: Facts) -> Record:

@@ -7,7 +7,7 @@ from typing import Final
 from components.common.pauses import after
 from components.policy_manager.earlier import adopted
 from components.policy_manager.fleet import Reported, Workload
-from components.policy_manager.record import LONG_AGO
+from components.policy_manager.record import LONG_AGO, Record
 from components.policy_manager.state import State, Work
 from components.policy_manager.usage import Usage
 from schemas.allocation import WorkloadDemand
@@ -62,7 +62,14 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
 
 def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
     """Note which containers there are, and boost those that start. Only their node's clock tells their age."""
-    for workload, report in _take(state, snapshot.node, snapshot.containers):
+    found = _take(state, snapshot.node, snapshot.containers)
+    known = state.nodes[snapshot.node].workloads.values() if found else ()
+    by_container = {one.record.container: (one, one.record) for one in known if one.record.container}
+    for workload, report in found:
+        named, record = by_container.get(report.runtime_id, (workload, workload.record))
+        if named is not workload:  # ResourceManager moves its limits to the new name, so its baseline must follow
+            work.edit(workload, replace(record, asks=workload.record.asks))
+            work.edit(named, Record(asks=record.asks) if named.record is record else named.record)
         run, startup = f"start-{report.runtime_id[:12]}-{report.started_at}", workload.policy.startup
         young = report.running and 0 <= (snapshot.ts or 0) - report.started_at <= YOUNG_MS
         if young and startup is not None and run != workload.record.boosted_run:

@@ -1,4 +1,4 @@
-"""All five components in one process, on a clock that a test moves: what one says, the others hear at once.
+"""All five components in one process, on a clock that a test moves. Each message arrives at once.
 
 For what only shows when all of them act, and takes minutes. Whatever gets lost or dies is the simulation's.
 """
@@ -21,7 +21,9 @@ from components.policy_manager.manager import PolicyManager
 from components.resource_manager.ledger import Ledger
 from components.resource_manager.manager import ResourceManager
 from schemas.codec import Cleared, clear, decode, encode
-from schemas.enums import ConnectionState
+from schemas.enums import CauseType, ConnectionState, OnShortage
+from schemas.performance import PerfOutcome
+from schemas.scaling import Cause, ScalingAction, ScalingStatus, VehicleMode
 from schemas.limits import Amount, Limits
 from schemas.message import Message
 from schemas.metrics import AppMetrics
@@ -41,26 +43,31 @@ SLOW_MS, GOOD_MS = 450.0, 50.0
 class Vehicle:
     """One node with containers that need what `needs` says, and are slow while they have less."""
 
-    def __init__(self, total: Amount, **sections: Any) -> None:
+    def __init__(self, total: Amount, journal=None, **sections: Any) -> None:
+        """With the path `journal`, PolicyManager can be killed."""
+        self.journal = journal
+        self.retained = {}
+        self.latency = {}
+        """Those whose latency does not follow from their CPU; None: they publish none."""
         self.seconds = 1000.0
         self.said: list[tuple[float, Message | Cleared]] = []
         self.needs: dict[str, Amount] = {}
         """Those that tell their latency."""
         self.work: dict[str, float] = {}
         """CPU seconds that a container takes before it does well."""
-        settings = Settings.model_validate({"node_agent": {"node": NODE}, **sections})
+        self.settings = settings = Settings.model_validate({"node_agent": {"node": NODE}, **sections})
         numbers = itertools.count(1)
         self._ids = (f"id-{number}" for number in numbers)
         clock: dict[str, Any] = {"clock": lambda: self.seconds, "epoch_ms": lambda: self.now.epoch_ms}
         self.runtime = FaultyRuntime(total, sleep=self._sleep, **clock)
         agent: dict[str, Any] = {"node_use": self.runtime.node_use, "clock": lambda: self.seconds}
-        self.components: tuple[Component, ...] = (
+        self.components = [
             ResourceManager(Ledger(None, EPOCH_S), settings, self.now),
             ActionController(Inbox(None), settings.action_controller),
-            PolicyManager(settings, Journal(None), new_id=lambda: next(self._ids)),
+            PolicyManager(settings, Journal(journal), new_id=lambda: next(self._ids)),
             MonitoringServer(settings, new_id=lambda: next(self._ids)),
             NodeAgent(settings, self.runtime, MemoryStore(), BOOT, **agent),
-        )
+        ]
         self._sampled = 0.0
 
     def start(self) -> "Vehicle":
@@ -79,19 +86,73 @@ class Vehicle:
     def _sleep(self, seconds: float) -> None:
         self.seconds += seconds
 
+    def close(self):
+        for component in self.components:
+            component.close()
+
+    def restart_policy_manager(self, *, loses_journal=False):
+        """Kill PolicyManager, and start it again. It gets what the broker has retained."""
+        self.components[2].close()
+        for file in self.journal.parent.glob(f"{self.journal.name}*") if loses_journal else ():
+            file.unlink()
+        manager = self.components[2] = PolicyManager(self.settings, Journal(self.journal), lambda: next(self._ids))
+        self._carry(manager, [*manager.start(self.now), *manager.connected(self.now)])
+        for topic, message in sorted(self.retained.items()):
+            if any(matches(one.filter, topic) for one in manager.subscriptions()):
+                self._carry(manager, manager.handle(message, self.now))
+
+    def publish(self, message):
+        self._carry(None, [message])
+
+    def enter(self, mode):
+        self.publish(VehicleMode(mode=mode) if mode else Cleared(VehicleMode, {}))
+
+    def scale(self, name, *, wait=False, **target):
+        """Ask for limits, as a person does."""
+        how = {"on_shortage": OnShortage.WAIT if wait else OnShortage.REJECT, "cause": Cause(type=CauseType.CLI)}
+        self.publish(
+            ScalingAction(action_id=next(self._ids), node=NODE, workload_id=name, target=Limits(**target), **how)
+        )
+
+    def plan(self, name):
+        """What is retained of a workload's demand; None: it has its own limits."""
+        return self.retained.get(f"scaling/demand/{NODE}/{name}")
+
+    def all(self, kind, name=None):
+        """The messages of a type so far."""
+        return [one for _, one in self.said if isinstance(one, kind) and name in (None, one.workload_id)]
+
+    def changes(self, name, limit="cpu_limit"):
+        """The values that completed actions gave to a limit."""
+        done = (one for one in self.all(ScalingStatus, name) if one.outcome == "COMPLETED" and not one.dry_run)
+        return [value for one in done if one.target and (value := one.target.number(limit))]
+
+    def wait(self, seconds):
+        for _ in self.run(seconds, 0.25):
+            pass
+
+    def changed(self):
+        """Have the runtime tell that containers have changed."""
+        agent = self.components[-1]
+        self._carry(agent, agent.handle(ContainersChanged(), self.now))
+
     def add(self, name: str, cpu: int, memory: int = 256, *, needs: int = 0, **labels: str) -> None:
         """Start a container with these limits."""
         told = {f"piriscale.{label.replace('_', '-')}": value for label, value in labels.items()}
         self.runtime.add(name, Limits(cpu_limit=cpu, memory_limit=memory), labels=told)
-        self.need(name, needs)
-        if self.said:  # a runtime tells of it
-            agent = self.components[-1]
-            self._carry(agent, agent.handle(ContainersChanged(), self.now))
+        self.need(name, needs, min(100, memory // 2))
+        if self.said:
+            self.changed()
 
-    def need(self, name: str, cpu: int) -> None:
-        """Let a container need so much CPU from now on."""
-        self.needs[name] = Amount(cpu=cpu, memory=100)
+    def need(self, name, cpu=None, memory=None):
+        """Let a container need so much from now on."""
+        before = self.needs.get(name, Amount())
+        self.needs[name] = Amount(cpu=before.cpu if cpu is None else cpu, memory=memory or before.memory)
         self.runtime.set_usage(name, self.needs[name])
+
+    def memory(self, name):
+        """The memory limit that is in force."""
+        return self.runtime.limits_of(name).memory_limit
 
     def cpu(self, name: str) -> int:
         """The CPU limit that is in force."""
@@ -111,8 +172,9 @@ class Vehicle:
             if self.seconds >= self._sampled + SAMPLE_S:
                 self._sampled = self.seconds
                 for name in self.needs:
-                    latency_ms = SLOW_MS if self.slow(name) else GOOD_MS
-                    self._carry(None, [AppMetrics(node=NODE, workload_id=name, latency_ms=latency_ms)])
+                    slow_ms = SLOW_MS * max(1, self.needs[name].cpu / self.cpu(name))
+                    if latency_ms := self.latency.get(name, slow_ms if self.slow(name) else GOOD_MS):
+                        self.publish(AppMetrics(node=NODE, workload_id=name, latency_ms=latency_ms))
             for component in self.components:
                 self._carry(component, component.tick(self.now))
             yield
@@ -127,8 +189,11 @@ class Vehicle:
 
     def history(self) -> str:
         """The latest actions and what came of them, for a failing test."""
-        told = (f"{at:.2f} {said!r}"[:400] for at, said in self.said if type(said).__name__.startswith("Scaling"))
-        return "\n".join(list(told)[-60:])
+        ended = ((at, one) for at, one in self.said if isinstance(one, ScalingStatus) and one.final)
+        told = [
+            f"{at:.2f} {one.workload_id} {one.target} {one.outcome} {one.cause} {one.message}" for at, one in ended
+        ]
+        return "\n".join(["", *told[-20:], *(repr(one) for one in self.all(PerfOutcome)[-3:])])
 
     def _carry(self, sender: Component | None, outputs: Iterable[Output]) -> None:
         """Have everything heard that is said, and what is said to that, until nobody says anything."""
@@ -144,6 +209,10 @@ class Vehicle:
                 output = output.model_copy(update={"id": next(self._ids), "ts": self.now.epoch_ms})
             frame = clear(output) if isinstance(output, Cleared) else encode(output)
             heard = decode(frame.topic, frame.payload)
+            if isinstance(output, Cleared):
+                self.retained.pop(frame.topic, None)
+            elif frame.retain:
+                self.retained[frame.topic] = heard
             if not frame.topic.startswith("metrics/"):
                 self.said.append((self.seconds, output))
             for component in self.components:

@@ -1,14 +1,10 @@
 """What was done in vain in each episode: no more than a policy has patience for, over restarts too."""
 
 from random import Random
-from typing import Any, Final
+from typing import Final
 
 from components.common.settings import PolicySettings
-from components.policy_manager.history import History
-from components.policy_manager.manager import PolicyManager
-from components.policy_manager.messages import key_of
-from components.policy_manager.shortage import is_rest
-from schemas.enums import CauseType
+from components.policy_manager.record import Record
 from schemas.limits import Amount, Limits
 from schemas.metrics import Strain
 from schemas.performance import Indicator, PerfDegraded, PerfEvent, PerfRecovered
@@ -44,47 +40,31 @@ def event(world: World, number: int, kernel: Kernel, name: str, *, in_vain: bool
 
 
 class Episodes:
-    """Compares what PolicyManager knows after each turn with what a new life of it reads."""
+    """Compares what PolicyManager knows after each step with what a new life of it reads."""
 
-    def __init__(self) -> None:
-        self._vain: dict[Any, tuple[str, int]] = {}
-        """By workload: the episode, and how many of its scalings did not help."""
-        self._histories: dict[Any, History] = {}
+    def __init__(self):
+        self._records = {}
         self._in_turn = self._torn = False
 
-    def forget(self) -> None:
+    def forget(self):
         """The journal is lost, or an old copy: what is in it need not be what was known."""
         self._in_turn = True
 
-    def before(self, item: object) -> None:
-        """Note whether the last life died in the middle of a turn: nobody knows what of it was written down."""
+    def before(self, item):
+        """Note whether the last life died in the middle of a step: nobody knows what of it was written down."""
         if item == "start":
             self._torn = self._in_turn
         self._in_turn = True
 
-    def after(self, component: PolicyManager, item: object) -> None:
-        """No episode gets more in vain than there is patience for, and a restart forgets none of it."""
-        known, self._vain, self._in_turn = self._vain, _vain(component), False
-        if item == "start" and known != self._vain and not self._torn:
-            raise Violation("19 (patience)", f"in vain: {known} before a restart, {self._vain} after it")
-        kept, self._histories = self._histories, dict(component.state.histories)
-        if item == "start" and _lasting(kept) != _lasting(self._histories) and not self._torn:
-            raise Violation(
-                "19 (cooldown and baseline stay)", f"{kept} before a restart, {self._histories} after it"
-            )
-        actions = [one.action for one in component.state.open.values()]
-        at_work = [key_of(one) for one in actions if not is_rest(one) and one.cause.type is not CauseType.RETURN]
-        if len(at_work) != len(set(at_work)):
-            raise Violation("5 (one scaling at a time)", f"PolicyManager scales {sorted(at_work)}")
-        for key, (episode, count) in self._vain.items():
-            if count > PATIENCE:
-                raise Violation("19 (patience)", f"{key}: {count} scalings did not help in episode {episode}")
-
-
-def _vain(component: PolicyManager) -> dict[Any, tuple[str, int]]:
-    episodes = ((key, history.episode) for key, history in component.state.histories.items())
-    return {key: (one.episode_id, len(one.ineffective)) for key, one in episodes if one and one.ineffective}
-
-
-def _lasting(histories: dict[Any, History]) -> dict[Any, tuple[bool, Limits | None]]:
-    return {key: (one.ended is not None, one.baseline) for key, one in histories.items()}
+    def after(self, component, item):
+        """No episode gets more in vain than there is patience for, and a restart forgets nothing."""
+        workloads = [one for node in component.state.nodes.values() for one in node.workloads.values()]
+        records = {(one.node, one.name): one.record for one in workloads if one.record != Record()}
+        known, self._records, self._in_turn = self._records, records, False
+        if item == "start" and known != records and not self._torn:
+            raise Violation("19 (a restart forgets nothing)", f"{known} before a restart, {records} after it")
+        for one in workloads:
+            if len(one.actions) > 1:
+                raise Violation("5 (one scaling at a time)", f"PolicyManager scales {sorted(one.actions)}")
+            if one.record.episode and len(one.record.episode.in_vain) > PATIENCE:
+                raise Violation("19 (patience)", f"{one.name}: {one.record.episode}")

@@ -128,6 +128,7 @@ class People:
         if known is None or known.desired is None:
             return
         self.number += 1
+        self.system.policies.forgotten |= what == "state"
         self.world.note("FAULT somebody speaks for others about {}/{}", kernel.node, name)
         truth = kernel.containers_by_name.get(name)
         other = UpdateRequest(

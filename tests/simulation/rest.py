@@ -33,7 +33,7 @@ def unrest(system: "System") -> Iterator[str]:
     yield from _retained(system)
     yield from _present(system)
     yield from _loans(system)
-    yield from system.modes.unrest()
+    yield from system.policies.unrest()
 
 
 def _open(system: "System") -> Iterator[str]:
@@ -129,7 +129,7 @@ def _loans(system: "System") -> Iterator[str]:
     """A lender has its room back as soon as there is any, whatever was lost on the way."""
     for topic, (_, frame) in system.broker.retained.items():
         told = once(topic, frame.payload) if topic.startswith("scaling/loans/") else None
-        if not isinstance(told, NodeLoans) or system.modes.parked:
+        if not isinstance(told, NodeLoans) or system.policies.mode:
             continue  # the mode may keep a lender below what it had
         for loan in told.loans:
             truth = system.kernels[told.node].containers_by_name.get(loan.lender)

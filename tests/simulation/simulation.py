@@ -93,13 +93,14 @@ def _run(system: System, scene: Scene | None) -> None:
     system.start()
     if scene is None:
         faults.plan()
-        system.modes.plan(faults.until)
+        system.policies.plan(faults.until)
         system.world.run(faults.until)
     else:
         Stage(faults).play(scene)
     faults.heal()
+    system.policies.calm_down()
     _come_to_rest(system)
-    system.modes.come_and_go(_come_to_rest)
+    system.policies.come_and_go(_come_to_rest)
     _find_foreign_changes(system)
 
 

@@ -101,7 +101,7 @@ class Spoken:
         if not isinstance(item, ValidateReply) or item.in_reply_to.rsplit(":", 2)[0] in self.excused:
             return
         if outputs and self._answered.get(item.id, now) < self._began:
-            self._fail("14 (decided on the present)", f"{item.in_reply_to}: its answer is of an earlier life")
+            self._fail("15 (decided on the present)", f"{item.in_reply_to}: its answer is of an earlier life")
 
     def _asks_anew(self, asked: ValidateRequest) -> None:
         """Who asks again after a crash does not use an attempt of long before it: its refusal would be stale."""
@@ -111,7 +111,7 @@ class Spoken:
         excused = asked.id in self._requests or action_id in self.excused or self._system.central.set_back
         self._requests.add(asked.id)
         if 1 < asked.attempt < waited - 2 and first < self._began and not excused:
-            self._fail("14 (decided on the present)", f"{asked.id}: was judged before the crash")
+            self._fail("15 (decided on the present)", f"{asked.id}: was judged before the crash")
 
     def _same_refusal(self, reply: ValidateReply) -> None:
         """The same attempt is refused for the same reason, unless a later one came, or a verdict."""

@@ -2,7 +2,6 @@
 
 import shutil
 from pathlib import Path
-from random import Random
 from typing import Any, Final
 
 from components.action_controller.controller import ActionController
@@ -11,7 +10,6 @@ from components.common.component import Component
 from components.common.settings import (
     ActionControllerSettings,
     NodeAgentSettings,
-    PolicySettings,
     ResourceManagerSettings,
     Settings,
 )
@@ -35,7 +33,7 @@ from tests.simulation.bus import Broker, once
 from tests.simulation.disk import Disk
 from tests.simulation.invariants import Monitor
 from tests.simulation.kernel import Kernel
-from tests.simulation.modes import PARKING, Modes
+from tests.simulation.policies import Policies
 from tests.simulation.processes import Process
 from tests.simulation.requester import Requester
 from tests.simulation.world import Machine, World
@@ -49,8 +47,6 @@ SETTINGS = Settings(
 BORN_WITH: Final = Limits(cpu_limit=1000, memory_limit=512)
 """The containers of a scene."""
 SMALL_CPU: Final = 2000
-LENDING: Final = 0.3
-"""In so many seeds everybody lends room. Drawn apart, so that the others are the histories they were."""
 
 
 class System:
@@ -77,11 +73,8 @@ class System:
         ledger = self.settings.resource_manager.model_copy(update={"drift": drift})
         agent = self.settings.node_agent.model_copy(update={"settle_s": rng.choice((8.0, 8.0, 25.0))})
         self.settings = self.settings.model_copy(update={"resource_manager": ledger, "node_agent": agent})
-        self.lends = not staged and Random(f"lends {world.seed}").random() < LENDING
-        self.modes = Modes(self)
-        lending = (PolicySettings(lend=True),) if self.lends else ()
-        parking = (PARKING.model_copy(update={"lend": self.lends}),) if self.modes.drawn else ()
-        self.settings = self.settings.model_copy(update={"policy": (*lending, *parking)})
+        self.policies = Policies(self)
+        self.settings = self.settings.model_copy(update=self.policies.settings())
         for number in range(1, 2 if staged else rng.randint(2, 3)):
             self._add_node(f"n{number}")
         self.resource_managers = [self._process("resource_manager", self.central, self._build_resource_manager)]
@@ -176,6 +169,7 @@ class System:
         process.kill()
         self.replace_database(name, old_copy=old_copy)
         self.requester.owed.clear()
+        self.policies.forgotten |= name != "action_controller"
         spoken = self.monitor.spoken
         spoken.excused.update(self.requester.asked, self.requester.events, spoken.heard_of)
         if name == "policy_manager":
@@ -238,7 +232,7 @@ class System:
         total = Amount(cpu=rng.choice((4000, 6000, 8000)), memory=rng.choice((4096, 8192)))
         if self.staged:
             total = Amount(cpu=4000, memory=4096)
-        elif self.lends:
+        elif self.policies.lends:
             total = Amount(cpu=SMALL_CPU, memory=total.memory)  # else nobody would be short of it
         agent = self.settings.node_agent
         kernel = Kernel(self.world, node, total, agent.settle_s, agent.call_timeout_s, self.monitor)

@@ -144,7 +144,7 @@ class Transitions:
             generation = record.generation if record is not None and record.managed else 0
             if fresh and record is not None and item.base_generation not in (None, generation):
                 text = f"{item.action_id}: decided on {item.base_generation}, granted on {generation}"
-                self._fail("14 (decided on the present)", text)
+                self._fail("15 (decided on the present)", text)
 
     def _repeat_changes_nothing(self, told: ActualReport, rows: Rows) -> None:
         """The same report counts once."""

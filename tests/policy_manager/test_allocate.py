@@ -1,0 +1,90 @@
+"""Properties of the allocator, for any node."""
+
+from dataclasses import replace
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from components.policy_manager.allocate import Claim, allocate
+
+LEVEL = st.integers(0, 3000)
+CLAIM = st.builds(
+    Claim,
+    name=st.sampled_from("abcdef"),
+    priority=st.sampled_from([0, 50, 100]),
+    floor=st.integers(1, 500),
+    own=st.integers(0, 700),
+    kept=st.just(0) | LEVEL,
+    used=LEVEL,
+    urgent=st.booleans(),
+    idle=st.integers(0, 700),
+    unused=LEVEL,
+)
+NODE = {
+    "capacity": st.integers(0, 8000),
+    "claims": st.lists(CLAIM, min_size=1, unique_by=lambda one: one.name),
+    "waiting": st.lists(st.integers(1, 2000), max_size=2),
+}
+seeded = settings(derandomize=True, max_examples=300)
+
+
+def most(claim):
+    return max(claim.floor, *(level for _, level in claim.levels()))
+
+
+@seeded
+@given(**NODE)
+def test_never_above_capacity_never_below_a_floor_never_more_than_asked(capacity, claims, waiting):
+    shares = allocate(capacity, claims, waiting)
+    assert sum(shares.values()) <= max(capacity, sum(one.floor for one in claims))
+    assert all(one.floor <= shares[one.name] <= most(one) for one in claims)
+
+
+@seeded
+@given(capacity=NODE["capacity"], claims=NODE["claims"])
+def test_no_capacity_stays_free_while_somebody_lacks_it(capacity, claims):
+    assert sum(allocate(capacity, claims).values()) >= min(capacity, sum(map(most, claims)))
+
+
+@seeded
+@given(**NODE, order=st.randoms())
+def test_the_order_of_workloads_does_not_matter(capacity, claims, waiting, order):
+    assert allocate(capacity, order.sample(claims, len(claims)), waiting) == allocate(capacity, claims, waiting)
+
+
+@seeded
+@given(**NODE, more=st.integers(1, 100))
+def test_a_higher_priority_never_gets_less_for_it(capacity, claims, waiting, more):
+    first, *others = claims
+    raised = replace(first, priority=first.priority + more)
+    before, after = (allocate(capacity, [one, *others], waiting)[first.name] for one in (first, raised))
+    assert after >= before
+
+
+def test_equals_share_max_min_fairly():
+    claims = [Claim(name=name, priority=50, floor=100, used=used) for name, used in zip("abc", (200, 900, 2000))]
+    assert allocate(1400, claims) == {"a": 200, "b": 600, "c": 600}
+
+
+def test_the_order_of_ranks():
+    claims = [
+        Claim(name="unused", priority=100, floor=0, unused=100),
+        Claim(name="less important", priority=0, floor=0, used=100, urgent=True),
+        Claim(name="idle lender", priority=50, floor=0, idle=100),
+        Claim(name="busy", priority=50, floor=0, used=100),
+        Claim(name="urgent", priority=50, floor=0, used=100, urgent=True),
+        Claim(name="not reclaimed", priority=0, floor=0, kept=100),
+        Claim(name="awake lender", priority=0, floor=0, own=100),
+    ]
+    served = [{name for name, share in allocate(100 * n, claims, [100]).items() if share} for n in range(9)]
+    newly = [", ".join(after - before) for before, after in zip(served, served[1:])]
+    assert newly == [
+        "awake lender",
+        "not reclaimed",
+        "",
+        "urgent",
+        "busy",
+        "idle lender",
+        "less important",
+        "unused",
+    ]

@@ -1,0 +1,116 @@
+"""Which limit an event raises."""
+
+import pytest
+
+from components.common.settings import PolicySettings
+from schemas.enums import Reason
+from schemas.labels import OwnPolicy
+from schemas.limits import Amount, Limits
+from schemas.metrics import ContainerMetrics, ContainerUse, Strain
+from schemas.performance import Indicator
+from schemas.scaling import ScalingAction
+from tests.policy_manager.driver import IDLE, PolicyDriver, degraded, final, recovered, state
+
+LIMITS = Limits(cpu_limit=1000, memory_limit=512, cpu_shares=1024)
+SLOW = Indicator(metric="latency_ms", value=450, threshold=300)
+FAST = Indicator(metric="latency_ms", value=20, threshold=300)
+FILLS = Indicator(metric="memory_percent", value=95, threshold=80)
+WORKS = Indicator(metric="cpu_percent", value=95, threshold=80)
+FULL = Amount(cpu=950, memory=490)
+WAITS = Strain(cpu_pressure_percent=75, cpu_throttled_percent=0)
+
+
+@pytest.mark.parametrize(
+    ("indicators", "usage", "strain", "policy", "expected"),
+    [
+        pytest.param(
+            [SLOW], FULL, None, {}, {"cpu_limit": 2000}, id="memory that is high but steady is not short"
+        ),
+        pytest.param(
+            [SLOW],
+            FULL,
+            None,
+            {"memory_percent": 80},
+            {"cpu_limit": 2000, "memory_limit": 1024},
+            id="unless the policy names it",
+        ),
+        pytest.param(
+            [FILLS, FAST], FULL, None, {}, {"memory_limit": 1024}, id="an event about memory raises no CPU"
+        ),
+        pytest.param([SLOW], IDLE, Strain(oom_kills=1), {}, {"memory_limit": 1024}, id="a kill"),
+        pytest.param([SLOW], IDLE, Strain(memory_limit_hits=3), {}, {"memory_limit": 1024}, id="at its limit"),
+        pytest.param(
+            [SLOW], IDLE, Strain(memory_pressure_percent=20), {}, {"memory_limit": 1024}, id="it waits for memory"
+        ),
+        pytest.param(
+            [SLOW],
+            IDLE,
+            Strain(cpu_throttled_percent=40, cpu_pressure_percent=40),
+            {},
+            {"cpu_limit": 2000},
+            id="throttled bursts",
+        ),
+        pytest.param([SLOW], IDLE, WAITS, {}, {"cpu_shares": 2048}, id="it waits behind neighbours"),
+        pytest.param([WORKS], FULL, WAITS, {}, {"cpu_limit": 2000}, id="a busy job gets no weight"),
+        pytest.param([SLOW], IDLE, WAITS, {"max_shares": 1024}, Reason.AT_MAXIMUM, id="the most weight"),
+        pytest.param([SLOW], FULL, None, {"max": {"cpu": "1500m"}}, {"cpu_limit": 1500}, id="clipped"),
+        pytest.param([SLOW], FULL, None, {"max": {"cpu": "500m"}}, Reason.AT_MAXIMUM, id="above its maximum"),
+        pytest.param([SLOW], FULL, None, {"min": {"cpu": "3"}}, {"cpu_limit": 3000}, id="at least the minimum"),
+        pytest.param([SLOW], FULL, None, {"factor": 1.05}, {"cpu_limit": 1050}, id="a small factor"),
+        pytest.param([SLOW], IDLE, None, {}, Reason.NO_BOTTLENECK, id="nothing is short"),
+        pytest.param([SLOW], None, None, {}, Reason.NO_DATA, id="nothing is known"),
+    ],
+)
+def test_what_an_event_leads_to(tmp_path, indicators, usage, strain, policy, expected):
+    driver = PolicyDriver(tmp_path, PolicySettings(**policy))
+    driver.deliver(state(actual=LIMITS))
+    (answer,) = driver.deliver(degraded("e", usage=usage, limits=LIMITS, indicators=indicators, strain=strain))
+    assert (answer.target.numbers if isinstance(answer, ScalingAction) else answer.reason) == expected
+
+
+def test_the_busiest_neighbours_are_named_and_the_weight_comes_back_even_with_never(tmp_path):
+    driver = PolicyDriver(tmp_path, PolicySettings(restore_after_s="never"))
+    uses = {"nav": 100, "xz": 700, "indexer": 300, "sleeper": 1}
+    for name in uses:
+        driver.deliver(state(actual=LIMITS, workload=name))
+    samples = (ContainerUse(workload_id=name, usage=Amount(cpu=cpu)) for name, cpu in uses.items())
+    driver.deliver(ContainerMetrics(node="hpc-1", containers=tuple(samples)))
+    action = driver.action(degraded("e-1", usage=IDLE, limits=LIMITS, indicators=[SLOW], strain=WAITS))
+    assert action.cause.message.endswith(
+        "waiting for a processor 75 % of the time, beside xz (700m), indexer (300m)"
+    )
+    driver.deliver(state(8, LIMITS.merged(action.target)))
+    driver.deliver(final(action))
+    driver.deliver(recovered("e-2"))
+    assert driver.wait(59) == []
+    assert driver.wait(2)[0].target == Limits(cpu_shares=1024)
+
+
+@pytest.mark.parametrize(("busy", "expected"), [(95, Limits(cpu_shares=2048)), (20, Reason.UNLIMITED)])
+def test_a_container_without_limits_gets_weight_on_a_busy_node(tmp_path, busy, expected):
+    driver, limits = PolicyDriver(tmp_path), Limits(cpu_shares=1024)
+    driver.deliver(state(actual=limits))
+    (answer,) = driver.deliver(degraded("e", limits=limits, indicators=[SLOW], node_cpu_percent=busy))
+    assert (answer.target if isinstance(answer, ScalingAction) else answer.reason) == expected
+
+
+@pytest.mark.parametrize(
+    "labels",
+    [OwnPolicy(enabled=False), OwnPolicy(unreadable={"piriscale.cpu-max": "'lots' is not a CPU quantity"})],
+)
+def test_a_limit_that_a_label_protects_is_left_alone(tmp_path, labels):
+    driver = PolicyDriver(tmp_path)
+    driver.deliver(state(policy=labels))
+    outcome = driver.outcome(degraded("e", indicators=[SLOW]))
+    assert outcome.reason is Reason.UNSUPPORTED
+    assert "piriscale." in outcome.message
+    assert driver.wait(100) == []
+
+
+def test_a_kill_under_an_earlier_limit_raises_nothing(tmp_path):
+    driver = PolicyDriver(tmp_path)
+    driver.deliver(state())
+    event = degraded(
+        "e", usage=IDLE, limits=Limits(memory_limit=256), indicators=[FILLS], strain=Strain(oom_kills=1)
+    )
+    assert driver.outcome(event).reason is Reason.NO_BOTTLENECK

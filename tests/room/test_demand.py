@@ -1,0 +1,211 @@
+"""One workload on an empty node: what it gets, what it does not, and when it comes back."""
+
+import pytest
+
+from schemas.codec import Cleared
+from schemas.enums import Reason
+from schemas.limits import Limits
+from schemas.performance import PerfEffect, PerfOutcome
+from schemas.resources import ResourceState
+from tests.room.vehicle import NODE
+
+APP = {"latency_ms": "300"}
+
+
+def cured(vehicle, needs=700):
+    vehicle.add("app", 200, needs=needs, **APP)
+    vehicle.until(lambda: not vehicle.slow("app"), 10)
+    vehicle.wait(3)
+    return vehicle
+
+
+def reasons(vehicle):
+    return [one.reason for one in vehicle.all(PerfOutcome)]
+
+
+def test_extra_comes_back_in_steps_by_default(node):
+    vehicle = cured(node())
+    vehicle.need("app", 50)
+    assert 55 <= vehicle.until(lambda: vehicle.cpu("app") < 800, 70) <= 62
+    vehicle.wait(130)
+    assert vehicle.changes("app") == [400, 800, 400, 200]
+    assert vehicle.plan("app") is None
+
+
+def test_it_comes_back_only_as_far_as_its_use_allows(node):
+    vehicle = cured(node(policy=[{"restore_after_s": 5}]))
+    vehicle.need("app", 400)
+    vehicle.wait(60)
+    assert 550 <= vehicle.cpu("app") <= 560
+
+
+def test_with_never_the_extra_stays(node):
+    vehicle = cured(node(policy=[{"restore_after_s": "never"}]))
+    vehicle.need("app", 50)
+    vehicle.wait(150)
+    assert vehicle.cpu("app") == 800
+
+
+def test_a_degradation_soon_after_a_step_doubles_the_wait_for_the_next(node):
+    vehicle = cured(node(policy=[{"restore_after_s": 10}]), needs=300)
+    waits = []
+    for _ in range(3):
+        vehicle.need("app", 20)
+        waits.append(vehicle.until(lambda: vehicle.cpu("app") == 200, 60))
+        vehicle.need("app", 300)
+        vehicle.wait(3)
+    assert [round(one, -1) for one in waits] == [10, 20, 40]
+
+
+def test_it_returns_to_the_baseline_of_its_policy(node):
+    vehicle = cured(node(policy=[{"restore_after_s": 2, "baseline": {"cpu": "300m"}}]))
+    vehicle.need("app", 10)
+    vehicle.wait(20)
+    assert vehicle.cpu("app") == 300
+
+
+@pytest.mark.parametrize("cpu", [800, 600], ids=["what it has", "another"])
+def test_what_a_person_sets_is_the_new_baseline(node, cpu):
+    vehicle = cured(node(policy=[{"restore_after_s": 10}]))
+    vehicle.scale("app", cpu_limit=cpu)
+    vehicle.need("app", 10)
+    vehicle.wait(40)
+    assert (vehicle.cpu("app"), vehicle.plan("app")) == (cpu, None)
+
+
+def test_setting_memory_by_hand_leaves_the_cpu_lent(node):
+    vehicle = cured(node(policy=[{"restore_after_s": 5}]))
+    vehicle.scale("app", memory_limit=300)
+    vehicle.need("app", 10)
+    vehicle.until(lambda: (vehicle.cpu("app"), vehicle.memory("app")) == (200, 300), 20)
+
+
+def test_a_released_workload_keeps_its_limits(node):
+    vehicle = cured(node(policy=[{"restore_after_s": 5}]))
+    vehicle.publish(Cleared(ResourceState, {"node": NODE, "workload_id": "app"}))
+    vehicle.need("app", 10)
+    vehicle.wait(40)
+    assert vehicle.cpu("app") == 800
+
+
+def test_helped_is_said_of_the_latency_with_its_threshold(node):
+    effects = cured(node()).all(PerfEffect)
+    assert [(one.metric, one.before, one.after, one.threshold, one.helped) for one in effects] == [
+        ("latency_ms", 1575, 787.5, 300, True),
+        ("latency_ms", 787.5, 50, 300, True),
+    ]
+
+
+def test_of_a_job_only_its_use_is_told(node):
+    vehicle = node()
+    vehicle.add("job", 200, needs=500)
+    vehicle.wait(10)
+    assert vehicle.all(PerfEffect)[0].message == "now uses 400m CPU after cpu 200m → 400m"
+
+
+@pytest.mark.parametrize(("undo", "ends_at"), [(True, 100), (False, 400)])
+def test_raises_that_do_not_help_stop_and_are_taken_back(node, undo, ends_at):
+    vehicle = node(policy=[{"undo": undo}])
+    vehicle.latency["app"] = 400
+    vehicle.add("app", 100, needs=4000, **APP)
+    vehicle.wait(100)
+    assert (max(vehicle.changes("app")), vehicle.cpu("app")) == (400, ends_at)
+    assert reasons(vehicle)[-1] is Reason.NO_EFFECT
+
+
+def test_raises_go_on_while_the_queue_grows(node):
+    vehicle = node()
+    vehicle.add("app", 100, needs=1500, **APP)
+    began = vehicle.seconds
+    for _ in vehicle.run(10):
+        vehicle.latency["app"] = 400 + 600 * (vehicle.seconds - began) if vehicle.slow("app") else 50
+    assert vehicle.changes("app") == [200, 400, 800, 1600]
+
+
+def test_a_slow_workload_that_is_not_short_gets_nothing(node):
+    vehicle = node()
+    vehicle.latency["app"] = 900
+    vehicle.add("app", 200, needs=20, **APP)
+    vehicle.need("app", memory=240)
+    vehicle.wait(10)
+    assert not vehicle.changes("app") and not vehicle.changes("app", "memory_limit")
+    assert reasons(vehicle)[-1] is Reason.NO_BOTTLENECK
+
+
+def test_it_gets_no_more_cpu_than_its_cpuset_has(node):
+    vehicle = node()
+    vehicle.add("job", 400, needs=4000)
+    vehicle.runtime.set_limits("job", Limits(cpuset_cpus="0"))
+    vehicle.changed()
+    vehicle.wait(10)
+    assert vehicle.changes("job") == [800, 1000]
+    assert "its cpuset has only 1000m" in vehicle.all(PerfOutcome)[-1].message
+
+
+def test_a_new_container_has_no_cooldown_and_no_episode_of_its_predecessor(node):
+    vehicle = node()
+    vehicle.latency["app"] = 400
+    vehicle.add("app", 100, needs=4000, **APP)
+    vehicle.until(lambda: Reason.NO_EFFECT in reasons(vehicle), 10)
+    del vehicle.latency["app"]
+    vehicle.add("app", 50, needs=90, **APP)
+    vehicle.until(lambda: vehicle.cpu("app") == 100, 3)
+
+
+def leak(vehicle, seconds):
+    vehicle.add("job", 100, 64, needs=10)
+    vehicle.wait(2)
+    for _ in vehicle.run(seconds):
+        vehicle.need("job", memory=min(vehicle.needs["job"].memory + 1, vehicle.memory("job")))
+    return vehicle
+
+
+def test_a_leak_gets_four_times_its_memory_and_is_told_with_its_rate(node):
+    vehicle = leak(node(), 20)
+    assert (vehicle.changes("job", "memory_limit"), vehicle.changes("job")) == ([128, 256], [])
+    assert "likely a memory leak: it grew by 20 MiB/s" in vehicle.plan("job").attention
+    assert reasons(vehicle)[-1] is Reason.AT_MAXIMUM
+
+
+@pytest.mark.parametrize(
+    ("policy", "most"), [({"max": {"memory": "300Mi"}}, 300), ({"max_memory_factor": "off"}, 512)]
+)
+def test_the_bound_on_memory_can_be_set(node, policy, most):
+    assert leak(node(policy=[policy]), 20).memory("job") == most
+
+
+def test_a_memory_raise_that_proves_needless_is_taken_back_within_seconds(node):
+    vehicle = node()
+    vehicle.add("app", 200, 100, needs=10, **APP)
+    vehicle.wait(2)
+    for _ in vehicle.run(2):
+        vehicle.need("app", memory=min(vehicle.needs["app"].memory + 2, 85))
+    assert vehicle.memory("app") == 200
+    vehicle.until(lambda: vehicle.memory("app") == 100, 8)
+    vehicle.wait(100)
+    assert vehicle.changes("app", "memory_limit") == [200, 100]
+
+
+def test_memory_never_falls_below_what_a_start_took(node):
+    vehicle = node(policy=[{"restore_after_s": 5}])
+    vehicle.add("job", 100, 64, needs=10)
+    vehicle.wait(2)
+    for _ in vehicle.run(10):
+        vehicle.need("job", memory=min(vehicle.needs["job"].memory + 1, 183))
+    vehicle.need("job", memory=20)
+    vehicle.wait(200)
+    assert vehicle.memory("job") == 183 + 32
+
+
+def test_a_job_that_was_killed_for_lack_of_memory_has_more_at_its_next_run(node):
+    vehicle = node()
+    for expected in (128, 256):
+        vehicle.add("job", 100, 64, needs=10)
+        vehicle.wait(2)
+        vehicle.runtime.oom_kill("job")
+        vehicle.runtime.remove("job")
+        del vehicle.needs["job"]
+        vehicle.changed()
+        vehicle.wait(10)
+        vehicle.add("job", 100, 64, needs=10)
+        vehicle.until(lambda: vehicle.memory("job") == expected, 2)  # noqa: B023

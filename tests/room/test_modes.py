@@ -1,0 +1,87 @@
+"""A mode bounds limits while it lasts. Nothing remembers how to undo that: its input goes away."""
+
+import pytest
+
+from schemas.enums import CauseType
+from schemas.scaling import ScalingAction, ScalingControl
+
+POLICIES = [
+    {"workload": "media", "mode": "parking", "max": {"cpu": "200m"}},
+    {"workload": "media", "mode": "towing", "max": {"cpu": "300m"}},
+    {"workload": "media", "mode": "driving", "min": {"cpu": "900m"}, "restore_after_s": 2},
+    {"workload": "media", "mode": "saving", "max": {"cpu": "200m", "memory": "64Mi"}},
+]
+
+
+@pytest.fixture
+def vehicle(node):
+    vehicle = node(policy=POLICIES)
+    vehicle.add("media", 500, needs=10, latency_ms="300")
+    return vehicle
+
+
+def enter(vehicle, mode):
+    vehicle.enter(mode)
+    vehicle.wait(0.5)
+    return vehicle.cpu("media")
+
+
+def test_from_mode_to_mode_and_back_to_its_own_limit_also_over_a_kill(vehicle):
+    assert [enter(vehicle, mode) for mode in ("parking", "towing", "driving")] == [200, 300, 900]
+    vehicle.restart_policy_manager()
+    assert enter(vehicle, None) == 500
+    assert {one.cause.type for one in vehicle.all(ScalingAction)} == {CauseType.MODE}
+
+
+def test_a_limit_that_a_person_sets_in_a_mode_stays_after_it(vehicle):
+    enter(vehicle, "parking")
+    vehicle.scale("media", cpu_limit=150)
+    assert enter(vehicle, None) == 150
+
+
+def test_scaling_keeps_within_the_mode_and_the_maximum_does_not_become_the_baseline(vehicle):
+    enter(vehicle, "parking")
+    vehicle.need("media", 400)
+    vehicle.wait(10)
+    assert (vehicle.cpu("media"), enter(vehicle, None)) == (200, 500)
+
+
+def test_no_step_back_goes_below_the_minimum_of_the_mode(vehicle):
+    enter(vehicle, "driving")
+    vehicle.need("media", 1000)
+    vehicle.until(lambda: vehicle.cpu("media") == 1800, 5)
+    vehicle.need("media", 10)
+    vehicle.wait(30)
+    assert (vehicle.cpu("media"), enter(vehicle, None)) == (900, 500)
+
+
+def test_after_a_mode_its_own_limit_comes_before_the_extra_of_a_more_important_one(vehicle):
+    enter(vehicle, "parking")
+    vehicle.add("job", 200, needs=4000, priority="100")
+    vehicle.until(lambda: vehicle.cpu("job") == 1600, 10)
+    assert (enter(vehicle, None), vehicle.cpu("job")) == (500, 1300)
+
+
+def test_while_scaling_is_paused_a_mode_changes_nothing(vehicle):
+    vehicle.publish(ScalingControl(paused=True))
+    assert enter(vehicle, "parking") == 500
+
+
+def test_a_limit_of_the_mode_that_is_refused_needs_attention_and_holds_up_no_other(vehicle):
+    enter(vehicle, "saving")
+    vehicle.wait(40)
+    assert (vehicle.cpu("media"), vehicle.memory("media")) == (200, 256)
+    assert "64 MiB (the maximum in the mode saving) was refused: BELOW_USAGE" in vehicle.plan("media").attention
+    enter(vehicle, None)
+    assert vehicle.plan("media") is None
+
+
+def test_a_mode_cuts_a_boost_and_the_boost_does_not_become_the_baseline(vehicle):
+    vehicle.work["media"] = 1000.0
+    vehicle.add("media", 500, needs=2000, latency_ms="300", startup_cpu="1", startup_s="5")
+    vehicle.until(lambda: vehicle.cpu("media") == 1000, 1)
+    assert enter(vehicle, "parking") == 200
+    vehicle.work["media"] = 0
+    vehicle.need("media", 10)
+    vehicle.wait(10)
+    assert enter(vehicle, None) == 500

@@ -1,0 +1,150 @@
+"""What the owner gave is safe. What piriscale added is only lent."""
+
+import pytest
+
+from schemas.enums import CauseType, EventOutcome, Reason
+from schemas.performance import PerfOutcome
+from schemas.scaling import ScalingAction, ScalingControl
+
+APP = {"latency_ms": "300"}
+
+
+def held_by_a_job(vehicle, **labels):
+    vehicle.add("camera", 200, needs=50, priority="100", **APP)
+    vehicle.add("job", 200, needs=4000, **{"priority": "0", **labels})
+    vehicle.until(lambda: vehicle.cpu("job") == 1600, 10)
+    return vehicle
+
+
+def test_the_important_application_gets_cpu_that_a_job_uses_and_the_job_gets_it_back(node):
+    vehicle = held_by_a_job(node())
+    vehicle.need("camera", 700)
+    assert vehicle.until(lambda: vehicle.cpu("camera") == 400, 5) <= 1
+    vehicle.until(lambda: vehicle.cpu("camera") == 800, 3)
+    assert vehicle.cpu("job") == 1000
+    taken = vehicle.all(ScalingAction, "job")[-1]
+    assert (taken.cause.type, taken.cause.for_workload, taken.current.cpu_limit) == (
+        CauseType.RESTORE,
+        "camera",
+        1400,
+    )
+    vehicle.wait(100)
+    assert vehicle.changes("camera") == [400, 800], "nothing swings while it is in use"
+    plan = vehicle.plan("job")
+    assert (plan.baseline.cpu_limit, plan.extra.cpu, plan.demand.cpu_limit) == (200, 800, 1800)
+    assert "Held by camera 800m" in plan.message
+
+    vehicle.need("camera", 50)
+    assert vehicle.until(lambda: vehicle.cpu("job") == 1600, 10) > 4
+    assert vehicle.plan("camera") is None
+
+
+def test_a_workload_that_degrades_again_goes_in_one_step_to_what_cured_it(node):
+    vehicle = held_by_a_job(node())
+    for _ in range(2):
+        vehicle.need("camera", 700)
+        vehicle.wait(10)
+        vehicle.need("camera", 50)
+        vehicle.wait(30)
+    assert [cpu for cpu in vehicle.changes("camera") if cpu in (200, 400, 800)] == [400, 800, 200, 800, 200]
+
+
+def test_nobody_falls_below_their_own_limits_and_the_event_says_who_holds_the_node(node):
+    vehicle = held_by_a_job(node())
+    vehicle.need("camera", 1750)
+    vehicle.wait(15)
+    assert (vehicle.cpu("camera"), vehicle.cpu("job")) == (1600, 200)
+    refused = vehicle.all(PerfOutcome, "camera")[-1]
+    assert (refused.outcome, refused.reason) == (EventOutcome.REJECTED, Reason.INSUFFICIENT_CPU)
+    assert "needs 200m more CPU" in refused.message and "job 200m" in refused.message
+
+
+def test_equals_share_fairly_whoever_came_first(node):
+    vehicle = node()
+    vehicle.add("job-early", 200, needs=4000)
+    vehicle.until(lambda: vehicle.cpu("job-early") == 1800, 10)
+    vehicle.add("job-late", 200, needs=4000)
+    vehicle.wait(10)
+    assert (vehicle.cpu("job-early"), vehicle.cpu("job-late")) == (900, 900)
+    before = len(vehicle.all(ScalingAction))
+    vehicle.wait(100)
+    assert len(vehicle.all(ScalingAction)) == before
+
+
+def test_among_equals_one_that_misses_its_threshold_comes_before_one_that_is_only_busy(node):
+    vehicle = held_by_a_job(node(), priority="100")
+    vehicle.need("camera", 1300)
+    vehicle.wait(60)
+    assert vehicle.changes("camera") == [400, 800, 1600]
+
+
+def test_extra_that_is_not_reclaimed_stays(node):
+    vehicle = held_by_a_job(node(), reclaim="false")
+    vehicle.need("camera", 700)
+    vehicle.wait(10)
+    assert (vehicle.cpu("camera"), vehicle.cpu("job")) == (200, 1600)
+
+
+def test_a_new_container_is_made_capacity_for(node):
+    vehicle = held_by_a_job(node())
+    vehicle.add("radio", 500, needs=10)
+    vehicle.until(lambda: vehicle.cpu("job") == 1100, 1)
+    assert vehicle.all(ScalingAction, "job")[-1].cause.for_workload == "radio"
+
+
+def test_a_waiting_action_is_made_capacity_for_and_what_it_sets_is_safe(node):
+    vehicle = held_by_a_job(node(), priority="100")
+    vehicle.scale("camera", wait=True, cpu_limit=1000)
+    vehicle.until(lambda: vehicle.cpu("camera") == 1000, 1)
+    vehicle.wait(200)
+    assert (vehicle.cpu("camera"), vehicle.cpu("job")) == (1000, 800)
+
+
+def test_a_waiting_action_that_cannot_fit_takes_nothing_from_anybody(node):
+    vehicle = held_by_a_job(node())
+    vehicle.scale("camera", wait=True, cpu_limit=1700)
+    vehicle.wait(10)
+    assert vehicle.cpu("job") == 1600
+
+
+@pytest.mark.parametrize("overcommit", [1.0, 2.0])
+def test_sleepers_that_overcommit_the_node_block_every_raise_unless_that_is_allowed(node, overcommit):
+    vehicle = node(resource_manager={"overcommit": {"cpu": overcommit}})
+    for number in range(3):
+        vehicle.add(f"sleeper-{number}", 1000, needs=1)
+    vehicle.add("camera", 200, needs=300, **APP)
+    vehicle.wait(5)
+    assert vehicle.cpu("camera") == 200 * overcommit
+    assert ("overcommit = { cpu = 2.0 }" in vehicle.all(PerfOutcome)[0].message) == (overcommit == 1)
+
+
+def test_a_pause_holds_every_limit_until_it_ends(node):
+    vehicle = held_by_a_job(node())
+    vehicle.publish(ScalingControl(paused=True, workload="job"))
+    vehicle.need("camera", 300)
+    vehicle.wait(10)
+    assert (vehicle.cpu("camera"), vehicle.cpu("job")) == (200, 1600)
+    vehicle.publish(ScalingControl(paused=False))
+    vehicle.until(lambda: vehicle.cpu("camera") == 400, 2)
+
+
+@pytest.mark.parametrize("loses_journal", [False, True])
+def test_extra_is_still_only_lent_after_a_kill(node, loses_journal):
+    vehicle = held_by_a_job(node())
+    vehicle.wait(1)
+    vehicle.restart_policy_manager(loses_journal=loses_journal)
+    vehicle.need("camera", 300)
+    vehicle.until(lambda: (vehicle.cpu("camera"), vehicle.cpu("job")) == (400, 1400), 3)
+
+
+def test_an_observed_workload_is_told_what_it_would_get_once_and_nothing_changes(node):
+    vehicle = node(policy_manager={"observe": True})
+    vehicle.add("camera", 200, needs=700, startup_cpu="100m", **APP)
+    vehicle.wait(100)
+    (action,) = vehicle.all(ScalingAction)
+    assert (action.dry_run, action.target.cpu_limit, vehicle.cpu("camera")) == (True, 400, 200)
+    first, *later = (one.message for one in vehicle.all(PerfOutcome))
+    assert first.startswith("would raise CPU 0.2 → 0.4, because latency_ms is 1575, above 300; cpu 200m of 200m")
+    assert later and not any("would" in text for text in later)
+    vehicle.scale("camera", cpu_limit=900)
+    assert vehicle.cpu("camera") == 900

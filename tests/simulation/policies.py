@@ -1,0 +1,117 @@
+"""Boosts, modes, loans and priorities together. In the end every container has limits that its owner chose."""
+
+from random import Random
+
+from components.common.settings import MonitoringSettings, PolicySettings, StartupSettings
+from schemas.allocation import WorkloadDemand
+from schemas.codec import Cleared
+from schemas.enums import SyncState
+from schemas.limits import Amount, Limits
+from schemas.scaling import VehicleMode
+from tests.simulation.bus import once
+
+MODES = {"parking": {"max": Limits(cpu_limit=700)}, "driving": {"min": Limits(cpu_limit=650)}}
+PRIORITIES = {"w1": 90, "w2": 50, "*": 10}
+BOOST = StartupSettings(cpu=1500, for_s=8)
+RESTORE_AFTER_S = 3.0
+
+
+class Policies:
+    """Draws the policies of a seed, and publishes the mode, as the part of the vehicle that knows it."""
+
+    def __init__(self, system):
+        self._system = system
+        self._rng = rng = Random(f"policies {system.world.seed}")
+        everything = rng.random() < 0.2
+        drawn = (not system.staged and (everything or rng.random() < 0.2) for _ in range(4))
+        self.has_modes, self.lends, self._boosts, self._ranks = drawn
+        self.mode = None
+        self.forgotten = False
+        """Whether a database was lost, or a state forged. Then extra may have become a workload's own."""
+
+    def settings(self):
+        """The sections of the configuration. Extra returns soon, so that a history comes to rest soon."""
+        policies = (
+            PolicySettings(
+                workload=name,
+                mode=mode,
+                lend=self.lends,
+                priority=priority if self._ranks else 50,
+                startup=BOOST if self._boosts and name != "*" else None,
+                restore_after_s=RESTORE_AFTER_S,
+                **MODES.get(mode, {}),
+            )
+            for mode in (None, *(MODES if self.has_modes else ()))
+            for name, priority in PRIORITIES.items()
+        )
+        return (
+            {}
+            if self._system.staged
+            else {"policy": tuple(policies), "monitoring": MonitoringSettings(repeat_s=5)}
+        )
+
+    def plan(self, until):
+        """Change the mode now and then, whatever else goes wrong, and publish it again after the last fault."""
+        if self.has_modes:
+            for _ in range(self._rng.randint(1, 6)):
+                self._system.world.at(self._rng.uniform(3, until), self.enter, self._rng.choice((None, *MODES)))
+            self._system.world.at(until + 1, lambda: self.enter(self.mode))
+
+    def enter(self, mode):
+        self.mode = mode
+        self._system.world.note("the mode is {}", mode)
+        message = VehicleMode(mode=mode) if mode else Cleared(VehicleMode, {})
+        self._system.client.perform(lambda: self._system.client.dispatcher.publish([message]))
+
+    def calm_down(self):
+        """Let no container need much CPU any more."""
+        for kernel in self._system.kernels.values() if not self._system.staged else ():
+            for truth in kernel.containers_by_name.values():
+                kernel.use(truth, Amount(cpu=10, memory=truth.usage.memory))
+
+    def come_and_go(self, rest):
+        """Park at rest, have the mode remain in PolicyManager's journal alone, and end it."""
+        if not self.has_modes:
+            return
+        self.enter("parking")
+        rest(self._system)
+        self._system.broker.retained.pop("control/mode")
+        for process in (self._system.policy_manager, self._system.resource_manager):
+            process.starts_again, process.restart_after = True, 1.0  # it may be a second one that took over
+            process.kill()
+        rest(self._system)
+        self.enter(None)
+        rest(self._system)
+
+    def unrest(self):
+        """CPU limits that are outside the mode, or that nobody chose, though nothing is in the way."""
+        system = self._system
+        for (node, name), record in system.monitor.ledger.workloads.items() if not system.staged else ():
+            truth = system.kernels[node].containers_by_name.get(name)
+            if truth is None or not truth.running or record.sync_state is SyncState.FAILED:
+                continue
+            if record.sync_state is SyncState.DRIFT_DETECTED or (cpu := truth.limits.cpu_limit) is None:
+                continue
+            bounds, free = MODES.get(self.mode, {}), system.room(node).cpu
+            most, least = (bounds.get(end, Limits()).cpu_limit for end in ("max", "min"))
+            if cpu > (most or cpu) or 0 < (least or 0) - cpu <= free:
+                yield f"21: {node}/{name} has {cpu}m in the mode {self.mode}"
+            plan = self._plan(node, name)
+            lacks = plan is not None and (plan.demand.cpu_limit or 0) > cpu + free
+            released = any((node, one) in system.monitor.released for one in (name, *truth.names))
+            if cpu not in (most, least, *self._chosen(node, truth)) and not (lacks or released or self.forgotten):
+                yield f"22: {node}/{name} has {cpu}m, which nobody chose; its plan: {plan}"
+
+    def _plan(self, node, name):
+        kept = self._system.broker.retained.get(f"scaling/demand/{node}/{name}")
+        plan = once(kept[1].topic, kept[1].payload) if kept else None
+        return plan if isinstance(plan, WorkloadDemand) else None
+
+    def _chosen(self, node, truth):
+        kernel = self._system.kernels[node]
+        yield truth.born_with.cpu_limit
+        yield from (value for _, limit, value in kernel.given if limit == "cpu_limit")
+        asked = (one for one in self._system.requester.asked.values() if one.node == node and not one.dry_run)
+        yield from (
+            one.target.cpu_limit for one in asked if one.workload_id in (truth.name, truth.id, *truth.names)
+        )
