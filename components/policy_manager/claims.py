@@ -58,9 +58,10 @@ def _lender_keeps(facts: Facts, name: str, peak: Amount | None) -> int:
 
 
 def _in_use(facts: Facts, name: str, wanted: int) -> int:
-    """The part of the demand that it uses. All of it while it is short, or while nothing is known."""
-    episode = facts.record.episode
-    if wanted > facts.limits[name] or facts.boosted or (episode is not None and name in episode.short):
+    """The part of the demand that it uses. All of it while it is short, or until its use has been watched."""
+    record, watch_s = facts.record, unused_s(facts.record)
+    short = wanted > facts.limits[name] or (record.episode is not None and name in record.episode.short)
+    if short or facts.boosted or facts.now - max(record.ended_at, record.calm_at) < watch_s:
         return wanted
-    enough = facts.enough_cpu(unused_s(facts.record)) if name == CPU_LIMIT else 0  # memory in use is its floor
+    enough = facts.enough_cpu(watch_s) if name == CPU_LIMIT else 0  # memory in use is its floor
     return wanted if enough is None else min(wanted, enough)

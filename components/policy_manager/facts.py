@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from components.common.settings import PolicySettings
-from components.policy_manager.record import Account, Record
+from components.policy_manager.record import CPU_LIMIT, Account, Record
 from components.policy_manager.usage import Usage
 
 HEADROOM: Final = 1.1
@@ -51,7 +51,8 @@ class Facts:
     @property
     def boosted(self) -> bool:
         """Whether its start-up boost lasts."""
-        return self.policy.startup is not None and self.now < self.record.boost_until
+        startup, lasts = self.policy.startup, self.now < self.record.boost_until and CPU_LIMIT in self.limits
+        return lasts and startup is not None and startup.cpu > self.account(CPU_LIMIT).own
 
     def enough_cpu(self, over_s: float) -> int | None:
         """The CPU limit that would have been enough lately; None: not known.

@@ -50,6 +50,7 @@ class Reported:
     """A workload's state, in the numbers that planning needs."""
 
     state: ResourceState
+    at: float
     last_seen: Limits = _NO_LIMITS
     """Its limits while it ran. A job that was killed for lack of memory is raised from them."""
 
@@ -102,8 +103,10 @@ class Workload:
         return bool(changed or pending or self.actions or policy.lend or policy.mode)
 
     def _behind(self, now: float) -> bool:
-        lags = self.reported is not None and self.reported.state.generation < self.record.generation
-        return lags and now - self.record.ended_at < BEHIND_S
+        """Whether its last action has ended, and the state that shows this has yet to come."""
+        known, record = self.reported, self.record
+        lags = known is not None and known.state.generation < record.generation and known.at <= record.ended_at
+        return lags and now - record.ended_at < BEHIND_S
 
     def generation(self, now: float) -> int:
         """The generation that an action is decided on."""

@@ -105,7 +105,10 @@ def _share(node: Node, name: str, free: int, plans: Sequence[Plan], now: float) 
     gainer = [*(plan.facts.name for plan in rising), *(who for who, _ in waiting), node.newest][0]
     for plan in plans:
         share = shares[plan.facts.name]
-        if share < plan.facts.limits[name] and (pays or _worthwhile(plan, name, share)):
+        called_for = plan.demands[name].limit < plan.facts.limits[name] or (
+            free < 0 and _worthwhile(plan, name, share)
+        )
+        if share < plan.facts.limits[name] and (pays or called_for):
             _move(plan, name, share, gainer=gainer, for_lender=bool(rising) and rising[0] in lenders)
         if share < plan.demands[name].limit:
             plan.lacks[name] = _lack(node, plan, name, shares, now)

@@ -29,7 +29,7 @@ def on_state(state: State, reported: ResourceState, work: Work) -> None:
         return
     node, before = state.touched(workload), workload.reported
     last_seen = before.state.actual or before.last_seen if before else Limits()
-    workload.reported, node.state_at = Reported(reported, last_seen), work.at
+    workload.reported, node.state_at = Reported(reported, work.at, last_seen), work.at
     if before is None or before.state.policy != reported.policy:
         state.look_up(workload, reported.policy)
     if reported.actual is not None and (before is None or before.state.actual is None):

@@ -102,6 +102,8 @@ def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work)
     workload, outcome, reason = plan.workload, EventOutcome.NOT_REQUIRED, Reason.COOLDOWN
     if plan.facts.policy.observe:
         reason, text = Reason.PAUSED, would(dry_run) if dry_run else f"{workload.name} is only observed"
+    elif workload.labels is not None and workload.labels.held & plan.facts.record.accounts.keys():
+        reason, text = Reason.UNSUPPORTED, f"a label is unreadable: {workload.labels.unreadable}"
     elif plan.lacks:
         reason = next(kind.shortage or reason for name, kind in ROOMS.items() if name in plan.lacks)
         outcome, text = EventOutcome.REJECTED, "; ".join(plan.lacks.values())

@@ -22,7 +22,8 @@ BENCHMARKS = {
     "growth": "growth",
     "scale-out": "scale_out",
     "relief": "relief.run",
-    "full-node": "relief.full_node",
+    "drive": "drive.run",
+    "sources": "sources",
 }
 """By name: the module whose `run` measures it."""
 

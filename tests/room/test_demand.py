@@ -51,8 +51,8 @@ def test_a_degradation_soon_after_a_step_doubles_the_wait_for_the_next(node):
     waits = []
     for _ in range(3):
         vehicle.need("app", 20)
-        waits.append(vehicle.until(lambda: vehicle.cpu("app") == 200, 60))
-        vehicle.need("app", 300)
+        waits.append(vehicle.until(lambda: vehicle.cpu("app") < 400, 60))
+        vehicle.need("app", 390)
         vehicle.wait(3)
     assert [round(one, -1) for one in waits] == [10, 20, 40]
 

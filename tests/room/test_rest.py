@@ -1,6 +1,6 @@
 """Whatever a node holds, it comes to rest: the same inputs give no further action."""
 
-from hypothesis import given, settings
+from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from schemas.limits import Amount
@@ -17,7 +17,7 @@ WORKLOAD = st.fixed_dictionaries(
 )
 
 
-@settings(derandomize=True, max_examples=12)
+@settings(derandomize=True, max_examples=12, phases=[Phase.generate])
 @given(st.lists(WORKLOAD, min_size=2, max_size=4))
 def test_under_a_steady_load_no_limit_swings_and_none_is_below_its_own(workloads):
     vehicle = Vehicle(Amount(cpu=2000, memory=4096), monitoring={"thresholds": [{"workload": "*"}]}).start()

@@ -35,7 +35,8 @@ def test_the_important_application_gets_cpu_that_a_job_uses_and_the_job_gets_it_
     assert "Held by camera 800m" in plan.message
 
     vehicle.need("camera", 50)
-    assert vehicle.until(lambda: vehicle.cpu("job") == 1600, 10) > 4
+    assert vehicle.until(lambda: vehicle.cpu("job") > 1450, 10) > 4
+    vehicle.wait(130)
     assert vehicle.plan("camera") is None
 
 
@@ -46,7 +47,9 @@ def test_a_workload_that_degrades_again_goes_in_one_step_to_what_cured_it(node):
         vehicle.wait(10)
         vehicle.need("camera", 50)
         vehicle.wait(30)
-    assert [cpu for cpu in vehicle.changes("camera") if cpu in (200, 400, 800)] == [400, 800, 200, 800, 200]
+    raises = [one for one in vehicle.all(ScalingAction, "camera") if one.cause.type is CauseType.PERF]
+    assert [one.target.cpu_limit for one in raises] == [400, 800, 800]
+    assert raises[-1].current.cpu_limit < 400
 
 
 def test_nobody_falls_below_their_own_limits_and_the_event_says_who_holds_the_node(node):

@@ -22,12 +22,12 @@ from components.resource_manager.ledger import Ledger
 from components.resource_manager.manager import ResourceManager
 from schemas.codec import Cleared, clear, decode, encode
 from schemas.enums import CauseType, ConnectionState, OnShortage
-from schemas.performance import PerfOutcome
-from schemas.scaling import Cause, ScalingAction, ScalingStatus, VehicleMode
 from schemas.limits import Amount, Limits
 from schemas.message import Message
 from schemas.metrics import AppMetrics
 from schemas.operations import ComponentStatus
+from schemas.performance import PerfOutcome
+from schemas.scaling import Cause, ScalingAction, ScalingStatus, VehicleMode
 from schemas.topics import Role
 from tests.fixtures.simulated import FaultyRuntime
 from tests.fixtures.store import MemoryStore
@@ -200,6 +200,7 @@ class Vehicle:
         queue = deque((sender, output) for output in outputs)
         while queue:
             speaker, output = queue.popleft()
+            self.seconds += 1e-6  # an effect comes after its cause
             if isinstance(output, Call):
                 assert speaker is not None
                 queue += ((speaker, said) for said in speaker.handle(output.run(), self.now))

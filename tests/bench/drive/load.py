@@ -1,0 +1,68 @@
+"""Users of an nginx on this machine. They come at their own pace, however slow the answers are."""
+
+import asyncio
+import contextlib
+import math
+import threading
+import time
+
+TIMEOUT_S = 10.0
+LONGEST_S = 300.0
+SLOT_S = 0.25
+REQUEST = b"GET /page HTTP/1.0\r\nAccept-Encoding: gzip\r\n\r\n"
+
+
+class Users:
+    """A context manager. `rate(seconds since the start)` gives the requests a second."""
+
+    def __init__(self, port, rate):
+        self.port, self.rate = port, rate
+        self.answers = []
+        """When each request was due, and how long it took from then; seconds."""
+        self._ended = threading.Event()
+        self._thread = threading.Thread(target=lambda: asyncio.run(self._come()))
+
+    def __enter__(self):
+        self.began = time.monotonic()
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self._ended.set()
+        self._thread.join()
+
+    async def _come(self):
+        due, requests = 0.0, set()
+        while due < LONGEST_S and not self._ended.is_set():
+            await asyncio.sleep(self.began + due - time.monotonic())
+            requests.add(request := asyncio.create_task(self._request(due)))
+            request.add_done_callback(requests.discard)
+            due += 1 / self.rate(due)
+        for request in requests:
+            request.cancel()
+        await asyncio.gather(*requests, return_exceptions=True)
+
+    async def _request(self, due):
+        took = math.inf
+        try:
+            with contextlib.suppress(OSError):  # a time-out is one, too
+                async with asyncio.timeout(TIMEOUT_S):
+                    reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
+                    with contextlib.closing(writer):
+                        writer.write(REQUEST)
+                        if (await reader.read()).startswith(b"HTTP/1.1 200"):
+                            took = time.monotonic() - self.began - due
+        finally:
+            self.answers.append((due, took))
+
+    def late_s(self, threshold_s, until_s):
+        """The length of all quarters of a second in which somebody waited longer than the threshold."""
+        return SLOT_S * len({due // SLOT_S for due, took in self.answers if took > threshold_s and due < until_s})
+
+    def lately(self, count=10):
+        """The median of the last answers, seconds."""
+        return (
+            sorted(took for _, took in self.answers[-count:])[count // 2]
+            if len(self.answers) >= count
+            else math.inf
+        )

@@ -1,0 +1,182 @@
+"""Real programs share a node. The settings are the defaults, except where a test cannot wait for them."""
+
+import os
+import time
+
+import pytest
+
+from tests.bench.drive.load import Users
+from tests.bench.drive.run import LEAK
+from tests.fixtures import programs
+from tests.fixtures.broker import free_port
+from tests.system.bench import NODE, running
+from tests.system.test_ecu import BUSY, reporting
+
+WITHIN_S = 60
+CPUS = os.cpu_count()
+FOR_CONTAINERS = CPUS * 900
+SECTIONS = {
+    "monitoring": {"thresholds": [{"workload": "job-*"}]},
+    "policy": [{"workload": "soon-*", "restore_after_s": 2}],
+    "resource_manager": {"absent_hold_s": 0},
+}
+HEAP = """
+import pathlib, time
+def number(*files):
+    return int(next(path for path in map(pathlib.Path("/sys/fs/cgroup").joinpath, files) if path.exists()).read_text())
+limit, heap = number("memory.max", "memory/memory.limit_in_bytes"), []
+while number("memory.current", "memory/memory.usage_in_bytes") < 0.85 * limit:
+    heap.append(b"x" * (1 << 20))
+    time.sleep(0.02)
+print("ready", flush=True)
+time.sleep(1000)
+"""
+
+
+@pytest.fixture(scope="module")
+def system(private_podman):
+    with running({"podman_url": private_podman.url, "metrics_interval_s": 1}, **SECTIONS) as up:
+        yield up
+
+
+@pytest.fixture
+def podman(private_podman, system):
+    """An empty node."""
+    yield private_podman
+    private_podman.command("rm", "--all", "--force", "--time", "0")
+    system.await_room()
+
+
+def until(condition, what):
+    end = time.monotonic() + WITHIN_S
+    while not condition():
+        assert time.monotonic() < end, f"not so within {WITHIN_S} s: {what()}"
+        time.sleep(0.05)
+
+
+def cpu(box):
+    return box.quota_and_period[0] // 100
+
+
+def nginx(podman, name, threshold_ms=100, labels=(), probe="health", **how):
+    port = free_port()
+    labels = {"piriscale.latency-ms": threshold_ms, "piriscale.probe": f":{port}/{probe}", **dict(labels)}
+    return programs.nginx(podman, name, port, **{"cpus": 0.2, "memory_mib": 64, **how}, labels=labels), port
+
+
+def heard(system, topic, name):
+    return [one for one in system.client.heard(topic) if one["workload_id"] == name]
+
+
+def raised(system, name, limit="cpu_limit"):
+    """The values that completed actions gave to a limit."""
+    done = (one for one in heard(system, "scaling/status", name) if one.get("outcome") == "COMPLETED")
+    return [one["target"][limit] for one in done if limit in one.get("target", {})]
+
+
+def story(system, name):
+    return lambda: [(one.get("reason"), one["message"]) for one in heard(system, "perf/outcome", name)]
+
+
+def test_nginx_gets_the_cpu_that_xz_took_and_xz_gets_it_back(system, podman):
+    web, port = nginx(podman, "web", labels={"piriscale.priority": 100})
+    xz = programs.xz(
+        podman, "job-xz", threads=CPUS, cpus=0.2, memory_mib=64 * CPUS, labels={"piriscale.priority": 0}
+    )
+    until(lambda: cpu(xz) >= 0.85 * (FOR_CONTAINERS - 200), story(system, "job-xz"))
+    with Users(port, lambda _: 40) as users:
+        until(lambda: cpu(web) > 200 and users.lately() < 0.1, story(system, "web"))
+        least = cpu(xz)
+        assert cpu(web) + least <= FOR_CONTAINERS
+    assert any(one["cause"].get("for_workload") == "web" for one in heard(system, "scaling/action", "job-xz"))
+    until(lambda: cpu(xz) > least, story(system, "job-xz"))
+
+
+def test_a_leak_gets_four_times_its_memory_and_needs_attention(system, podman):
+    slower = LEAK.replace("sleep(0.1)", "sleep(0.25)")  # so that a busy machine is in time for each raise
+    programs.python(podman, "job-leak", slower, cpus=0.5, memory_mib=64)
+    plan = system.client.await_message(
+        f"scaling/demand/{NODE}/job-leak", lambda b: "attention" in b, timeout_s=WITHIN_S
+    )
+    assert "likely a memory leak" in plan["attention"]
+    assert "MiB/s" in plan["attention"]
+    assert raised(system, "job-leak", "memory_limit") == [128, 256]
+
+
+def test_after_the_load_nginx_returns_to_its_own_limit(system, podman):
+    web, port = nginx(podman, "soon-web", cpus=0.1)
+    with Users(port, lambda _: 30) as users:
+        until(lambda: cpu(web) > 100 and users.lately() < 0.1, story(system, "soon-web"))
+    until(lambda: cpu(web) == 100, story(system, "soon-web"))
+
+
+def test_nginx_that_waits_behind_busy_neighbours_gets_weight(system, podman):
+    one_processor = {"options": ["--cpuset-cpus=0"]}
+    for number in range(3):
+        programs.xz(podman, f"neighbour-{number}", cpus=0.33, memory_mib=64, **one_processor)
+    _, port = nginx(podman, "crowded", cpus=0.7, **one_processor)
+    with (
+        Users(port, lambda _: 25),
+        system.another_client() as ecu,
+        reporting(ecu, "crowded", 450),  # what its users wait depends on the kernel's scheduler
+    ):
+        until(lambda: raised(system, "crowded", "cpu_shares"), story(system, "crowded"))
+    action = next(one for one in heard(system, "scaling/action", "crowded") if "cpu_shares" in one["target"])
+    assert action["target"]["cpu_shares"] > action["current"]["cpu_shares"]
+    assert "beside neighbour-" in action["cause"]["message"]
+
+
+def test_a_busy_program_that_stays_slow_keeps_nothing(system, podman):
+    stuck = programs.program(
+        podman, "stuck", "/bin/busybox", *BUSY, cpus=0.1, memory_mib=64, labels={"piriscale.latency-ms": 300}
+    )
+    with system.another_client() as ecu, reporting(ecu, "stuck", 400):
+        until(lambda: raised(system, "stuck") == [200, 400, 100], story(system, "stuck"))
+    assert cpu(stuck) == 100
+    assert [one["helped"] for one in heard(system, "perf/effect", "stuck")] == [False, False]
+
+
+def test_a_healthy_program_is_not_raised_however_busy_it_is(system, podman):
+    labels = {"piriscale.latency-ms": 300}
+    healthy = programs.program(podman, "healthy", "/bin/busybox", *BUSY, cpus=0.1, memory_mib=64, labels=labels)
+    control = programs.program(podman, "job-control", "/bin/busybox", *BUSY, cpus=0.05, memory_mib=64)
+    with system.another_client() as ecu, reporting(ecu, "healthy", 20):
+        until(lambda: cpu(control) >= 400, story(system, "job-control"))
+    assert cpu(healthy) == 100
+    assert not heard(system, "perf/degraded", "healthy")
+
+
+def test_a_heap_that_is_sized_by_the_limit_does_not_grow_from_start_to_start(system, podman):
+    heap = programs.python(podman, "job-heap", HEAP, cpus=0.8, memory_mib=100)
+    for starts in (1, 2):
+        until(lambda: podman.command("logs", "job-heap").count("ready") == starts, story(system, "job-heap"))  # noqa: B023
+        time.sleep(2)
+        until(lambda: heap.memory == 100 * 2**20, story(system, "job-heap"))
+        podman.command("restart", "--time", "0", "job-heap")
+    assert max(raised(system, "job-heap", "memory_limit"), default=100) <= 200
+
+
+def test_a_container_that_replaces_one_just_after_a_raise_is_helped_at_once(system, podman):
+    def start(cpus):
+        how = {"cpus": cpus, "memory_mib": 64, "options": ["--replace", "--stop-timeout=0"]}
+        return programs.program(podman, "job-replaced", "/bin/busybox", *BUSY, **how)
+
+    first = start(0.1)
+    until(lambda: cpu(first) > 100, story(system, "job-replaced"))
+    second = start(0.05)
+    until(lambda: cpu(second) > 50, story(system, "job-replaced"))
+    events = (one for one in heard(system, "perf/degraded", "job-replaced") if one["limits"]["cpu_limit"] == 50)
+    new = next(events)["event_id"]
+    assert any(one["cause"].get("event_id") == new for one in heard(system, "scaling/action", "job-replaced"))
+
+
+@pytest.mark.parametrize("overcommit", [1, 2])
+def test_beside_sleepers_that_overcommit_the_node_a_raise_needs_overcommit(own_podman, overcommit):
+    sections = {**SECTIONS, "resource_manager": {"overcommit": {"cpu": float(overcommit)}}}
+    for number in range(3):
+        own_podman.run(f"sleeper-{number}", "sleep", "1000", cpus=CPUS / 2, memory_mib=64)
+    with running({"podman_url": own_podman.url}, **sections) as system:
+        job = programs.program(own_podman, "job-beside", "/bin/busybox", *BUSY, cpus=0.1, memory_mib=64)
+        outcome = system.client.await_message("perf/outcome", lambda _: True, timeout_s=WITHIN_S)
+        assert (cpu(job) > 100) == (overcommit == 2)
+        assert ("overcommit = { cpu = 2.0 }" in outcome["message"]) == (overcommit == 1)
