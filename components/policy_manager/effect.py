@@ -11,9 +11,7 @@ from schemas.wording import compared
 
 BETTER: Final = 0.1
 """The smallest change that counts, as a share of the previous value."""
-QUEUES: Final = 0.2
-"""Latency grows by this share of the elapsed time if work queues up under a CPU limit at 80 % of the need."""
-DRAINS_S: Final = 5.0
+DRAINS_S: Final = 20.0
 """A workload that got enough has this long to work off its queue before its raise counts as useless."""
 
 
@@ -23,7 +21,7 @@ class Verdict(StrEnum):
     HELPED = "HELPED"
     DID_NOT = "DID_NOT"
     GROWS = "GROWS"
-    """Undecided: the workload uses what it was given, and its queue still grows."""
+    """Undecided: the workload uses all that it was given, and its queue grows, or has only just stopped to."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -73,22 +71,30 @@ class Step:
         kinds = [kind for name, kind in ROOMS.items() if name in self.target] or list(ROOMS.values())
         return f"now uses {', '.join(f'{k.show(k.room(after.used))} {k.noun}' for k in kinds)} after {changes}"
 
-    def judged(self, event: PerfEvent, now: float, *, still_short: bool) -> Self:
-        """A copy with its verdict, from an event that was measured after it; unchanged if it is too early."""
+    @property
+    def gain(self) -> float:
+        """By what share the metric got better; negative: worse."""
+        before, after = self.before, self.after or self.before
+        return (before.value - after.value) / max(abs(before.value), 1e-9) * (-1 if before.lower_is_worse else 1)
+
+    def judged(self, event: PerfEvent, now: float, *, still_short: bool, last_gain: float) -> Self:
+        """A copy with its verdict, from an event that was measured after it; unchanged if it is too early.
+
+        A latency is the length of a queue. A raise that helps can leave it growing, or only stop its growth.
+        So a raise that is used counts as useless only when the metric stands still, as it did before.
+        """
         value = next((one.value for one in event.indicators if one.metric == self.before.metric), None)
         if value is None:
             return self
         before, after = self.before, replace(self.before, value=value, used=used_by(event), at=now)
-        better = (before.value - value) / max(abs(before.value), 1e-9) * (-1 if before.lower_is_worse else 1)
+        step = replace(self, after=after)
         uses_more = any(
             getattr(after.used, part) >= (1 + BETTER) * max(getattr(before.used, part), 1)
             for part in {SCALED[name].relieves for name in self.target}
         )
-        queues = before.metric == "latency_ms" and value - before.value >= QUEUES * 1000 * (now - before.at)
-        if better >= BETTER or (uses_more and before.metric in USE_METRICS):
-            verdict = Verdict.HELPED
-        elif uses_more and not still_short and now - before.at < DRAINS_S:
+        if step.gain >= BETTER or (uses_more and before.metric in USE_METRICS):
+            return replace(step, verdict=Verdict.HELPED)
+        if uses_more and not still_short and now - before.at < DRAINS_S:
             return self
-        else:
-            verdict = Verdict.GROWS if uses_more and queues and better <= -BETTER else Verdict.DID_NOT
-        return replace(self, after=after, verdict=verdict)
+        grows = uses_more and still_short and min(step.gain, last_gain) <= -BETTER
+        return replace(step, verdict=Verdict.GROWS if grows else Verdict.DID_NOT)

@@ -88,7 +88,7 @@ def outcome_of(
 def effect_of(event: PerfEvent, step: Step, stamp: Stamp) -> PerfEffect:
     """Whether a raise helped, as shown by a later event of its episode."""
     undecided = (
-        "; it uses what it got, and its queue still grows: not counted" if step.verdict is Verdict.GROWS else ""
+        "; it uses what it got, and still has a queue: not counted" if step.verdict is Verdict.GROWS else ""
     )
     return PerfEffect(
         event_id=step.event_id,

@@ -137,7 +137,8 @@ def _judged(facts: Facts, event: PerfEvent, *, still_short: bool) -> tuple[Episo
     episode = facts.record.episode or Episode(episode_id=event.episode_id, heard_at=facts.now)
     if not episode.steps or episode.steps[-1].verdict is not None or episode.episode_id != event.episode_id:
         return episode, None
-    step = episode.steps[-1].judged(event, facts.now, still_short=still_short)
+    last_gain = episode.steps[-2].gain if len(episode.steps) > 1 else 0.0
+    step = episode.steps[-1].judged(event, facts.now, still_short=still_short, last_gain=last_gain)
     return replace(episode, steps=(*episode.steps[:-1], step)), step if step.verdict else None
 
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from tests.bench.relief.controllers import Amount, Controller, Look, Percentile, TargetUse, ThrottleRatio
-from tests.bench.relief.traces import ANSWER_S, TRACES, TURNS
+from tests.bench.relief.traces import ANSWER_S, TRACES
 from tests.bench.relief.verdict import late_s
 
 
@@ -52,9 +52,9 @@ def test_late_is_the_time_before_each_slow_answer_and_all_silence() -> None:
     assert late_s([(0.5, 0.1)], 5) == pytest.approx(4.5)
 
 
-@pytest.mark.parametrize("name", [*TRACES, *TURNS])
+@pytest.mark.parametrize("name", TRACES)
 def test_a_trace_is_carried_by_its_peak_and_begins_with_what_the_start_carries(name: str) -> None:
-    trace = {**TRACES, **TURNS}[name]
+    trace = TRACES[name]
     times = list(trace.arrivals(100))
     busiest = max(sum(second <= at < second + 1 for at in times) for second in range(100)) * ANSWER_S
     assert busiest <= trace.peak_cpus

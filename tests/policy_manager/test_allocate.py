@@ -1,6 +1,7 @@
 """Properties of the allocator, for any node."""
 
 from dataclasses import replace
+from itertools import pairwise
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -62,7 +63,10 @@ def test_a_higher_priority_never_gets_less_for_it(capacity, claims, waiting, mor
 
 
 def test_equals_share_max_min_fairly():
-    claims = [Claim(name=name, priority=50, floor=100, used=used) for name, used in zip("abc", (200, 900, 2000))]
+    claims = [
+        Claim(name=name, priority=50, floor=100, used=used)
+        for name, used in {"a": 200, "b": 900, "c": 2000}.items()
+    ]
     assert allocate(1400, claims) == {"a": 200, "b": 600, "c": 600}
 
 
@@ -77,7 +81,7 @@ def test_the_order_of_ranks():
         Claim(name="awake lender", priority=0, floor=0, own=100),
     ]
     served = [{name for name, share in allocate(100 * n, claims, [100]).items() if share} for n in range(9)]
-    newly = [", ".join(after - before) for before, after in zip(served, served[1:])]
+    newly = [", ".join(after - before) for before, after in pairwise(served)]
     assert newly == [
         "awake lender",
         "not reclaimed",

@@ -122,6 +122,24 @@ def test_raises_go_on_while_the_queue_grows(node):
     assert vehicle.changes("app") == [200, 400, 800, 1600]
 
 
+def test_raises_go_on_while_the_latency_stands_at_a_time_out(node):
+    """As a probe sees an nginx under an open-loop load."""
+    vehicle = node()
+    vehicle.add("app", 100, needs=1500, **APP)
+    for _ in vehicle.run(10):
+        vehicle.latency["app"] = {100: 380, 200: 3100, 400: 5000, 800: 5000, 1600: 50}[vehicle.cpu("app")]
+    assert vehicle.changes("app") == [200, 400, 800, 1600]
+
+
+def test_a_workload_that_got_enough_has_time_to_work_off_its_queue_but_not_for_ever(node):
+    vehicle = node()
+    vehicle.latency["app"] = 900
+    vehicle.add("app", 800, needs=1000, **APP)
+    vehicle.wait(20)
+    assert vehicle.changes("app") == [1600]
+    vehicle.until(lambda: vehicle.cpu("app") == 800, 20)
+
+
 def test_a_slow_workload_that_is_not_short_gets_nothing(node):
     vehicle = node()
     vehicle.latency["app"] = 900

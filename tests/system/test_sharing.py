@@ -23,7 +23,8 @@ SECTIONS = {
 HEAP = """
 import pathlib, time
 def number(*files):
-    return int(next(path for path in map(pathlib.Path("/sys/fs/cgroup").joinpath, files) if path.exists()).read_text())
+    paths = map(pathlib.Path("/sys/fs/cgroup").joinpath, files)
+    return int(next(path for path in paths if path.exists()).read_text())
 limit, heap = number("memory.max", "memory/memory.limit_in_bytes"), []
 while number("memory.current", "memory/memory.usage_in_bytes") < 0.85 * limit:
     heap.append(b"x" * (1 << 20))

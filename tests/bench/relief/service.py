@@ -12,7 +12,7 @@ from paho.mqtt.client import Client
 from paho.mqtt.enums import CallbackAPIVersion
 from paho.mqtt.subscribe import simple
 
-from tests.bench.relief.traces import ANSWER_S, TRACES, TURNS
+from tests.bench.relief.traces import ANSWER_S, TRACES
 
 BEGIN: Final = "relief/begin"
 """Topic: when the trace begins, by the monotonic clock; all containers share that."""
@@ -25,7 +25,7 @@ MIB: Final = 2**20
 
 def main(name: str, seconds: str, port: str, topic: str) -> None:
     """Answer until the trace is over. Started again in the middle, it goes on with what waits then."""
-    trace, lasts = {**TRACES, **TURNS}[name], float(seconds)
+    trace, lasts = TRACES[name], float(seconds)
     began = float(simple(f"{BEGIN}/{name}", port=int(port)).payload)  # type: ignore[no-untyped-call]
     client = Client(CallbackAPIVersion.VERSION2)
     client.connect("127.0.0.1", int(port))  # no thread of its own: it would wait behind the work
