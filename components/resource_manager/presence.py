@@ -41,7 +41,7 @@ SNAPSHOTS_TO_VANISH: Final = 2
 _SIGNALS: Final = {128 + one.value: one.name for one in (SIGABRT, SIGBUS, SIGKILL, SIGSEGV, SIGTERM)}
 """The exit codes of a process that a signal ended."""
 _ORDINARY_EXITS: Final = (None, 0, 128 + SIGTERM)
-_NOTHING_KEPT: Final = "nobody asked for limits, so no capacity is kept for it"
+_KEPT_UNTIL: Final = "; its limits and its capacity are kept for it until "
 
 
 def agent_status(work: UnitOfWork, status: ComponentStatus) -> None:
@@ -275,11 +275,11 @@ def note_absent(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     if record.reconcile is not None or work.ledger.open_row(record.key) is not None:
         return record  # the open action or reconcile will end with the reason
     reason, word = (Reason.UNKNOWN_WORKLOAD, "gone") if gone else (Reason.NOT_RUNNING, "stopped")
-    told = f"{word}{_how_it_ended(record)}; "
-    told += "its limits and its capacity are kept for it until " if record.managed else _NOTHING_KEPT
-    if noted and record.sync_state is SyncState.UNKNOWN and (record.message or "").startswith(told):
+    message = word + _how_it_ended(record) + (_KEPT_UNTIL if record.managed else "")
+    without_time = "".join((record.message or "").partition(_KEPT_UNTIL)[:2])
+    if noted and record.sync_state is SyncState.UNKNOWN and without_time == message:
         return record
-    message = told + held_until(work, record) if record.managed else told
+    message += held_until(work, record) if record.managed else ""
     return work.save(replace(record, reason=reason, message=message), SyncEvent.STOPPED)
 
 

@@ -34,7 +34,7 @@ def test_an_unmanaged_container_that_stopped_holds_nothing_and_says_so(bench: Re
     assert bench.capacity().allocated.cpu == 3000
     state = bench.state()
     assert (state.sync_state, state.reason, state.actual) == (SyncState.UNKNOWN, Reason.NOT_RUNNING, None)
-    assert state.message == "stopped; nobody asked for limits, so no capacity is kept for it"
+    assert state.message == "stopped"
 
 
 @pytest.mark.parametrize(

@@ -37,11 +37,11 @@ def give(bench, action_id="a-1", memory=128):
 @pytest.mark.parametrize(
     ("exit_code", "oom_killed", "told"),
     [
-        (134, False, "stopped, exit code 134 (SIGABRT), the kernel's memory limit was not the cause;"),
-        (137, True, "stopped, exit code 137 (SIGKILL), killed by the kernel for lack of memory;"),
-        (137, None, "stopped, exit code 137 (SIGKILL);"),
-        (0, False, "stopped, exit code 0;"),
-        (None, None, "stopped;"),
+        (134, False, "stopped, exit code 134 (SIGABRT), the kernel's memory limit was not the cause"),
+        (137, True, "stopped, exit code 137 (SIGKILL), killed by the kernel for lack of memory"),
+        (137, None, "stopped, exit code 137 (SIGKILL)"),
+        (0, False, "stopped, exit code 0"),
+        (None, None, "stopped"),
     ],
 )
 def test_the_state_tells_how_it_ended_also_if_that_is_reported_later(bench, exit_code, oom_killed, told):
@@ -49,7 +49,7 @@ def test_the_state_tells_how_it_ended_also_if_that_is_reported_later(bench, exit
     event(bench, run(1, running=False))
     event(bench, run(1, running=False, exit_code=exit_code, oom_killed=oom_killed))
     state = bench.state("job")
-    assert state.message.startswith(told)
+    assert state.message == told
     assert (state.exit_code, state.oom_killed) == (exit_code, oom_killed)
 
     event(bench, run(1, started_at=2, exit_code=exit_code, oom_killed=oom_killed))
