@@ -55,7 +55,7 @@ def test_a_slow_application_is_seen_becoming_fast_from_the_metric_to_the_verifie
         order = [
             "degraded",
             "action requested",
-            "room granted",
+            "capacity granted",
             "recorded",
             "update sent",
             "applied and read back",

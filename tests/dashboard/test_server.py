@@ -252,7 +252,7 @@ def test_who_may_not_open_the_socket_gets_nothing(tmp_path: Path) -> None:
 
 
 def test_who_opens_connections_and_says_nothing_keeps_nobody_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server, "REQUEST_WITHIN_S", 3.0)
+    monkeypatch.setattr(server, "REQUEST_WITHIN_S", 3600.0)
     with serving() as site, contextlib.ExitStack() as silent:
         held = [
             silent.enter_context(socket.create_connection(("127.0.0.1", site.port), timeout=10))
@@ -261,12 +261,18 @@ def test_who_opens_connections_and_says_nothing_keeps_nobody_out(monkeypatch: py
         for each in held[::2]:
             with contextlib.suppress(ConnectionError):
                 each.sendall(b"GET / HTTP/1.1\r\nHo")
-        began = time.monotonic()
         assert site.ask("GET", "/").status == 200
-        assert time.monotonic() - began < 2
-        with contextlib.suppress(ConnectionError):
-            assert held[-1].recv(1) == b"", "nor does it keep its own"
-        assert time.monotonic() - began < 8
+
+
+def test_a_request_that_never_ends_loses_its_connection(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(server, "REQUEST_WITHIN_S", 0.1)
+    with (
+        serving() as site,
+        socket.create_connection(("127.0.0.1", site.port), timeout=30) as slow,
+        contextlib.suppress(ConnectionError),
+    ):
+        slow.sendall(b"GET / HTTP/1.1\r\nHo")
+        assert slow.recv(1) == b""
 
 
 def test_further_names_are_answered() -> None:

@@ -52,7 +52,7 @@ TROUBLES = {
     "3 OOM kills": [WorkloadHealth(oom_kills=3, **about("job-that-is-gone"))],
     "no latency_ms arrives": [health("camera", attention="no latency_ms arrives")],
     "likely leak, 50 MiB a second": [demand("logger", 500, 0, 500, attention="likely leak, 50Mi a second")],
-    "gives no latency_ms: refused": source("camera", "refused"),
+    "gives no latency_ms: refused": [*source("camera", "refused"), health("camera", attention="no samples")],
     "gives no latency_ms: no such container": source("typo", "no such container"),
     "stopped with exit code 134": ended("node", 134),
     "exit code 134; not the kernel's limit": ended("node", 134, "exit code 134; not the kernel's limit"),

@@ -12,11 +12,12 @@ from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.limits import Amount, Limits
-from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome
+from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfState
 from schemas.scaling import Cause, ScalingAction
 from tests.cli.fleet import NOW_MS, capacity, picture, well
 from tests.cli.test_status import printed
 from tests.overview.shared_node import (
+    BECAUSE,
     NODE,
     SLOW,
     WOULD,
@@ -186,6 +187,22 @@ def test_an_observed_decision_is_told_once_an_episode_and_claims_nothing(missed)
     assert row(seen, "radar").trouble == f"450 > 300 ms · {WOULD}"
     for line in map(timeline_row, folded(messages)):
         assert (line["text"], line["change"], line["scaled"], line["observed"]) == (WOULD, "", False, True)
+
+
+def test_a_later_event_of_an_observed_episode_is_not_called_a_pause():
+    outcome = PerfOutcome(
+        event_id="e2",
+        outcome=EventOutcome.NOT_REQUIRED,
+        reason=Reason.PAUSED,
+        message="radar is only observed",
+        **about("radar"),
+    )
+    state = observed()[-1].model_copy(update={"message": PerfState.message_of(SLOW, outcome)})
+    wants = demand("radar", 200, 0, 400, observe=True, message=BECAUSE)
+    seen = picture([*well(NODE), holds("radar", 200), *observed(), wants, outcome, state])
+
+    assert row(seen, "radar").trouble == f"450 > 300 ms · {WOULD}"
+    assert not [event for event in seen.events if "PAUSED" in event.text]
 
 
 def test_an_observed_fall_is_no_raise():

@@ -6,7 +6,7 @@ from typing import Final
 
 from components.common.presence import away
 from components.tools.overview.actions import OpenAction
-from components.tools.overview.decisions import proposal_of
+from components.tools.overview.decisions import proposal_of, would_meet
 from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
@@ -99,17 +99,18 @@ def condition_of(overview: Overview, key: Key, now_ms: int) -> Condition:
 def remarks_on(overview: Overview, key: Key) -> Iterator[Remark]:
     """What the components ask a person to do about a workload. Its container may be gone."""
     health, demand, state = overview.health.get(key), overview.demands.get(key), overview.workloads.get(key)
+    sources = overview.sources[key[0]].sources if key[0] in overview.sources else ()
+    broken = [source for source in sources if source.error and source.workload_id == key[1]]
     if health is not None and health.oom_kills:
         kills = f"{health.oom_kills} OOM kill{'s' * (health.oom_kills > 1)}: raise its memory limit"
         yield Remark("kills", for_people(health.attention or kills), "OOM kills")
-    elif health is not None and health.attention:
+    elif health is not None and health.attention and not broken:  # the source's error has the better remedy
         yield Remark("samples", for_people(health.attention), "a threshold without samples")
     if demand is not None and demand.attention:
         yield Remark("demand", for_people(demand.attention), "its demand needs attention")
-    for source in overview.sources[key[0]].sources if key[0] in overview.sources else ():
-        if source.error and source.workload_id == key[1]:
-            text = f"its {source.kind} source {source.address} gives no {source.metric}: {source.error}"
-            yield Remark(f"source {source.metric} {source.address}", text, "a source gives no value")
+    for source in broken:
+        text = f"its {source.kind} source {source.address} gives no {source.metric}: {source.error}"
+        yield Remark(f"source {source.metric} {source.address}", text, "a source gives no value")
     if state is not None and state.policy is not None:
         yield from _on_labels(state.policy)
 
@@ -145,7 +146,7 @@ def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Co
     if reason is Reason.COOLDOWN:  # it passes; what counts is how the last action ended
         reason = relief.reason
     recovers = bool(episode.indicators) and not any(one.over for one in episode.indicators)
-    if proposal := proposal_of(episode):
+    if proposal := would_meet(overview.demands.get(key)) or proposal_of(episode):
         why, common = proposal, "only observed"
     elif action is not None:
         why = _waits(action, now_ms, reason) if action.waiting else f"being scaled: {action.status.phase}"

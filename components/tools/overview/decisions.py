@@ -3,6 +3,7 @@
 from typing import Final
 
 from components.tools.overview.words import compared, joined, measure, number
+from schemas.allocation import WorkloadDemand
 from schemas.enums import CauseType, Reason
 from schemas.limits import KINDS, Limits
 from schemas.performance import USE_METRICS, PerfEffect, PerfOutcome, PerfState
@@ -11,7 +12,8 @@ from schemas.wording import describe, for_people
 
 BY_PEOPLE: Final = (CauseType.CLI, CauseType.EXTERNAL)
 _WOULD: Final = "would "
-"""The outcome of an observed event is PAUSED, and its message begins with this."""
+_OBSERVED: Final = " is only observed"
+"""The outcome of an observed event is PAUSED. Its message begins or ends with one of these."""
 
 
 def changed(before: Limits | None, after: Limits | None, target: Limits | None) -> str:
@@ -55,12 +57,22 @@ def would(before: Limits | None, target: Limits, cause: Cause) -> str:
 
 
 def proposal_of(one: PerfOutcome | PerfState) -> str:
-    """What would be done for a degraded workload that is only observed; empty: it is not, or nothing would."""
+    """What an observed workload's event was answered with; empty: the workload is not observed."""
     if isinstance(one, PerfState):
         reason, text = one.last_reason, one.message.partition(f"; {Reason.PAUSED}: ")[2]
     else:
         reason, text = one.reason, one.message
-    return for_people(text) if reason is Reason.PAUSED and text.startswith(_WOULD) else ""
+    observed = reason is Reason.PAUSED and (text.startswith(_WOULD) or text.endswith(_OBSERVED))
+    return for_people(text) if observed else ""
+
+
+def would_meet(demand: WorkloadDemand | None) -> str:
+    """What would be done about an observed workload's demand; empty: nothing, or it is not observed."""
+    if demand is None or not demand.observe:
+        return ""
+    has = demand.baseline.merged(demand.given)
+    target = demand.demand.unlike(has)
+    return "" if target.empty else would(has, target, Cause(type=CauseType.PERF, message=demand.message))
 
 
 def verdict_of(effect: PerfEffect) -> str:

@@ -200,7 +200,7 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
             )
         case ScalingAction():
             before = f"{describe(one.current.only(set(one.target.by_name)))} →" if one.current else ""
-            waits = f", waits up to {one.wait_s:g} s for room" if one.on_shortage is OnShortage.WAIT else ""
+            waits = f", waits up to {one.wait_s:g} s for capacity" if one.on_shortage is OnShortage.WAIT else ""
             text = joined(before, describe(one.target), f"({one.cause.type}{waits})")
             text = listed(for_whom(text, one.cause), why_of(one.cause))
             return "dry run requested" if one.dry_run else "action requested", text, Level.BUSY
@@ -208,12 +208,12 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
             text = f"{describe(one.desired)} again, generation {one.generation} ({one.cause})"
             return "reconcile requested", text, Level.WARN
         case ValidateRequest():
-            return "room requested", joined(describe(one.wanted), _again(one.attempt)), Level.BUSY
+            return "capacity requested", joined(describe(one.wanted), _again(one.attempt)), Level.BUSY
         case ValidateReply():
             room = f"available {describe_amount(one.available)}" if one.available else ""
             if one.allowed:
-                return "room granted", listed(one.message, room), Level.BUSY
-            return "room refused", joined(one.reason, one.message or room), Level.WARN
+                return "capacity granted", listed(one.message, room), Level.BUSY
+            return "capacity refused", joined(one.reason, one.message or room), Level.WARN
         case DesiredRequest() if one.operation is DesiredOperation.ABANDON:
             return "abandon requested", _again(one.attempt), Level.BUSY
         case DesiredRequest():

@@ -88,7 +88,7 @@ class View(Screen[None]):
             gone = lasting(now_ms() - lost_ms)
             line = Text(f"✗ no connection for {gone}, trying again: {printable(session.problem)}", "bold red")
         else:
-            line = Text("● live ", "bold green").append(text, "bold")
+            line = Text.assemble(("● live ", "bold bright_green"), (text, "bold"))
             if session.dropped:
                 line.append(f"  {session.dropped} messages came too fast, and were dropped", "yellow")
         line.truncate(self.size.width - self.scrollbar_size_vertical - 13, overflow="ellipsis", pad=True)

@@ -49,6 +49,7 @@ def cells(row: WorkloadRow, width: int) -> list[Text]:
     while len(parts) > 2 and len(dotted(*parts)) > widths[-1]:
         del parts[1]  # what is wrong comes first, and why last; Enter shows all
     what = Text(printable(dotted(*parts)), style if row.trouble else "dim")
+    what.truncate(widths[-1], overflow="ellipsis")
     return [name, Text(middle(row.node, widths[1] - 1), "dim"), *map(Text, measures), what]
 
 
