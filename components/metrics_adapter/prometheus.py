@@ -8,10 +8,10 @@ import math
 import re
 from collections import defaultdict
 from collections.abc import Mapping
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, NoReturn
 
 from components.common.component import Instant
-from components.metrics_adapter.scrape import Scrape, Series
+from components.metrics_adapter.scrape import Scrape, Series, lines_about
 from components.metrics_adapter.source import (
     FPS,
     LATENCY,
@@ -77,14 +77,15 @@ class Prometheus(Polled):
 
     def parse(self, body: bytes) -> Scraped:
         """Pick the wanted series out of an answer."""
-        scrape, labels = Scrape(body), self.settings.labels
-        name, kind = self._find(scrape, self._name or self._choose(scrape))
+        name, per, labels = self._name or self._choose(Scrape(body)), self.settings.per, self.settings.labels
+        scrape = Scrape(lines_about(body, filter(None, (name, per))))
+        name, kind = scrape.find(name) or self._missing(name, body)
         spread = kind in ("histogram", "summary")
         if spread and "quantile" in labels:  # the application's own quantile of a summary
             spread, kind = False, "gauge"
         counted = f"{name}_sum" if spread else name
-        if per := self.settings.per:
-            per, per_kind = self._find(scrape, per)
+        if per:
+            per, per_kind = scrape.find(per) or self._missing(per, body)
             per += "_count" if per_kind in ("histogram", "summary") else ""
             found = Scraped(name, "ratio", scrape.series(counted, labels), self._divisor(scrape, per))
         elif spread:
@@ -160,10 +161,8 @@ class Prometheus(Polled):
         choice = f"several metrics could be {self.metric}" if found else f"no metric looks like {self.metric}"
         raise SourceError(f"{choice}; name one with {key}: {some(found or own_first(metrics))}")
 
-    def _find(self, scrape: Scrape, name: str) -> tuple[str, str]:
-        if found := scrape.find(name):
-            return found
-        if not (metrics := scrape.metrics()):
+    def _missing(self, name: str, body: bytes) -> NoReturn:
+        if not (metrics := Scrape(body).metrics()):
             raise SourceError("the answer has no Prometheus metrics; check the path")
         near = difflib.get_close_matches(name, list(metrics)[:1000]) or own_first(metrics)
         raise SourceError(f"there is no metric {name}, but {some(near)}; `piriscale sources {self.url}` lists all")

@@ -5,7 +5,7 @@ it parses the labels of each series only once.
 """
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Final
 
@@ -16,10 +16,10 @@ from components.metrics_adapter.source import SourceError
 
 SERIES_MAX: Final = 10_000
 """The most lines that one metric may have."""
-LINE_MAX: Final = 2048
+LABELS_LENGTH_MAX: Final = 2048
 _TYPE: Final = re.compile(rf"\n# TYPE ({METRIC_PATTERN}) (\w+)")
 _NAME: Final = re.compile(rf"\n({METRIC_PATTERN})(?:\{{|[ \t]+[-+\dN])")
-_REST: Final = re.compile(r'(\{(?:[^"}\n]|"(?:[^"\\\n]|\\.)*+")*+\})?[ \t]*(\S+)')
+_REST: Final = r'[ \t]*+(\{(?:[^"}\n]++|"(?:[^"\\\n]++|\\.)*+")*+\})?[ \t]*+(\S*+)'
 """The labels and the value, which follow a name. A time stamp or an exemplar may follow them."""
 _PARTS: Final = ("_bucket", "_sum", "_count")
 
@@ -63,26 +63,28 @@ class Scrape:
 
     def series(self, name: str, wanted: Mapping[str, str]) -> Series:
         """The values of the samples that have this name and these labels. Raises SourceError."""
+        lines = re.findall(rf"\n{name}(?=[{{ \t]){_REST}", self._text)
+        if len(lines) > SERIES_MAX:
+            raise SourceError(f"{name} has more than {SERIES_MAX} series; choose a smaller metric")
         found: Series = {}
-        for number, start in enumerate(self._starts(name)):
-            if number == SERIES_MAX:
-                raise SourceError(f"{name} has more than {SERIES_MAX} series; choose a smaller metric")
-            rest = _REST.match(self._text, start, start + LINE_MAX)
+        for written, value in lines:
             try:
-                labels, value = (_labels(rest[1] or ""), float(rest[2])) if rest else ((), float(""))
+                found[_labels(written)] = float(value)
             except (ValueError, IndexError):
-                line = self._text[start : start + 80].partition("\n")[0]
-                raise SourceError(f"this line is not in Prometheus' text format: {name + line!r}") from None
-            if not wanted or wanted.items() <= dict(labels).items():
-                found[labels] = value
-        return found
+                line = f"{name}{written[:80]} {value[:80]}"
+                raise SourceError(f"this line is not in Prometheus' text format: {line!r}") from None
+        return {key: value for key, value in found.items() if wanted.items() <= set(key)} if wanted else found
 
     def _has(self, name: str) -> bool:
-        return next(self._starts(name), None) is not None
+        return re.search(rf"\n{name}[{{ \t]", self._text) is not None
 
-    def _starts(self, name: str) -> Iterator[int]:
-        """Where the rest of each line with this name begins."""
-        return (line.end() for line in re.finditer(rf"\n{name}(?=[{{ \t])", self._text))
+
+def lines_about(body: bytes, names: Iterable[str]) -> bytes:
+    """The part of an answer from the first to the last line with one of these names. Searching it is quicker."""
+    stems = [name.removesuffix("_bucket").removesuffix("_total").encode() for name in names]
+    first = min(body.find(stem) for stem in stems)
+    end = body.find(b"\n", max(body.rfind(stem) for stem in stems))
+    return body if first < 0 else body[body.rfind(b"\n", 0, first) + 1 : end if end >= 0 else None]
 
 
 def _type_of(name: str, declared: str | None) -> str:
@@ -93,5 +95,7 @@ def _type_of(name: str, declared: str | None) -> str:
 
 @lru_cache(maxsize=SERIES_MAX)
 def _labels(text: str) -> Labels:
+    if len(text) > LABELS_LENGTH_MAX:
+        raise ValueError
     (family,) = text_string_to_metric_families(f"series{text} 0")
     return tuple(sorted(family.samples[0].labels.items()))
