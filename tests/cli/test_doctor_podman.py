@@ -4,9 +4,10 @@ import json
 import os
 import shutil
 import socket
+import subprocess
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from socketserver import ThreadingMixIn, UnixStreamServer
@@ -15,6 +16,7 @@ from typing import Any
 import pytest
 
 from components.common.settings import NodeAgentSettings
+from components.node_agent.podman.private import PrivatePodmanError
 from components.tools.cli.doctor.checks import Level
 from components.tools.cli.doctor.podman import Cgroups, check_podman, judge_host, read_cgroups
 from tests.cli.findings import HYBRID, V1, V2, all_ok, only_wrong
@@ -61,8 +63,34 @@ ROOTFUL = {"ociRuntime": {"name": "crun"}, "cgroupControllers": ["cpuset", "cpu"
 
 
 def test_a_podman_that_can_change_limits_is_fine(tmp_path: Path) -> None:
-    with podman_service(tmp_path, "4.3.1", ROOTFUL) as settings:
+    with podman_service(tmp_path, "5.4.2", ROOTFUL) as settings:
         assert all_ok(check_podman(settings, V2))
+
+
+def test_a_podman_that_keeps_no_events(tmp_path):
+    with podman_service(tmp_path, "5.4.2", ROOTFUL | {"eventLogger": "none"}) as settings:
+        assert 'events_logger = "file"' in only_wrong(check_podman(settings, V2)).remedy
+
+
+def test_the_remedy_for_ulimits_is_told_exactly_where_podman_run_fails_and_it_works(own_podman, monkeypatch):
+    file, settings = own_podman.directory / "containers.conf", NodeAgentSettings(podman_url=own_podman.url)
+    monkeypatch.setenv("CONTAINERS_CONF", str(file))
+    engine = "[engine]" + file.read_text().partition("[engine]")[2]
+
+    def remedies():
+        return [found.remedy for found in check_podman(settings, read_cgroups()) if "RLIMIT_NOFILE" in found.text]
+
+    def runs(name):
+        with suppress(PrivatePodmanError):
+            return bool(own_podman.run(name))
+        return False
+
+    file.write_text(engine)
+    assert runs("plain") == (not remedies())
+    for remedy in remedies():
+        subprocess.run(remedy.replace("/etc/containers", str(own_podman.directory)), shell=True, check=True)  # noqa: S602
+        file.write_text(engine + (own_podman.directory / "containers.conf.d/ulimits.conf").read_text())
+    assert (runs("mended"), remedies()) == (True, [])
 
 
 def test_the_podman_of_this_machine_is_fine(private_podman: FaultyPodman) -> None:

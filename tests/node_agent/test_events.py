@@ -3,11 +3,10 @@
 import queue
 import time
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-from components.node_agent.podman import rest
+from components.node_agent.podman import events, rest
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.podman.private import PrivatePodman
 from components.node_agent.runtime import ContainersChanged, Notice, RuntimeFound, RuntimeLost
@@ -40,12 +39,13 @@ class Watched:
         assert not self.runtime._watcher._thread.is_alive()
 
 
-def test_stopping_does_not_wait_for_the_back_off(tmp_path: Path) -> None:
+def test_stopping_does_not_wait_for_the_back_off(tmp_path, monkeypatch):
+    monkeypatch.setattr(events, "BACKOFF_FIRST_S", 60)
     watched = Watched(PodmanRuntime(f"unix://{tmp_path}/nobody", 1.0))
     watched.until(RuntimeLost)
     began = time.monotonic()
     watched.stop()
-    assert time.monotonic() - began < 1
+    assert time.monotonic() - began < 30
 
 
 @pytest.mark.parametrize("headers_come", [True, False])

@@ -39,7 +39,8 @@ class Place:
 
     def freeze(self) -> None:
         os.kill(self.podman.service_pid, signal.SIGSTOP)
-        wait_for(lambda: _state(self.podman.service_pid) == "T", "it stands still")
+        threads = Path(f"/proc/{self.podman.service_pid}/task")  # they stop one by one, and any may read a request
+        wait_for(lambda: all(_state(int(one.name)) == "T" for one in threads.iterdir()), "it stands still")
 
     def thaw(self) -> None:
         os.kill(self.podman.service_pid, signal.SIGCONT)

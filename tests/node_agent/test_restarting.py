@@ -270,6 +270,7 @@ def _lives(box: Box) -> bool:
     return pid > 0 and box.pid == pid
 
 
+@pytest.mark.alone
 class TestPodman:
     """A real one, in a crash loop for want of memory."""
 

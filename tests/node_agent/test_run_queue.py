@@ -53,7 +53,7 @@ def test_the_one_waiting_task_among_hundreds_is_found_and_kept_at_a_bounded_cost
     assert len(reads) <= 12 * (TASKS_MAX + 1)
 
 
-@pytest.mark.slow
+@pytest.mark.alone
 def test_a_real_container_below_its_limit_waits_for_its_neighbours(private_podman, box, tmp_path):
     spin, together = ("sh", "-c", "while :; do :; done"), ["--cpuset-cpus", "0"]
     idle = box(options=together).name

@@ -169,6 +169,7 @@ def told(live: LiveAgent, name: str) -> list[ContainerUse]:
     return [use for batch in live.heard(ContainerMetrics) for use in batch.containers if use.workload_id == name]
 
 
+@pytest.mark.alone
 def test_a_real_kernel_throttles_and_it_is_told(live: LiveAgent, box: MakeBox) -> None:
     name = box("box-spins", "sh", "-c", "while :; do :; done", cpus=0.1).name
     wait_for(lambda: any((use.cpu_throttled_percent or 0) > 80 for use in told(live, name)), "it is throttled")

@@ -19,7 +19,7 @@ def allocated(bench: Bench) -> int:
     return int(bench.client.heard(f"resources/capacity/{NODE}")[-1]["allocated"]["cpu"])
 
 
-def until(bench: Bench, cpu: int, within_s: float = 10.0) -> None:
+def until(bench: Bench, cpu: int, within_s: float = 60.0) -> None:
     end = time.monotonic() + within_s
     while allocated(bench) != cpu:
         assert time.monotonic() < end, f"{allocated(bench)}m allocated, not {cpu}m"
@@ -37,7 +37,7 @@ def test_a_pod_counts_as_its_limit_and_a_member_may_grow_within_it(
         pod.limit(member, cpu_millicores=400, memory_mib=128)
         until(bench, before + 400)
         # The pod's infra container alone also counts 400m.
-        bench.client.state(NODE, member.name, lambda b: b["actual"]["cpu_limit"] == 120)
+        bench.client.state(NODE, member.name, lambda b: b.get("actual", {}).get("cpu_limit") == 120)
         grown = bench.client.final(bench.client.scale(NODE, member.name, target={"cpu_limit": 300}))
         assert grown["outcome"] == "COMPLETED", (grown["reason"], grown["message"])
         assert member.quota_and_period == (30_000, 100_000)

@@ -37,10 +37,8 @@ EVENTS_REMEMBERED: Final = 1024
 LIMITS_CHANGED: Final = "update"
 """The action of an event that reports changed limits, ours or others' (since Podman 5.1)."""
 RELEVANT: Final = ("create", "start", "died", "remove", "rename", "pause", "unpause", LIMITS_CHANGED)
-NO_EVENTS: Final = (
-    'Podman keeps no events (events_logger = "none"), so starts are seen late and short jobs not at all; '
-    'set events_logger = "file" or "journald" under [engine] of containers.conf, and restart its service'
-)
+NO_EVENTS: Final = 'Podman keeps no events (events_logger = "none"): starts are seen late, short jobs not at all'
+NO_EVENTS_REMEDY: Final = 'set events_logger = "file" under [engine] of containers.conf, and restart its service'
 
 
 def keeps_events(host: Mapping[str, Any]) -> bool:
@@ -111,7 +109,7 @@ class EventWatcher:
     def _watch(self) -> None:
         """Follow the events until stopped. Raises ContainerRuntimeError when Podman is lost."""
         if not keeps_events(self._rest.info()[1]):
-            raise RuntimeUnavailableError(NO_EVENTS)
+            raise RuntimeUnavailableError(f"{NO_EVENTS}; {NO_EVENTS_REMEDY}")
         self._catalog.watched(begins=True)
         try:
             self._notify(RuntimeFound())

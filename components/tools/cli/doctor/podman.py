@@ -1,14 +1,18 @@
 """Whether a Podman can change limits here: its service and version, the runtime below it, and the cgroups."""
 
 import os
+import resource
 import shutil
+import tomllib
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
 from components.common.settings import NodeAgentSettings
 from components.node_agent.podman.adapter import FIRST_WITH_UPDATE
+from components.node_agent.podman.events import NO_EVENTS, NO_EVENTS_REMEDY, keeps_events
 from components.node_agent.podman.rest import PodmanRest, default_url, start_command, version_in
 from components.node_agent.runtime import ContainerRuntimeError
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
@@ -17,6 +21,9 @@ ANSWER_WITHIN_S: Final = 6.0
 """For each question."""
 _FIRST_NAMESPACES: Final = {"pid": ("processes", 0xEFFFFFFC), "cgroup": ("cgroups", 0xEFFFFFFB)}
 """Inode numbers that the kernel gives the namespaces it boots with (include/linux/proc_ns.h)."""
+CAP_SYS_RESOURCE: Final = 1 << 24
+DEFAULT_OPEN_FILES: Final = 1_048_576
+"""Podman 4 asks for this limit for each container of root, even if the machine cannot grant it."""
 
 
 @dataclass(frozen=True)
@@ -56,7 +63,8 @@ def check_podman(settings: NodeAgentSettings, cgroups: Cgroups) -> list[Finding]
     except (ContainerRuntimeError, ValueError) as error:
         return [wrong(str(error), f"restart it: {start_command(url)}")]
     found = [*_judge_version(version), *judge_host(host, cgroups), *judge_sight(running)]
-    return found or [ok(f"Podman {version} on cgroup v{cgroups.version} can change limits")]
+    works = ok(f"Podman {version} on cgroup v{cgroups.version} can change limits")
+    return [*(found or [works]), *judge_ulimits(version)]
 
 
 def _judge_socket(path: Path, url: str) -> Finding | None:
@@ -84,6 +92,8 @@ def _judge_version(version: str) -> Iterator[Finding]:
 def judge_host(host: dict[str, Any], cgroups: Cgroups) -> Iterator[Finding]:
     """Judge Podman's report of its host: the runtime, and whether a user may set limits at all."""
     rootless = bool((host.get("security") or {}).get("rootless"))
+    if not keeps_events(host):
+        yield wrong(NO_EVENTS, NO_EVENTS_REMEDY)
     if cgroups.hybrid and (host.get("ociRuntime") or {}).get("name") == "crun":
         remedy = 'apt-get install runc; set runtime = "runc" under [engine] of /etc/containers/containers.conf'
         yield wrong("crun cannot create containers where cgroup v1 and v2 are mixed", remedy)
@@ -109,6 +119,31 @@ def _judge_controllers(controllers: set[str], *, rootless: bool) -> Iterator[Fin
         yield wrong(f"cgroup controllers not delegated: {', '.join(missing)}", remedy)
     elif "cpuset" not in controllers:
         yield note("cgroup controller cpuset not delegated: CPU affinity cannot be changed", remedy)
+
+
+def judge_ulimits(version: str, root: Path = Path("/")) -> Iterator[Finding]:
+    """Whether a plain `podman run` fails on this machine, as it does on many nested ones."""
+    if os.geteuid() != 0 or version_in(version) >= (5,) or _sets_ulimits(root):
+        return
+    status = (root / "proc/self/status").read_text(encoding="utf-8", errors="replace")
+    may_raise = int(status.partition("CapBnd:")[2].split()[0], 16) & CAP_SYS_RESOURCE
+    if not may_raise and resource.getrlimit(resource.RLIMIT_NOFILE)[1] < DEFAULT_OPEN_FILES:
+        folder = "/etc/containers/containers.conf.d"
+        yield note(
+            "`podman run` fails here (setrlimit RLIMIT_NOFILE, or rlimit type 7): root may not raise its limits",
+            f"mkdir -p {folder} && printf '[containers]\\ndefault_ulimits = []\\n' > {folder}/ulimits.conf",
+        )
+
+
+def _sets_ulimits(root: Path) -> bool:
+    """Whether one of the files that Podman reads its configuration from has `default_ulimits`."""
+    files = [root / f"{folder}/containers/containers.conf" for folder in ("usr/share", "etc")]
+    files += (root / "etc/containers/containers.conf.d").glob("*.conf")
+    for file in [Path(named)] if (named := os.environ.get("CONTAINERS_CONF")) else files:
+        with suppress(OSError, ValueError):
+            if "default_ulimits" in tomllib.loads(file.read_text(encoding="utf-8")).get("containers", {}):
+                return True
+    return False
 
 
 def judge_sight(running: Mapping[str, int], root: Path = Path("/")) -> Iterator[Finding]:
