@@ -92,9 +92,7 @@ def test_every_component_serves_its_metrics_on_a_port_of_its_own() -> None:
 def test_the_command_writes_all_units_and_names_itself_in_them(tmp_path: Path) -> None:
     systemd_units(tmp_path, Path("/usr/local/bin/piriscale"))
     written = {path.relative_to(tmp_path) for path in tmp_path.rglob("*") if path.is_file()}
-    assert written == {path.relative_to(UNITS) for path in UNITS.rglob("*") if path.is_file()} - {
-        Path("README.md")
-    }
+    assert written == {path.relative_to(UNITS) for path in UNITS.rglob("*") if path.is_file()}
     for unit in ("piriscale@.service", "piriscale-agent.service"):
         text = (tmp_path / unit).read_text(encoding="utf-8")
         assert "ExecStart=/usr/local/bin/piriscale run" in text
