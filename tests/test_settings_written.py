@@ -11,6 +11,9 @@ from hypothesis import strategies as st
 
 from components.common.settings import PolicySettings, Settings, SettingsError, load_settings
 from schemas.limits import Amount, Limits
+from tests.cli.system import configuration, until
+from tests.fixtures.broker import has_mosquitto
+from tests.requirements import require
 from tests.test_settings import load, mistake
 
 
@@ -144,3 +147,14 @@ def test_a_lookup_takes_as_many_steps_with_many_policies_as_with_two():
         return pstats.Stats(profile).total_calls
 
     assert calls(2000) <= 1.2 * calls(2)
+
+
+def test_a_warning_is_in_the_log_and_needs_attention_in_status(tmp_path):
+    require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
+    settings = configuration(tmp_path)
+    settings.path.write_text(settings.path.read_text() + "[[policy]]\nmode = 'parked'\nmax = { cpu = 16 }\n")
+    with settings.child("up") as child:
+        until(lambda: "policy.0.max.cpu: 16 is 16m" in settings.cli("status").stdout, "status tells it")
+        assert settings.cli("status").exit_code == 1
+        child.end()
+    assert "policy.0.max.cpu: 16 is 16m" in child.err

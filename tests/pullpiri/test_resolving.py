@@ -9,7 +9,7 @@ from schemas.enums import Reason, SnapshotTrigger
 from schemas.node import MODEL_LABEL, ContainerReport, NodeSnapshot
 from schemas.performance import PerfDegraded
 from tests.monitoring_server.driver import MonitorDriver
-from tests.resource_manager.bench import Bench, container
+from tests.resource_manager.bench import ResourceManagerDriver, container
 
 
 def of_model(name: str, model: str, **other: object) -> ContainerReport:
@@ -24,9 +24,9 @@ def of_model(name: str, model: str, **other: object) -> ContainerReport:
 
 
 @pytest.fixture
-def bench() -> Iterator[Bench]:
+def bench() -> Iterator[ResourceManagerDriver]:
     """A node with a model of one container, one of two, and a container that is called like a model."""
-    bench = Bench()
+    bench = ResourceManagerDriver()
     bench.info()
     bench.snapshot(
         of_model("navigation_router", "navigation"),
@@ -36,31 +36,31 @@ def bench() -> Iterator[Bench]:
         container("camera", 500),
     )
     yield bench
-    bench.manager.close()
+    bench.component.close()
 
 
-def test_an_action_for_a_model_is_one_for_its_container(bench: Bench) -> None:
+def test_an_action_for_a_model_is_one_for_its_container(bench: ResourceManagerDriver) -> None:
     reply = bench.validate("a-1", "navigation", cpu=1500)
     assert reply.allowed
     assert reply.workload_id == "navigation_router"
 
 
-def test_of_several_containers_one_must_be_named(bench: Bench) -> None:
+def test_of_several_containers_one_must_be_named(bench: ResourceManagerDriver) -> None:
     reply = bench.validate("a-1", "radio", cpu=1500)
     assert reply.reason is Reason.UNKNOWN_WORKLOAD
     assert "name one: radio_player, radio_tuner" in reply.message
 
 
-def test_a_container_of_that_very_name_comes_first(bench: Bench) -> None:
+def test_a_container_of_that_very_name_comes_first(bench: ResourceManagerDriver) -> None:
     assert bench.validate("a-1", "camera", cpu=600).workload_id == "camera"
 
 
-def test_a_stopped_container_is_not_meant(bench: Bench) -> None:
+def test_a_stopped_container_is_not_meant(bench: ResourceManagerDriver) -> None:
     bench.snapshot(of_model("radio_tuner", "radio"), of_model("radio_player", "radio", running=False))
     assert bench.validate("a-1", "radio", cpu=1100).workload_id == "radio_tuner"
 
 
-def test_what_belongs_to_no_model_is_not_found_by_an_empty_name(bench: Bench) -> None:
+def test_what_belongs_to_no_model_is_not_found_by_an_empty_name(bench: ResourceManagerDriver) -> None:
     assert bench.validate("a-1", "nothing", cpu=600).reason is Reason.UNKNOWN_WORKLOAD
 
 

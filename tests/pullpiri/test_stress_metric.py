@@ -7,9 +7,8 @@ import msgpack
 import pytest
 
 from components.common.settings import ThresholdSettings
-from schemas.codec import Malformed, decode
+from schemas.codec import decode
 from schemas.metrics import VALUES_MAX, AppMetrics
-from schemas.operations import RejectReason
 from schemas.performance import PerfDegraded
 from tests.monitoring_server.driver import MonitorDriver
 
@@ -79,8 +78,8 @@ def test_of_very_many_cores_the_first_are_kept() -> None:
 )
 def test_a_number_that_is_none_is_no_metric(field: str, value: Any) -> None:
     found = decode(TOPIC, json.dumps({**STRESS, field: value}).encode())
-    assert isinstance(found, Malformed)
-    assert found.reason is RejectReason.INVALID
+    assert found.measured
+    assert len(found.dropped) == 1
 
 
 def test_somebody_elses_latency_is_not_guessed_at() -> None:
@@ -88,6 +87,7 @@ def test_somebody_elses_latency_is_not_guessed_at() -> None:
 
 
 @pytest.mark.parametrize("values", [5, "x", [1], [["a", 1]]])
-def test_values_of_another_shape_are_refused_and_stop_nobody(values: Any) -> None:
+def test_values_of_another_shape_are_dropped_and_stop_nobody(values: Any) -> None:
     found = decode(TOPIC, json.dumps({**STRESS, "values": values}).encode())
-    assert isinstance(found, Malformed)
+    assert found.measured
+    assert len(found.dropped) == 1

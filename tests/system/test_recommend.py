@@ -9,7 +9,7 @@ import urllib.request
 from pathlib import Path
 
 from tests.fixtures.broker import free_port
-from tests.fixtures.programs import nginx
+from tests.fixtures.programs import nginx, python
 from tests.system.bench import NODE, running
 
 THRESHOLD_MS = 340
@@ -64,3 +64,11 @@ def test_a_service_created_with_the_printed_flags_meets_its_threshold_without_sc
         assert (created.quota_and_period, created.memory) == limits
         assert created.quota_and_period[0] <= 50_000, "a generous limit would pass, too"
         assert created.memory < 256 * 2**20
+
+
+def test_a_short_peak_at_the_start_is_in_the_recommended_memory(own_podman):
+    with running({"podman_url": own_podman.url, "metrics_interval_s": 1}) as bench:
+        python(own_podman, "starter", "import time; b'x' * 180 * 2**20; time.sleep(1000)", cpus=1, memory_mib=512)
+        topic = f"scaling/recommendation/{NODE}/starter"
+        told = bench.client.await_message(topic, lambda told: told["recommended"]["memory_limit"] > 180)
+        assert told["recommended"]["memory_limit"] < 300

@@ -245,10 +245,14 @@ class Sizing:
                 limits = ((key, one.recommended.number(name)) for key, one in published)
                 values = ((key, limit / gauge.per_unit) for key, limit in limits if limit)
                 yield gauges(
-                    f"piriscale_recommended_{gauge.name}", f"Recommended {kind.noun} limit", labels, values
+                    f"piriscale_recommended_{gauge.name}",
+                    f"Recommended {kind.noun} limit, {gauge.unit}",
+                    labels,
+                    values,
                 )
         observed = ((key, one.observed_s) for key, one in published)
-        yield gauges("piriscale_recommendation_observed_seconds", "Time behind a recommendation", labels, observed)
+        text = "Time behind a recommendation, seconds"
+        yield gauges("piriscale_recommendation_observed_seconds", text, labels, observed)
         text = f"Samples that no recommendation rests on, since {WORKLOADS_MAX} workloads have one"
         yield totals("piriscale_recommendation_samples_dropped", text, (), [((), self._dropped)])
 
