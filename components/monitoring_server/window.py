@@ -45,7 +45,7 @@ class Window:
     def reset(self) -> None:
         """Forget all samples: they are out of date."""
         self._samples.clear()
-        self._over_bits = self._unclear_bits = self._taken = 0
+        self._over_bits = self._unclear_bits = self._taken = self._unspent = 0
         self.over, self.calm = False, True
         self.at = NEVER
 
@@ -66,6 +66,7 @@ class Window:
         if not unclear and (self._unclear_bits & 1 or not self._taken):
             self.good_at = now
         self._taken += 1
+        self._unspent = 0 if spent else self._unspent + 1
         self.at = now
         self._samples.append((now, value))
         self._over_bits = ((self._over_bits << 1) | bad) & self._full
@@ -118,8 +119,8 @@ class Window:
 
     @property
     def full(self) -> bool:
-        """Whether the window holds as many samples as it can."""
-        return len(self._samples) == self._samples.maxlen
+        """Whether the window holds as many samples as it can, and none that is spent."""
+        return self._unspent >= self._full.bit_length()
 
     @property
     def clear(self) -> bool:

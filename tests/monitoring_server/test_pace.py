@@ -62,7 +62,13 @@ def test_a_flush_of_old_samples_leads_to_one_scaling(monitor, history):
     send(monitor, [1] * history, 20)
     assert send(monitor, [300, *[0.003] * 150, 0.3, *[0.003] * 150]) == [3]
     assert [event for _ in range(5) for event in monitor.use(1000)] == []
-    assert send(monitor, [1] * 3) == [3], "what is measured afterwards counts"
+    assert send(monitor, [1] * 5) == [5], "what is measured afterwards counts"
+
+
+def test_the_regular_repeat_does_not_scale_for_the_rest_of_a_flush_either():
+    monitor = MonitorDriver(ThresholdSettings(workload="nav", latency_ms=300), repeat_s=2)
+    assert send(monitor, [0.003] * 300) == [3]
+    assert monitor.wait(60) == []
 
 
 @pytest.mark.parametrize("first_ms", [5, 1_000_000_000_000, 4_000_000_000_000])
@@ -86,7 +92,7 @@ def test_a_sender_that_is_just_fast_is_helped_again(monitor):
 
 
 def test_a_batch_every_ten_seconds_leads_to_one_scaling_each(monitor):
-    assert send(monitor, [10, *[0] * 19] * 3) == [3, 23, 43]
+    assert send(monitor, [10, *[0] * 19] * 3) == [3, 25, 45]
 
 
 def test_an_array_is_judged_by_its_end(monitor):
