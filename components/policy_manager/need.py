@@ -70,7 +70,7 @@ def degraded(facts: Facts, event: PerfEvent, *, neighbours: str = "", raising: s
 
 def _answer(facts: Facts, event: PerfEvent, episode: Episode, found: Mapping[str, Finding]) -> Decision:
     """The first rule that applies wins."""
-    record, short, seen = facts.record, episode.short, ", ".join(one.text for one in found.values())
+    record, short, seen = facts.record, episode.short, "; ".join(one.text for one in found.values())
     if not short and not facts.limits.keys() & {CPU_LIMIT, MEMORY_LIMIT}:
         return Decision(record, Reason.UNLIMITED, f"nothing to raise: {seen}")
     if episode.given_up or len(episode.in_vain) >= facts.policy.patience or (episode.in_vain and not short):

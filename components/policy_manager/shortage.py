@@ -75,4 +75,4 @@ def _use(facts: Facts, name: str, used: Amount) -> tuple[float, str]:
 
 
 def _sign(text: str, value: float | None) -> str:
-    return f" {text.format(value)}" if value else ""
+    return f", {text.format(value)}" if value else ""

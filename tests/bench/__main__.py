@@ -24,6 +24,10 @@ BENCHMARKS = {
     "relief": "relief.run",
     "drive": "drive.run",
     "sources": "sources",
+    "against-release": "against_release",
+    "flood": "beside_flood",
+    "idle": "idle",
+    "policies": "scale_policies",
 }
 """By name: the module whose `run` measures it."""
 

@@ -85,6 +85,7 @@ def test_the_demo_makes_a_slow_application_fast_and_says_so(folder: Path, simula
         assert told["after"]["throttled_percent"] < told["before"]["throttled_percent"]
     assert told["event_to_verified_ms"] > 0
     assert told["action_id"]
+    assert told["job"]["after"] < told["job"]["before"]
     assert left_behind(folder) == []
     folder.rmdir()
 

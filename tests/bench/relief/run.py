@@ -30,7 +30,7 @@ START_S: Final = 3.0
 """For the services to start; and then for everybody to see the limits."""
 OURS: Final = "piriscale"
 GIVES_BACK: Final = "piriscale-back"
-"""With `restore_after_s`, which is off by default."""
+"""With `restore_after_s = 2`, since a trace compresses a day into minutes."""
 CONTROLLERS: Final[Mapping[str, Callable[[], Controller]]] = {
     "fixed-start": lambda: leave,
     "fixed-peak": lambda: leave,

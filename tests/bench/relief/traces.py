@@ -66,12 +66,3 @@ TRACES: Final = {
         waits_s=_from(0.1, 0, 0.4),
     ),
 }
-
-
-def _peak(turn: int) -> Course:
-    """Busy for a fifth of one third."""
-    return lambda over: BUSY if 0.1 <= 3 * over - turn < 0.3 else IDLE
-
-
-TURNS: Final = {f"turn-{turn + 1}": Trace("one peak, in turn with two others", _peak(turn)) for turn in range(3)}
-"""What three services on a full node are asked, by the name of the service."""

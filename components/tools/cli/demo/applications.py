@@ -1,6 +1,7 @@
-"""What the demo starts: a slow service, in a real container or simulated, and child processes."""
+"""What the demo starts: a slow service and a job, in real containers or simulated, and child processes."""
 
 import contextlib
+import os
 import socket
 import subprocess
 import time
@@ -10,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from components.node_agent.podman.private import PrivatePodman, PrivatePodmanError, missing
+from components.node_agent.simulated import TOTAL_MIN
 from components.tools.cli.errors import CliError
 from schemas.limits import Limits
 
@@ -30,9 +32,14 @@ class Response:
 
 @dataclass(frozen=True)
 class Application:
-    """An application with too little CPU."""
+    """An application with too little CPU, beside a background job that takes what it gets."""
 
     workload: str
+    job: str
+    total: int
+    """The node's CPU, millicores."""
+    capacity: int
+    """The part of it that the two may have. So the job fills any machine with one thread."""
     runtime: str
     """For people: "podman 4.3.1"."""
     agent: str
@@ -50,29 +57,34 @@ def _request_simulated(reported: Limits) -> Response:
 
 SIMULATED: Final = Application(
     workload="sim-1",
+    job="sim-2",
+    total=TOTAL_MIN.cpu,
+    capacity=1500,
     runtime="simulated: no container, no kernel",
-    agent='runtime = "simulated"\nsimulated_containers = 1',
-    cpu_percent=40,  # it uses half of its first limit, however much it gets
+    agent='runtime = "simulated"\nsimulated_containers = 2',
+    cpu_percent=40,  # each uses half of its first limit, however much it gets
     request=_request_simulated,
 )
 
 
 @contextlib.contextmanager
 def contained(folder: Path) -> Iterator[Application]:
-    """A service that does real work, in a container of a Podman of its own. Raises CliError."""
+    """A service that does real work and a busy loop, in containers of a Podman of its own. Raises CliError."""
     lack = missing() or (None if Path(PYTHON).exists() else f"{PYTHON} (apt-get install python3)")
     if lack is not None:
         raise CliError(f"the demo needs {lack}; without it: compose/demo --simulated")
-    port, name = free_port(), "navigation"
+    port, name, job, total = free_port(), "navigation", "indexer", 1000 * (os.cpu_count() or 1)
     mounts = [f"--volume={one}:{one}:ro" for one in SHARED if Path(one).exists()]
     mounts.append(f"--volume={Path(__file__).with_name('service.py')}:/service.py:ro")
     try:
         with PrivatePodman(folder / "p") as podman:
             command = ("env", PYTHON, "/service.py", str(port))
             podman.run(name, *command, cpus=0.2, memory_mib=64, options=("--network=host", *mounts))
+            podman.run(job, "sh", "-c", "while :; do :; done", cpus=0.2, memory_mib=64)
             runtime = f"podman {podman.command('version', '--format', '{{.Client.Version}}')}"
             try:
-                yield Application(name, runtime, f'podman_url = "{podman.url}"', 80, lambda _: _request(port))
+                agent = f'podman_url = "{podman.url}"'
+                yield Application(name, job, total, 1000, runtime, agent, 80, lambda _: _request(port))
             except CliError as error:
                 raise CliError(f"{error}\n{podman.command('logs', name)}".rstrip()) from error
     except PrivatePodmanError as error:

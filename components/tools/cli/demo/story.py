@@ -1,7 +1,7 @@
-"""`demo`: a service with too little CPU is slow. Its limit is raised while it runs, and it becomes fast.
+"""`demo`: a background job holds the node. A more important service becomes slow, and gets CPU from the job.
 
-The demo starts a container and `piriscale up`. Then it is an ordinary MQTT client: it publishes the latency, and
-prints the messages that follow. The proof comes from the cgroup files, which the service reads itself.
+The demo starts two containers and `piriscale up`. Then it is an ordinary MQTT client: it publishes the latency,
+and prints the messages that follow. The proof comes from the cgroup files, which the service reads itself.
 """
 
 import contextlib
@@ -42,6 +42,7 @@ from schemas.enums import ActionOutcome, SyncState
 from schemas.limits import CPU, ROOMS, Limits, mismatches
 from schemas.metrics import AppMetrics, ContainerMetrics
 from schemas.resources import ResourceState
+from schemas.scaling import ScalingStatus
 
 NODE: Final = "demo-ecu"
 THRESHOLD_MS: Final = 180.0
@@ -71,14 +72,22 @@ repeat_s = 5
 [[monitoring.thresholds]]
 workload = "{application.workload}"
 latency_ms = {threshold_ms}
-cpu_percent = "off"      # else its use is noticed before it has become slow
-memory_percent = "off"
+[[monitoring.thresholds]]
+workload = "{application.job}"
+[resource_manager]
+reserved = {{ cpu = "{reserved}" }}
 [[policy]]
 workload = "{application.workload}"
+priority = 100
 cpu_percent = {application.cpu_percent}
 cooldown_s = 3
 patience = 9             # on a busy machine one step may seem not to help
 undo = false
+[[policy]]
+workload = "{application.job}"
+priority = 0
+cpu_percent = 40         # on a busy machine it cannot use all that it has
+patience = 9
 [metrics]
 port = 0
 [dashboard]
@@ -90,7 +99,7 @@ def demo(
     simulated: Annotated[bool, typer.Option("--simulated", help="Simulate the container: no Podman.")] = False,
     as_json: Json = False,
 ) -> int:
-    """Watch a slow application get more CPU and become fast.
+    """Watch a slow application get CPU from a background job, and become fast.
 
     Exit code 0 only if the kernel's limit rose to the desired one, and the application became fast.
     """
@@ -111,23 +120,32 @@ def demo(
 
 
 def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simulated: bool) -> dict[str, Any]:
-    what = "SIMULATED: only the chain is real" if simulated else "a container with 200m CPU and 64Mi memory"
-    screen.print(f"• starting the application ({what})")
+    what = "SIMULATED: only the chain is real" if simulated else "two containers, each with 0.2 CPU"
+    screen.print(f"• starting the application and a background job ({what})")
     application = SIMULATED if simulated else cleanup.enter_context(contained(folder))
     screen.print("• starting piriscale: a broker of its own and all components")
     file, port = folder / "piriscale.toml", free_port()
-    text = CONFIGURATION.format(port=port, node=NODE, threshold_ms=THRESHOLD_MS, application=application)
+    reserved = f"{application.total - application.capacity}m" if application.total > application.capacity else "0"
+    text = CONFIGURATION.format(
+        port=port, node=NODE, threshold_ms=THRESHOLD_MS, application=application, reserved=reserved
+    )
     file.write_text(text, encoding="utf-8")
     program, log = "from components.tools.cli.main import main; main()", folder / "piriscale.log"
-    command = [sys.executable, "-c", program, "up", "--temporary", "-c", str(file)]
+    command = [sys.executable, "-P", "-c", program, "up", "--temporary", "-c", str(file)]
     system = cleanup.enter_context(child(command, log))
     broker, topics = BrokerSettings(port=port), subscriptions_to(*CHAIN, ContainerMetrics)
     try:
         session = _wait_for("the broker", system, lambda: cleanup.enter_context(Session(broker, topics)))
         story = Story(screen, application, session)
         reported = _wait_for("piriscale", system, story.reported_limits)
+        screen.print(
+            f"• {application.job} (priority 0) is busy; the two may have {CPU.words(application.capacity)}"
+        )
+        _wait_for("the background job", system, story.held_by_the_job)
         warm_up = _wait_for("the application", system, lambda: application.request(reported))
-        screen.print(f"• an ECU measures the latency and publishes it; threshold {THRESHOLD_MS:.0f} ms")
+        screen.print(
+            f"• an ECU measures {application.workload} (priority 100); slow means above {THRESHOLD_MS:.0f} ms"
+        )
         result = story.run(warm_up)
     except CliError as error:
         raise CliError(f"{error}\n{last_lines(log)}") from error
@@ -165,6 +183,7 @@ class Story:
         self._shown: set[Step] = set()
         self._state = ResourceState(node=NODE, workload_id=application.workload, sync_state=SyncState.UNKNOWN)
         self._measured = False
+        self._job_cpu = self._job_most = 0
         self._last = Response(Limits())
         self.samples: list[Sample] = []
         """Without the warm-up request. That one is quicker, because the container has unused quota."""
@@ -175,6 +194,11 @@ class Story:
         if not self._measured or self._state.actual is None:
             raise CliError("the application is not known yet")
         return self._state.actual
+
+    def held_by_the_job(self) -> None:
+        """Raises CliError until the job has all the CPU that the application does not own."""
+        if self._job_cpu + (self.reported_limits().cpu_limit or 0) < self._application.capacity:
+            raise CliError(f"it has only {CPU.words(self._job_cpu)}")
 
     def _sample(self) -> None:
         """Send one request, and publish its latency as an ECU would. Raises OSError."""
@@ -198,6 +222,7 @@ class Story:
             "simulated": self._application is SIMULATED,
             "before": before,
             "after": after,
+            "job": {"before": self._job_most, "after": self._job_cpu},
             "sync_state": self._state.sync_state,
             "event_to_verified_ms": first and first.took_ms,
             "action_id": first and first.action_id,
@@ -215,6 +240,9 @@ class Story:
         for delivery in self._session.until(time.monotonic() + seconds):
             message = delivery.decoded
             self._measured |= isinstance(message, ContainerMetrics)
+            if getattr(message, "workload_id", None) == self._application.job:
+                self._follow_job(message)
+                continue
             if isinstance(message, ChainMessage):
                 at_ms = message.ts or 0  # all components have this machine's clock
                 line = self._timelines.update(message, at_ms)
@@ -225,9 +253,24 @@ class Story:
             if isinstance(message, ResourceState):
                 self._state = message
 
+    def _follow_job(self, message: object) -> None:
+        """Print one line for each change of the job's CPU."""
+        if isinstance(message, ResourceState) and message.actual and not self._job_cpu:
+            self._job_cpu = message.actual.cpu_limit or 0
+        if not isinstance(message, ScalingStatus) or message.outcome is not ActionOutcome.COMPLETED:
+            return
+        before, self._job_cpu = self._job_cpu, (message.desired or Limits()).cpu_limit or self._job_cpu
+        self._job_most = max(self._job_most, self._job_cpu)
+        whom = f", for {message.cause.for_workload}" if message.cause.for_workload else ""
+        change = f"{message.workload_id} {CPU.plain(before)} → {CPU.words(self._job_cpu)}{whom}"
+        self._screen.print(self._time(message.ts or 0).append(f"{'scaling/status':<34} {change}", "bold"))
+
+    def _time(self, at_ms: int) -> Text:
+        return Text(f"{(at_ms - self._began_ms) / 1000:7.3f} s  ", "dim")
+
     def _show(self, step: Step) -> None:
         self._shown.add(step)
-        text = Text(f"{(step.at_ms - self._began_ms) / 1000:7.3f} s  ", "dim")
+        text = self._time(step.at_ms)
         text.append(f"{step.topic:<34} {step.title}", STYLE_OF_LEVEL[step.level])
         self._screen.print(text.append(f": {printable(step.text)}" if step.text else "", "default"))
 
@@ -243,10 +286,13 @@ class Story:
     def _problems(self, before: dict[str, Any], after: dict[str, Any]) -> Iterator[str]:
         """What is missing for a success."""
         state, enforced = self._state, self._last.limits
+        desired = (state.desired or Limits()).only(ROOMS)  # beside busy neighbours it gets weight, too
         if (after["cpu_limit"] or 0) <= (before["cpu_limit"] or 0):
             old, new = CPU.show(before["cpu_limit"]), CPU.show(after["cpu_limit"])
             yield f"the CPU limit did not rise: {old} before, {new} after"
-        if state.sync_state is not SyncState.SYNCHRONIZED or mismatches(state.desired or Limits(), enforced):
+        if self._job_cpu >= self._job_most:
+            yield f"{self._application.job} did not give anything back: it has {CPU.show(self._job_cpu)}"
+        if state.sync_state is not SyncState.SYNCHRONIZED or mismatches(desired, enforced):
             yield f"{enforced} is in force, and {state.desired or 'nothing'} is desired: {state.sync_state}"
         if not 0 < after["latency_ms_p50"] < THRESHOLD_MS:
             yield f"an answer takes {after['latency_ms_p50']} ms, which is not under {THRESHOLD_MS:.0f} ms"
@@ -283,4 +329,4 @@ def _show_result(screen: Console, result: dict[str, Any], latencies: Sequence[fl
     for problem in result["problems"]:
         screen.print(f"✗ {problem}", style="bold red")
     if not result["problems"]:
-        screen.print('What next: README, "Use it with a container of yours". It takes three minutes.')
+        screen.print('What next: README, "A container of yours".')
