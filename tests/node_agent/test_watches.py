@@ -2,6 +2,7 @@
 
 import errno
 import queue
+import threading
 from pathlib import Path
 
 import pytest
@@ -48,6 +49,13 @@ def test_an_idle_container_costs_one_file(watched):
     watched.files.clear()
     assert watched.kernel.read_quickly(CONTAINER, memory=True).memory_bytes == 100 * MIB
     assert watched.files == ["cpu.stat"]
+
+
+def test_the_watcher_sleeps_while_nothing_is_written(watched, monkeypatch):
+    woken = threading.Event()
+    monkeypatch.setattr(INotify, "read", lambda *_, **__: woken.set() or [])
+    watched.sample()
+    assert not woken.wait(0.1)
 
 
 def test_of_a_busy_container_the_use_is_read_and_not_the_limits(watched):

@@ -48,7 +48,7 @@ class Kernel:
 
     def __init__(self, root: Path = Path("/")) -> None:
         """Raises QueryFailedError when no cgroup hierarchy is mounted below `root`."""
-        self._root = root
+        self._root = f"{root}/"
         self.cgroups = Cgroups(root, CONTROLLERS)
         self.weights = Weights()
         self._form: Format = V1() if self.cgroups.version == 1 else V2(self.weights)
@@ -62,7 +62,7 @@ class Kernel:
     def host(self) -> Host:
         """CPUs that are online and usable, and memory of the machine. Raises QueryFailedError."""
         try:
-            cpus = parse_cpuset(read_text(str(self._root / "sys/devices/system/cpu/online")).strip())
+            cpus = parse_cpuset(read_text(f"{self._root}sys/devices/system/cpu/online").strip())
             memory = self._machine_memory("MemTotal")
             top = self.cgroups.root_directory("cpuset")
             usable = None if top is None else self._form.cpuset(top)
@@ -75,14 +75,13 @@ class Kernel:
     def oom_kills(self) -> int | None:
         """Processes killed for lack of memory on the whole machine, since it started; None: not reported."""
         try:
-            lines = read_text(str(self._root / "proc/vmstat")).splitlines()
-        except OSError:
+            return int(read_text(f"{self._root}proc/vmstat").partition("\noom_kill ")[2].partition("\n")[0])
+        except (OSError, ValueError):
             return None
-        return next((int(line.split()[1]) for line in lines if line.startswith("oom_kill ")), None)
 
     def _machine_memory(self, kind: str) -> int:
         """A line of /proc/meminfo, bytes. Raises OSError, or ValueError when there is none."""
-        for line in read_text(str(self._root / "proc/meminfo")).splitlines():
+        for line in read_text(f"{self._root}proc/meminfo").splitlines():
             if line.startswith(f"{kind}:"):
                 return int(line.split()[1]) * 1024
         raise ValueError(f"no {kind} in /proc/meminfo")
@@ -111,7 +110,7 @@ class Kernel:
             if known is not None and known.placement == placement:
                 return known
             slab = partial(self._machine_memory, "SReclaimable")
-            self._readers[run] = RunReader(self._form, placement, self.watches, str(self._root / "proc"), slab)
+            self._readers[run] = RunReader(self._form, placement, self.watches, f"{self._root}proc", slab)
             if known is not None:
                 self.watches.remove(known.watch)
             return self._readers[run]

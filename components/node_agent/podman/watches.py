@@ -114,8 +114,8 @@ class Watches:
 
     def _read(self, inotify: Any, stop: int, stopped: threading.Event, written: Callable[[], None]) -> None:
         poller = select.poll()
-        poller.register(inotify)
-        poller.register(stop)
+        poller.register(inotify, select.POLLIN)
+        poller.register(stop, select.POLLIN)
         while poller.poll() and not stopped.is_set():
             heard = {event.wd for event in inotify.read(timeout=0) if event.mask & self._mask or event.wd < 0}
             with self._lock:
