@@ -86,8 +86,6 @@ class ResourceManagerDriver(Driver):
                 published += self.deliver(message)
         self.last = published
 
-    manager = property(lambda self: self.component)
-
     # What the agent publishes
 
     def info(self, cpu: int = 8000, memory: int = 16_384, *, node: str = NODE, **other: Any) -> None:
@@ -288,6 +286,3 @@ class ResourceManagerDriver(Driver):
         capacity = self.retained[f"resources/capacity/{node}"]
         assert isinstance(capacity, NodeCapacity)
         return capacity
-
-
-Bench = ResourceManagerDriver

@@ -55,6 +55,3 @@ def capacity_of(**fields: object) -> NodeCapacity:
     zero = Amount()
     sound = NodeCapacity(node="hpc-1", total=zero, allocated=zero, reserved=zero, available=zero)
     return sound.model_copy(update=fields)
-
-
-Bench = SteppedDispatcher

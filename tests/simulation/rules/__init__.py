@@ -1,3 +1,1 @@
 """The rules of the protocol that matter most, each taken out in turn."""
-
-RULES = {}

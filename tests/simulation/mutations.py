@@ -1,1 +1,0 @@
-"""What the simulation's command still imports."""
