@@ -80,6 +80,8 @@ def test_every_page_can_be_reached_from_the_readme():
 def test_every_file_that_a_page_names_exists(page):
     paths = [span for span in spans(page) if re.fullmatch(rf"({'|'.join(FOLDERS)})/[\w./-]*", span)]
     assert [path for path in paths if not (ROOT / path).exists()] == []
+    modules = [span for span in spans(page) if re.fullmatch(r"\w[\w/]*/\w+\.py", span)]
+    assert [name for name in modules if not any(file.match(name) for file in FILES)] == []
 
 
 def test_every_page_that_code_or_configuration_points_to_exists():

@@ -159,6 +159,3 @@ def refused(action_id: str) -> ScalingStatus:
         reason=Reason.INSUFFICIENT_CPU,
         message="needs 3000m more CPU, node hpc-1 has 2000m available",
     )
-
-
-Desk = DashboardDriver
