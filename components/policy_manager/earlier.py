@@ -10,7 +10,7 @@ from components.policy_manager.effect import Reading, Step, Verdict
 from components.policy_manager.record import LONG_AGO, Account, Episode, Record
 from schemas.allocation import WorkloadDemand
 from schemas.enums import CauseType
-from schemas.limits import ROOMS, Amount
+from schemas.limits import ROOMS, SCALED, Amount
 from schemas.performance import LOWER_IS_WORSE
 from schemas.scaling import Loan
 
@@ -78,7 +78,7 @@ def _episode(stored: Mapping[str, Any], at: float) -> Episode:
         for one in stored.get("steps", ())
         if one.get("in_force")
     )
-    given_up = stored.get("given_up", False)
+    given_up = frozenset(SCALED if stored.get("given_up") else ())
     return Episode(episode_id=stored["episode_id"], heard_at=at, steps=tuple(steps), given_up=given_up)
 
 

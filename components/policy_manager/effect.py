@@ -35,6 +35,11 @@ class Reading:
     at: float
 
 
+def rounded(value: float) -> str:
+    """A measurement with the digits that count."""
+    return f"{value:.3g}" if abs(value) < 100 else f"{value:.0f}"
+
+
 def used_by(event: PerfEvent) -> Amount:
     """What a workload uses. One that was killed had used all its memory, whatever is left."""
     used, killed = event.usage or Amount(), event.strain is not None and event.strain.oom_kills
@@ -64,12 +69,12 @@ class Step:
     verdict: Verdict | None = None
 
     def __str__(self) -> str:
+        before, after = self.before, self.after or self.before
+        if before.metric in USE_METRICS:
+            kinds = [kind for name, kind in ROOMS.items() if name in self.target] or list(ROOMS.values())
+            return f"now uses {', '.join(f'{kind.show(kind.room(after.used))} {kind.noun}' for kind in kinds)}"
         changes = compared(Limits.model_validate(self.came_from), "→", Limits.model_validate(self.target))
-        after = self.after or self.before
-        if self.before.metric not in USE_METRICS:
-            return f"{self.before.metric} {self.before.value:g} before, {after.value:g} after {changes}"
-        kinds = [kind for name, kind in ROOMS.items() if name in self.target] or list(ROOMS.values())
-        return f"now uses {', '.join(f'{k.show(k.room(after.used))} {k.noun}' for k in kinds)} after {changes}"
+        return f"{before.metric} {rounded(before.value)} before, {rounded(after.value)} after {changes}"
 
     @property
     def gain(self) -> float:

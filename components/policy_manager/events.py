@@ -4,6 +4,7 @@ from dataclasses import replace
 from typing import Final
 
 from components.policy_manager import need
+from components.policy_manager.demand import demand
 from components.policy_manager.exposition import EVENT_TO_VERIFIED
 from components.policy_manager.facts import Facts
 from components.policy_manager.fleet import Foreign, Refused, Workload
@@ -14,6 +15,7 @@ from schemas.enums import ActionOutcome, CauseType, EventOutcome, Phase, Reason
 from schemas.limits import Limits
 from schemas.performance import PerfEvent, PerfRecovered
 from schemas.scaling import ScalingAction, ScalingStatus
+from schemas.wording import compared
 
 RETRY_S: Final = (0.25, 120.0)
 """The first and the longest delay after a refusal. It doubles each time."""
@@ -68,7 +70,7 @@ def on_status(state: State, status: ScalingStatus, work: Work) -> None:
         work.end(workload, action.action_id)
         if not action.dry_run:
             _ended(facts, workload, action, status, work)
-            _answer(state, action, status, work)
+            _answer(state, facts, action, status, work)
     elif action is None and status.cause.type in (CauseType.CLI, CauseType.EXTERNAL) and not status.dry_run:
         _by_hand(workload, status, work)
     else:
@@ -90,7 +92,7 @@ def _ended(facts: Facts, workload: Workload, action: ScalingAction, status: Scal
     workload.refusals |= dict.fromkeys(action.target.by_name, refused)
 
 
-def _answer(state: State, action: ScalingAction, status: ScalingStatus, work: Work) -> None:
+def _answer(state: State, facts: Facts, action: ScalingAction, status: ScalingStatus, work: Work) -> None:
     """The end of an event's own action is its outcome. Later actions only name the event."""
     event_id = action.cause.event_id or ""
     decided = state.decided(event_id) if action.action_id.startswith(action_id_of(event_id)) else None
@@ -98,10 +100,15 @@ def _answer(state: State, action: ScalingAction, status: ScalingStatus, work: Wo
         return
     identity = {"event_id": event_id, "wire": decided.wire}
     identity |= action.model_dump(include={"node", "workload_id", "action_id"})
-    work.answer(identity, EventOutcome(status.outcome or ActionOutcome.FAILED), status.reason, status.message)
+    text = status.message
     if action.cause.type is CauseType.PERF and status.outcome is ActionOutcome.COMPLETED:
+        wanted = Limits.model_validate(
+            {name: demand(facts, name).limit for name in action.replaced.numbers.keys() & facts.limits.keys()}
+        )
+        text = text if wanted.at_most(action.target) == wanted else compared(action.target, "of", wanted)
         took_s = max(0, work.now.epoch_ms - (action.ts or 0)) / 1000
         state.counts.durations.labels(EVENT_TO_VERIFIED).observe(took_s)
+    work.answer(identity, EventOutcome(status.outcome or ActionOutcome.FAILED), status.reason, text)
 
 
 def _by_hand(workload: Workload, status: ScalingStatus, work: Work) -> None:

@@ -228,4 +228,4 @@ class Node:
         """The neighbours that use most CPU, in words."""
         used = [(one.used.cpu, one.name) for one in self.workloads.values() if one.used and one is not beside]
         named = sorted(used, reverse=True)[:NEIGHBOURS_NAMED]
-        return ", ".join(f"{name} ({CPU.show(cpu)})" for cpu, name in named if cpu * 20 >= MILLICORES_PER_CPU)
+        return ", ".join(f"{name} ({CPU.show(cpu)} CPU)" for cpu, name in named if cpu * 20 >= MILLICORES_PER_CPU)

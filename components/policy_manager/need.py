@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from components.policy_manager.demand import ceiling
-from components.policy_manager.effect import Step, Verdict, reading_of, used_by
+from components.policy_manager.effect import Step, Verdict, reading_of, rounded, used_by
 from components.policy_manager.facts import HEADROOM, Facts
 from components.policy_manager.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT, Episode, Growth, Record
 from components.policy_manager.shortage import Finding, findings, for_own, memory_ran_out
@@ -73,11 +73,12 @@ def _answer(facts: Facts, event: PerfEvent, episode: Episode, found: Mapping[str
     record, short, seen = facts.record, episode.short, "; ".join(one.text for one in found.values())
     if not short and not facts.limits.keys() & {CPU_LIMIT, MEMORY_LIMIT}:
         return Decision(record, Reason.UNLIMITED, f"nothing to raise: {seen}")
-    if episode.given_up or len(episode.in_vain) >= facts.policy.patience or (episode.in_vain and not short):
-        record = record if episode.given_up else _given_up(facts, episode)
-        short &= {MEMORY_LIMIT} if memory_ran_out(facts, event) else set()  # a kill needs no further proof
-        if not short:
-            return Decision(record, Reason.NO_EFFECT, f"{_in_vain(episode)}; now {seen}")
+    patience = facts.policy.patience if short else 1
+    for name in {name for name in facts.limits if len(episode.in_vain(name)) >= patience} - episode.given_up:
+        record, episode = _given_up(replace(facts, record=record), episode, name)
+    short -= episode.given_up - ({MEMORY_LIMIT} if memory_ran_out(facts, event) else set())  # a kill is proof
+    if not short and episode.given_up:
+        return Decision(record, Reason.NO_EFFECT, f"{_in_vain(episode, episode.given_up)}; now {seen}")
     if not short:
         return Decision(record, Reason.NO_BOTTLENECK, f"neither is short: {seen}")
     if facts.boosted and not (short := short - {CPU_LIMIT}):
@@ -97,7 +98,7 @@ def _raised(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
     stepped = math.ceil(limit * facts.policy.factor - _ROUNDING)
     need = max(stepped, account.cure, account.need, facts.policy.min.number(name) or 0)
     bad = [
-        f"{one.metric} is {one.value:g}, {'below' if one.lower_is_worse else 'above'} {one.threshold:g}"
+        f"{one.metric} is {rounded(one.value)}, {'below' if one.lower_is_worse else 'above'} {one.threshold:g}"
         for one in event.indicators
         if one.own and one.over
     ]
@@ -139,25 +140,26 @@ def _judged(facts: Facts, event: PerfEvent, *, still_short: bool) -> tuple[Episo
         return episode, None
     last_gain = episode.steps[-2].gain if len(episode.steps) > 1 else 0.0
     step = episode.steps[-1].judged(event, facts.now, still_short=still_short, last_gain=last_gain)
-    return replace(episode, steps=(*episode.steps[:-1], step)), step if step.verdict else None
+    given_up = episode.given_up & step.target.keys() if step.verdict is Verdict.HELPED else episode.given_up
+    episode = replace(episode, steps=(*episode.steps[:-1], step), given_up=frozenset(given_up))
+    return episode, step if step.verdict else None
 
 
-def _given_up(facts: Facts, episode: Episode) -> Record:
-    """No more raises in this episode. With `undo`, the need is as after the last raise that helped."""
-    record = _holding(facts.record, facts.limits)
-    earlier: dict[str, int] = {}
-    for step in episode.steps if facts.policy.undo else ():
-        earlier = {} if step.verdict is Verdict.HELPED else {**step.came_from, **earlier}
-    for name in earlier.keys() & record.accounts.keys():
-        account = record.accounts[name]
-        need = min(account.need, max(earlier[name], facts.policy.min.number(name) or 0))
-        record = record.having(**{name: replace(account.needing(need, _in_vain(episode)), urgent=False, cure=0)})
-    return replace(record, episode=replace(episode, given_up=True))
+def _given_up(facts: Facts, episode: Episode, name: str) -> tuple[Record, Episode]:
+    """No more raises of a limit. With `undo`, its need is as after the last raise that helped."""
+    account, need = facts.account(name), facts.limits[name]
+    for step in reversed(episode.steps) if facts.policy.undo else ():
+        if step.verdict is Verdict.HELPED:
+            break
+        need = min(need, max(step.came_from.get(name, need), facts.policy.min.number(name) or 0))
+    account = replace(account.needing(need, _in_vain(episode, {name})), urgent=False, cure=0)
+    episode = replace(episode, given_up=episode.given_up | {name})
+    return replace(facts.record.having(**{name: account}), episode=episode), episode
 
 
-def _in_vain(episode: Episode) -> str:
-    count = "one scaling" if len(episode.in_vain) == 1 else f"{len(episode.in_vain)} scalings"
-    return f"{count} did not help: {'; '.join(map(str, episode.in_vain))}"
+def _in_vain(episode: Episode, names: Iterable[str]) -> str:
+    steps = dict.fromkeys(str(step) for name in sorted(names) for step in episode.in_vain(name))
+    return f"{'one scaling' if len(steps) == 1 else f'{len(steps)} scalings'} did not help: {'; '.join(steps)}"
 
 
 def _with_growth(facts: Facts, record: Record, event: PerfEvent) -> Record:
@@ -179,7 +181,7 @@ def _holding(record: Record, limits: Mapping[str, int], but: Iterable[str] = ())
 def recovered(facts: Facts, event: PerfEvent) -> Decision:
     """End the episode and the boost. What it has now is what cured it."""
     record, (episode, judged) = facts.record, _judged(facts, event, still_short=False)
-    raised = {name for step in episode.steps for name in step.target} if not episode.given_up else set()
+    raised = {name for step in episode.steps for name in step.target} - episode.given_up
     for name in raised & record.accounts.keys() & facts.limits.keys():
         record = record.having(**{name: replace(record.accounts[name], cure=facts.limits[name])})
     record = replace(_calm(facts, record) if record.episode else record, boost_until=LONG_AGO)
@@ -187,7 +189,13 @@ def recovered(facts: Facts, event: PerfEvent) -> Decision:
 
 
 def _calm(facts: Facts, record: Record) -> Record:
-    return replace(_holding(record, facts.limits), episode=None, calm_at=facts.now)
+    """The record after an episode. Its extra stays for now."""
+    record, after_s = _holding(record, facts.limits), facts.policy.restore_after_s
+    why = "it needed this lately" + (
+        f"; it steps back after {after_s * 2**record.doublings:g} s of health" if after_s else ""
+    )
+    accounts = {name: replace(one, why=why) for name, one in record.accounts.items() if one.need > one.own}
+    return replace(record.having(**accounts), episode=None, calm_at=facts.now, proposed={})
 
 
 def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
@@ -197,7 +205,10 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
         account = replace(facts, limits=before).opened(name)
         lent_to = cause.for_workload if cause.type is CauseType.LEND else account.lent_to
         lends = cause.type in (CauseType.LEND, CauseType.RETURN) and target[name] < account.own
-        account = replace(account, given=target[name], cause=cause.type, lent_to=lent_to if lends else None)
+        need = max(account.need, target[name]) if cause.type is CauseType.PERF else account.need
+        account = replace(
+            account, given=target[name], need=need, cause=cause.type, lent_to=lent_to if lends else None
+        )
         record = record.having(**{name: account})
     shrinks = target.get(MEMORY_LIMIT, 0) < before.get(MEMORY_LIMIT, 0)
     record = replace(record, ended_at=facts.now, generation=generation, growth=None if shrinks else record.growth)
@@ -211,7 +222,7 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
 def _stepped(episode: Episode, action: ScalingAction) -> Episode:
     """The episode with a raise to judge. A raise that is not judged yet grows by it; any other change voids it."""
     steps = [step for step in episode.steps if step.verdict is not None]
-    if action.cause.type is CauseType.PERF and episode.reading is not None and not episode.given_up:
+    if action.cause.type is CauseType.PERF and episode.reading is not None:
         step = Step(
             action_id=action.action_id,
             event_id=action.cause.event_id or episode.event_id,
@@ -239,6 +250,8 @@ def aged(facts: Facts, silent_s: float) -> Record:
     record, growth = facts.record, facts.record.growth
     if record.episode is not None and facts.now - record.episode.heard_at >= silent_s:
         return _calm(facts, record)
+    if LONG_AGO < record.boost_until <= facts.now:
+        return replace(record, boost_until=LONG_AGO)
     if growth is not None and facts.now - growth.last_at > GROWTH_KEPT_S + 3 * (growth.last_at - growth.first_at):
         return replace(record, growth=None)
     return _needless(facts) or (record if record.episode is not None else _stepped_back(facts))

@@ -54,12 +54,18 @@ class Episode:
     reading: Reading | None = None
     """What the next raise is compared with."""
     steps: tuple[Step, ...] = ()
-    given_up: bool = False
+    given_up: frozenset[str] = frozenset()
+    """The limits that are not raised any more, because that did not help."""
 
-    @property
-    def in_vain(self) -> tuple[Step, ...]:
-        """The raises that did not help."""
-        return tuple(step for step in self.steps if step.verdict is Verdict.DID_NOT)
+    def in_vain(self, name: str) -> list[Step]:
+        """The raises of a limit that did not help. Those before another limit helped say nothing any more."""
+        found: list[Step] = []
+        for step in self.steps:
+            if step.verdict is Verdict.HELPED and name not in step.target:
+                found = []
+            elif step.verdict is Verdict.DID_NOT and name in step.target:
+                found.append(step)
+        return found
 
 
 @dataclass(frozen=True, kw_only=True)

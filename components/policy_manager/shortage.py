@@ -28,7 +28,7 @@ def findings(facts: Facts, event: PerfEvent, neighbours: str) -> dict[str, Findi
     throttled = (strain.cpu_throttled_percent or 0) >= policy.throttled_percent
 
     percent, text = _use(facts, CPU_LIMIT, used)
-    text += _sign("throttled in {:.0f} % of its periods", strain.cpu_throttled_percent)
+    text += _sign("is throttled in {:.0f} % of its periods", strain.cpu_throttled_percent)
     short = about_cpu and CPU_LIMIT in facts.limits and (percent >= policy.cpu_percent or throttled)
     found = {CPU_LIMIT: Finding(short, text)}
 
@@ -36,15 +36,15 @@ def findings(facts: Facts, event: PerfEvent, neighbours: str) -> dict[str, Findi
     waits = (strain.cpu_pressure_percent or 0) >= policy.pressure_percent and not throttled and for_own(event)
     crowded = CPU_LIMIT not in facts.limits and (event.node_cpu_percent or 0) >= NODE_BUSY_PERCENT
     if about_cpu and WEIGHT in facts.limits and (waits or crowded):
-        text = f"{facts.limits[WEIGHT]} shares"
-        text += _sign("waiting for a processor {:.0f} % of the time", strain.cpu_pressure_percent)
-        text += _sign("on a node {:.0f} % busy", event.node_cpu_percent)
+        text = f"its node is {event.node_cpu_percent or 0:.0f} % busy"
+        if waits:
+            text = f"it waits for a processor {strain.cpu_pressure_percent:.0f} % of the time"
         found[WEIGHT] = Finding(True, text + (f", beside {neighbours}" if neighbours else ""))
 
     percent, text = _use(facts, MEMORY_LIMIT, used)
-    text += _sign("waiting for memory {:.0f} % of the time", strain.memory_pressure_percent)
-    text += _sign("at its limit {} times", strain.memory_limit_hits)
-    text += _sign("{} processes killed for lack of memory", strain.oom_kills)
+    text += _sign("waits for memory {:.0f} % of the time", strain.memory_pressure_percent)
+    text += _sign("was at its limit {} times", strain.memory_limit_hits)
+    text += _sign("had {} processes killed for lack of memory", strain.oom_kills)
     # Memory that is high but steady is not short. MonitoringServer names it when it grows towards the limit.
     high = percent >= policy.memory_percent and (facts.high_memory_is_short or not metrics)
     short = MEMORY_LIMIT in facts.limits and (high or MEMORY_METRIC in metrics or memory_ran_out(facts, event))
@@ -67,12 +67,11 @@ def memory_ran_out(facts: Facts, event: PerfEvent) -> bool:
 
 def _use(facts: Facts, name: str, used: Amount) -> tuple[float, str]:
     kind, limit = ROOMS[name], facts.limits.get(name)
-    text = f"{kind.part} {kind.show(kind.room(used))}"
+    text = f"it uses {kind.show(kind.room(used))}"
     if limit is None:
-        return 0.0, f"{text}, unlimited"
-    percent = 100 * kind.room(used) / limit
-    return percent, f"{text} of {kind.show(limit)} ({percent:.0f} %)"
+        return 0.0, f"{text} {kind.noun}, without a limit"
+    return 100 * kind.room(used) / limit, f"{text} of {kind.show(limit)} {kind.noun}"
 
 
 def _sign(text: str, value: float | None) -> str:
-    return f", {text.format(value)}" if value else ""
+    return f" and {text.format(value)}" if value else ""

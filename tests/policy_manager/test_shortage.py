@@ -77,7 +77,7 @@ def test_the_busiest_neighbours_are_named_and_the_weight_comes_back_even_with_ne
     driver.deliver(ContainerMetrics(node="hpc-1", containers=tuple(samples)))
     action = driver.action(degraded("e-1", usage=IDLE, limits=LIMITS, indicators=[SLOW], strain=WAITS))
     assert action.cause.message.endswith(
-        "waiting for a processor 75 % of the time, beside xz (700m), indexer (300m)"
+        "waits for a processor 75 % of the time, beside xz (700m CPU), indexer (300m CPU)"
     )
     driver.deliver(state(8, LIMITS.merged(action.target)))
     driver.deliver(final(action))
@@ -114,3 +114,18 @@ def test_a_kill_under_an_earlier_limit_raises_nothing(tmp_path):
         "e", usage=IDLE, limits=Limits(memory_limit=256), indicators=[FILLS], strain=Strain(oom_kills=1)
     )
     assert driver.outcome(event).reason is Reason.NO_BOTTLENECK
+
+
+def test_weight_that_did_not_help_leaves_the_patience_for_the_limit(tmp_path):
+    driver, limits, asked = PolicyDriver(tmp_path), LIMITS, []
+    for number, (usage, strain) in enumerate([(IDLE, WAITS), (IDLE, WAITS), (Amount(cpu=950), WAITS)]):
+        driver.deliver(state(7 + number, limits))
+        event = degraded(f"e-{number}", usage=usage, limits=limits, indicators=[SLOW], strain=strain)
+        pending = [one for one in driver.deliver(event) if isinstance(one, ScalingAction)]
+        while pending:
+            asked.append(pending[0].target.numbers)
+            limits = limits.merged(pending[0].target)
+            driver.deliver(state(8 + number, limits))
+            driver.deliver(final(pending[0]))
+            pending = [one for one in driver.tick() if isinstance(one, ScalingAction)]
+    assert asked == [{"cpu_shares": 2048}, {"cpu_shares": 4096}, {"cpu_shares": 1024}, {"cpu_limit": 2000}]

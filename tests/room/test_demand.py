@@ -100,7 +100,7 @@ def test_of_a_job_only_its_use_is_told(node):
     vehicle = node()
     vehicle.add("job", 200, needs=500)
     vehicle.wait(10)
-    assert vehicle.all(PerfEffect)[0].message == "now uses 400m CPU after cpu 200m → 400m"
+    assert vehicle.all(PerfEffect)[0].message == "now uses 400m CPU"
 
 
 @pytest.mark.parametrize(("undo", "ends_at"), [(True, 100), (False, 400)])

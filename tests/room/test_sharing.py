@@ -62,6 +62,16 @@ def test_nobody_falls_below_their_own_limits_and_the_event_says_who_holds_the_no
     assert "needs 200m more CPU" in refused.message and "job 200m" in refused.message
 
 
+def test_the_outcome_of_a_partial_grant_says_so(node):
+    vehicle = node()
+    vehicle.add("sleeper", 1500, needs=1)
+    vehicle.add("camera", 200, needs=700, **APP)
+    vehicle.until(lambda: vehicle.cpu("camera") == 300, 3)
+    assert vehicle.all(PerfOutcome)[0].message == "cpu 300m of 400m"
+    vehicle.scale("sleeper", cpu_limit=1400)
+    vehicle.until(lambda: vehicle.cpu("camera") == 400, 0.2)
+
+
 def test_equals_share_fairly_whoever_came_first(node):
     vehicle = node()
     vehicle.add("job-early", 200, needs=4000)
@@ -142,12 +152,19 @@ def test_extra_is_still_only_lent_after_a_kill(node, loses_journal):
 
 def test_an_observed_workload_is_told_what_it_would_get_once_and_nothing_changes(node):
     vehicle = node(policy_manager={"observe": True})
-    vehicle.add("camera", 200, needs=700, startup_cpu="100m", **APP)
+    vehicle.add("camera", 200, needs=700, **APP)
     vehicle.wait(100)
     (action,) = vehicle.all(ScalingAction)
     assert (action.dry_run, action.target.cpu_limit, vehicle.cpu("camera")) == (True, 400, 200)
     first, *later = (one.message for one in vehicle.all(PerfOutcome))
-    assert first.startswith("would raise CPU 0.2 → 0.4, because latency_ms is 1575, above 300; cpu 200m of 200m")
+    assert first.startswith(
+        "would raise CPU 0.2 → 0.4, because latency_ms is 1575, above 300; it uses 200m of 200m CPU"
+    )
     assert later and not any("would" in text for text in later)
+    vehicle.need("camera", 10)
+    vehicle.wait(5)
+    vehicle.need("camera", 700)
+    vehicle.wait(5)
+    assert len(vehicle.all(ScalingAction)) == 2, "once more for the next episode"
     vehicle.scale("camera", cpu_limit=900)
     assert vehicle.cpu("camera") == 900

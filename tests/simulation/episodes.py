@@ -66,5 +66,5 @@ class Episodes:
         for one in workloads:
             if len(one.actions) > 1:
                 raise Violation("5 (one scaling at a time)", f"PolicyManager scales {sorted(one.actions)}")
-            if one.record.episode and len(one.record.episode.in_vain) > PATIENCE:
+            if one.record.episode and len(one.record.episode.in_vain("cpu_limit")) > PATIENCE:
                 raise Violation("19 (patience)", f"{one.name}: {one.record.episode}")

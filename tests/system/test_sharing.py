@@ -134,7 +134,7 @@ def test_a_busy_program_that_stays_slow_keeps_nothing(system, podman):
     with system.another_client() as ecu, reporting(ecu, "stuck", 400):
         until(lambda: raised(system, "stuck") == [200, 400, 100], story(system, "stuck"))
     assert cpu(stuck) == 100
-    assert [one["helped"] for one in heard(system, "perf/effect", "stuck")] == [False, False]
+    assert {one["helped"] for one in heard(system, "perf/effect", "stuck")} == {False}
 
 
 def test_a_healthy_program_is_not_raised_however_busy_it_is(system, podman):

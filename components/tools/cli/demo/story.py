@@ -265,7 +265,7 @@ class Story:
         change = f"{message.workload_id} {CPU.plain(before)} → {CPU.words(self._job_cpu)}{whom}"
         self._screen.print(self._time(message.ts or 0).append(f"{'scaling/status':<34} {change}", "bold"))
 
-    def _time(self, at_ms: int) -> Text:
+    def _time(self, at_ms: float) -> Text:
         return Text(f"{(at_ms - self._began_ms) / 1000:7.3f} s  ", "dim")
 
     def _show(self, step: Step) -> None:

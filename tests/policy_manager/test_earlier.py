@@ -1,0 +1,124 @@
+"""A journal of either release opens whole. The rows are as those releases wrote them."""
+
+import json
+import sqlite3
+from contextlib import closing
+
+import pytest
+
+from components.common.settings import PolicySettings, StartupSettings
+from components.policy_manager.journal import _MIGRATIONS
+from schemas.codec import Cleared
+from schemas.enums import CauseType, EventOutcome, Reason
+from schemas.limits import Amount, Limits
+from schemas.performance import Indicator, PerfOutcome
+from schemas.scaling import Cause, ScalingAction, VehicleMode
+from tests.policy_manager.driver import PolicyDriver, degraded, final, state
+
+NOW_MS = 1_700_000_100_000
+
+
+def opened(folder, version, rows, cpu, *policies):
+    """A PolicyManager on an old journal, which has heard that nav has `cpu`."""
+    with closing(sqlite3.connect(folder / "policy_manager.sqlite3")) as connection:
+        connection.executescript(";".join((*_MIGRATIONS[:version], f"PRAGMA user_version = {version}")))
+        for table, values in rows.items():
+            texts = [json.dumps(one) if isinstance(one, dict) else one for one in values]
+            connection.execute(f"INSERT INTO {table} VALUES ({', '.join('?' * len(texts))})", texts)  # noqa: S608
+        connection.commit()
+    driver = PolicyDriver(folder, *policies, connect=False)
+    driver.restart()  # before any state has come
+    driver.deliver(state(actual=Limits(cpu_limit=cpu, memory_limit=512)))
+    return driver
+
+
+def history(**body):
+    return {"history": ("hpc-1", "nav", body)}
+
+
+def next_action(driver, within_s):
+    return next(one for one in driver.wait(within_s) if isinstance(one, ScalingAction))
+
+
+@pytest.mark.parametrize(
+    ("version", "rows"),
+    [
+        (1, {"standing": ("hpc-1", "nav", NOW_MS - 9000, {"cpu_limit": 500, "memory_limit": 512}, None, None)}),
+        (
+            7,
+            history(
+                ended=[3.5, NOW_MS - 9000], baseline={"cpu_limit": 500, "memory_limit": 512}, recovered_event=""
+            ),
+        ),
+    ],
+)
+def test_what_was_raised_returns_to_its_baseline(tmp_path, version, rows):
+    driver = opened(tmp_path, version, rows, 1000)
+    assert driver.wait(55) == []
+    assert driver.retained["scaling/demand/hpc-1/nav"].extra == Amount(cpu=500)
+    driver.restart()
+    driver.deliver(state(actual=Limits(cpu_limit=1000, memory_limit=512)))
+    assert next_action(driver, 10).target == Limits(cpu_limit=500)
+
+
+def test_a_mode_lasts_and_ends(tmp_path):
+    rows = history(before_mode={"cpu_limit": 1000}, by_mode={"cpu_limit": 300}) | {"mode": ("parking",)}
+    driver = opened(tmp_path, 7, rows, 300, PolicySettings(mode="parking", max=Limits(cpu_limit=300)))
+    assert driver.wait(10) == []
+    driver.deliver(Cleared(VehicleMode, {}))
+    action = next_action(driver, 1)
+    assert (action.target, action.cause.type) == (Limits(cpu_limit=1000), CauseType.MODE)
+
+
+def test_a_boost_lasts_for_the_rest_of_its_time(tmp_path):
+    boost = {
+        "before": {"cpu_limit": 500},
+        "given": {"cpu_limit": 2000},
+        "run": "start-a-1",
+        "since": NOW_MS - 10_000,
+        "for_ms": 30_000,
+    }
+    driver = opened(tmp_path, 7, history(temporary=boost), 2000, PolicySettings(startup=StartupSettings(cpu=2000)))
+    assert driver.wait(19) == []
+    action = next_action(driver, 3)
+    assert (action.target, action.cause.type) == (Limits(cpu_limit=500), CauseType.STARTUP_BOOST)
+
+
+def test_a_lender_gets_its_own_back(tmp_path):
+    loan = {
+        "lender": "nav",
+        "borrower": "radio",
+        "lent": {"cpu": 600, "memory": 0},
+        "had": {"cpu": 800, "memory": 512},
+        "since": NOW_MS,
+    }
+    rows = {"loans": ("hpc-1", {"v": 1, "id": "", "node": "hpc-1", "loans": [loan]})}
+    action = next_action(opened(tmp_path, 7, rows, 200, PolicySettings(lend=True)), 1)
+    assert (action.target, action.cause.type) == (Limits(cpu_limit=800), CauseType.RETURN)
+
+
+def test_an_episode_goes_on_with_the_patience_that_is_left(tmp_path):
+    step = {"action_id": "act-e-0", "event_id": "e-0", "metric": "latency_ms", "before": 450.0, "in_force": True}
+    step |= {"used": {"cpu": 250, "memory": 100}, "came_from": {"cpu_limit": 250}, "target": {"cpu_limit": 500}}
+    second = step | {"came_from": {"cpu_limit": 500}, "target": {"cpu_limit": 1000}}
+    episode = {"episode_id": "episode", "steps": [step | {"after": 450.0, "verdict": "DID_NOT"}, second]}
+    driver = opened(tmp_path, 7, history(baseline={"cpu_limit": 250}, episode=episode), 1000)
+    _, outcome, undo = driver.deliver(
+        degraded("e", indicators=[Indicator(metric="latency_ms", value=450, threshold=300)])
+    )
+    assert (outcome.reason, undo.target) == (Reason.NO_EFFECT, Limits(cpu_limit=250))
+
+
+def test_an_open_action_ends_as_the_outcome_of_its_event_and_sets_the_baseline(tmp_path):
+    limits = {"current": Limits(cpu_limit=1000), "target": Limits(cpu_limit=1500)}
+    cause = Cause(type=CauseType.PERF, event_id="e")
+    action = ScalingAction(
+        id="act-e:part", action_id="act-e:part", node="hpc-1", workload_id="nav", cause=cause, **limits
+    )
+    rows = {"event": ("e", None, None, NOW_MS, None), "open_action": ("act-e:part", "e", action.model_dump_json())}
+    driver = opened(tmp_path, 7, rows, 1500)
+    assert [one.outcome for one in driver.deliver(final(action)) if isinstance(one, PerfOutcome)] == [
+        EventOutcome.COMPLETED
+    ]
+    assert driver.wait(50) == []
+    assert next_action(driver, 20).target == Limits(cpu_limit=1000)
