@@ -110,6 +110,13 @@ class NodeAgent(Component):
         """Why the agent cannot observe or change containers; None: it can."""
         return self._lost or self._snapshots.problem or self._info.problem
 
+    @property
+    def due_at(self) -> float | None:
+        """When the next sample or snapshot is due; None while updates are under way."""
+        if not self._commands.turns.idle:
+            return None
+        return min(self._sampler.due_at, self._bursts.due_at, self._snapshots.due_at)
+
     def start(self, now: Instant) -> list[Output]:
         """Start watching. Ask for the node's size first, then its containers: room is judged by the size."""
         self._may_restart_at = now.monotonic + RESTART_AFTER_S

@@ -5,6 +5,7 @@ It reads how often the kernel throttled each one, and how quickly its memory fil
 room, the peak CPU usage is measured too.
 """
 
+import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -104,6 +105,17 @@ class Sampler:
         self._check_at = self._sample_at = 0.0
         self._regular, self._between = Poller("metrics"), Poller("fast sample")
 
+    @property
+    def due_at(self) -> float:
+        """When the next read is due, monotonic seconds."""
+        if not self._samples_between:
+            return self._regular.due_at
+        return min(self._regular.due_at, self._check_at, self._sample_at if self._fast else math.inf)
+
+    @property
+    def _samples_between(self) -> bool:
+        return FAST_S < self._interval_s <= USUAL_MAX_S and bool(self._fast or self._limited)
+
     def tick(self, now: Instant) -> list[Output]:
         """Begin what is due."""
         return [*self._begin_regular(now), *self._begin_between(now)]
@@ -152,7 +164,7 @@ class Sampler:
 
     def _begin_between(self, now: Instant) -> list[Output]:
         """Begin a sample of the containers near a limit, or a quick check of all that may get there, or both."""
-        if not (FAST_S < self._interval_s <= USUAL_MAX_S and (self._fast or self._limited)):
+        if not self._samples_between:
             return []
         sample, check = bool(self._fast) and now.monotonic >= self._sample_at, now.monotonic >= self._check_at
         if not self._between.due(now) or not (sample or check):
@@ -263,6 +275,11 @@ class Bursts:
         self._lenders = tuple(one.container for one in seen.samples if one.reading and self._lends(one.container))
         runs = {(one.id, one.pid) for one in self._lenders}
         self._seen = {run: known for run, known in self._seen.items() if run in runs}
+
+    @property
+    def due_at(self) -> float:
+        """When the next read is due, monotonic seconds."""
+        return self._poller.due_at if self._lenders else math.inf
 
     def tick(self, now: Instant) -> list[Output]:
         """Begin when due."""

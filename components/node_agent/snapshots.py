@@ -76,6 +76,11 @@ class Snapshots:
         self._wanted_fresh = self._wanted_fresh or fresh
         return self._begin(now)
 
+    @property
+    def due_at(self) -> float:
+        """When the next snapshot is due, monotonic seconds."""
+        return self._periodic_at if self._wanted is None else min(self._periodic_at, self._poller.due_at)
+
     def tick(self, now: Instant) -> list[Output]:
         """Begin what is due."""
         if now.monotonic >= self._periodic_at:

@@ -52,6 +52,11 @@ class Turns:
         self._ended: dict[str, float] = {}
         """When containers, by name or id, were busy last."""
 
+    @property
+    def idle(self) -> bool:
+        """Whether no write waits, runs or settles."""
+        return not (self._waiting or self._active or self._settling)
+
     def queue(self, write: Write) -> Write | None:
         """Queue a write. Returns the write that it replaces, or the write itself if there is no place for it.
 

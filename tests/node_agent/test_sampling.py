@@ -150,3 +150,18 @@ def test_what_a_sign_is() -> None:
     assert shows_shortage(use(cpu=160)) and shows_shortage(use(memory=80))
     assert shows_shortage(use(cpu_throttled_percent=2)) and shows_shortage(use(memory_pressure_percent=2))
     assert shows_shortage(use(memory_limit_hits=1))
+
+
+def test_an_idle_agent_needs_a_tick_only_for_each_check_and_sample():
+    driver = AgentDriver()
+    driver.runtime.add("app", Limits(cpu_limit=500))
+    driver.start().advance(2, run=True)
+    end, ticks = driver.clock.seconds + 10, 0
+    while driver.clock.seconds < end:
+        driver.clock.seconds, ticks = driver.agent.due_at, ticks + 1
+        driver.tick()
+        assert driver.calls, "something was due"
+        driver.run()
+    assert 50 <= ticks <= 62
+    driver.handle(driver.request(cpu_limit=600))
+    assert driver.agent.due_at is None
