@@ -131,6 +131,11 @@ class Component:
         """Answer a message whose handling keeps failing; None: it goes to the dead letters."""
         return None
 
+    @property
+    def due_at(self) -> float | None:
+        """When `tick` has work next, in seconds of `Instant.monotonic`; None: not known, so tick as usual."""
+        return None
+
     def tick(self, now: Instant) -> list[Output]:
         """Do what is due. Called about every 50 ms while messages arrive, down to every 250 ms while none do."""
         return []
