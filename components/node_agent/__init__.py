@@ -1,4 +1,10 @@
-"""NodeAgent: owner of the actual state. Writes limits through the runtime, reads the truth from the kernel."""
+"""NodeAgent: owner of the actual state. Writes limits through the runtime, reads the truth from the kernel.
+
+`agent` is the component. An update passes `commands`, `turns` and `update`; `store` keeps its intent on disk.
+`observe` reads containers, `meters`, `labels` and `endings` interpret them, and `reporter` makes the messages that
+`snapshots` and `sampling` publish. `telemetry` is about the whole node. `work` runs what blocks.
+`runtime` is the protocol that `podman` and `simulated` implement.
+"""
 
 import time
 from collections.abc import Callable

@@ -3,6 +3,8 @@
 A container at its limit is sampled ten times a second for a while. A quick check finds such containers.
 It reads how often the kernel throttled each one, and how quickly its memory fills. For containers that may lend
 room, the peak CPU usage is measured too.
+
+PSI triggers would be slower than the check: without CAP_SYS_RESOURCE the kernel looks at them only every 2 s.
 """
 
 import math

@@ -6,6 +6,7 @@ from typing import Final
 CGROUP_V1: Final = "systemd.unified_cgroup_hierarchy=0"
 USER: Final = "driver"
 UID: Final = 1000
+CHECKOUT: Final = "/opt/checkout"
 
 
 @dataclass(frozen=True)
@@ -30,6 +31,19 @@ class Column:
     rootless: bool
     manager: str
     """"systemd" or "cgroupfs"."""
+    runtime: str = "crun"
+    """"crun", or "runc", which comes with the checkout."""
+
+    @property
+    def options(self) -> list[str]:
+        """What differs from the distribution's defaults."""
+        manager = [] if self.manager == "systemd" else [f"--cgroup-manager={self.manager}"]
+        return manager if self.runtime == "crun" else [*manager, f"--runtime={CHECKOUT}/{self.runtime}"]
+
+    @property
+    def unit(self) -> str:
+        """The name of a service with such options."""
+        return f"podman-{self.manager}-{self.runtime}"
 
     @property
     def user(self) -> str:
@@ -40,7 +54,7 @@ class Column:
     def socket(self) -> str:
         """Where the service listens: where a distribution puts it, or beside that."""
         folder = f"/run/user/{UID}" if self.rootless else "/run"
-        return f"{folder}/{'podman/podman' if self.manager == 'systemd' else 'podman-cgroupfs'}.sock"
+        return f"{folder}/{self.unit if self.options else 'podman/podman'}.sock"
 
     @property
     def url(self) -> str:
@@ -50,15 +64,15 @@ class Column:
     @property
     def command(self) -> list[str]:
         """Podman's command line for the same containers."""
-        return ["podman"] if self.manager == "systemd" else ["podman", "--cgroup-manager=cgroupfs"]
+        return ["podman", *self.options]
 
     @property
     def start(self) -> list[str]:
-        """Starts the service: as a distribution does it, or by hand for a manager that is not the default."""
+        """Starts the service: as a distribution does it, or by hand with other options."""
         scope = ["--user"] if self.rootless else []
-        if self.manager == "systemd":
+        if not self.options:
             return ["systemctl", *scope, "start", "podman.socket"]
-        unit = ["--unit=podman-cgroupfs", "--property=Delegate=yes"]
+        unit = [f"--unit={self.unit}", "--property=Delegate=yes"]
         return ["systemd-run", *scope, *unit, *self.command, "system", "service", "--time=0", self.url]
 
 
@@ -75,4 +89,5 @@ COLUMNS: Final = (
     Column("podman54-v2-rootful-cgroupfs", DEBIAN_13, rootless=False, manager="cgroupfs"),
     Column("podman54-v2-rootless-systemd", DEBIAN_13, rootless=True, manager="systemd"),
     Column("podman54-v2-rootless-cgroupfs", DEBIAN_13, rootless=True, manager="cgroupfs"),
+    Column("podman54-v2-rootful-runc", DEBIAN_13, rootless=False, manager="systemd", runtime="runc"),
 )

@@ -11,14 +11,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from tests.vm import checkout
-from tests.vm.columns import Boot, Column
+from tests.vm import checkout, runc
+from tests.vm.columns import CHECKOUT, Boot, Column
 from tests.vm.machine import Machine, build_image
 
 AT_ONCE: Final = int(os.environ.get("PIRISCALE_VM_AT_ONCE", "2"))
 JOB_TIMEOUT_S: Final = 1500.0
 SETUP_TIMEOUT_S: Final = 300.0
-CHECKOUT: Final = "/opt/checkout"
 BYTECODE: Final = "/opt/bytecode"
 """Beside the checkout, which is read-only: compiling at each start would take half a minute."""
 PYTHON: Final = (
@@ -86,7 +85,8 @@ def carry_out(boot: Boot, jobs: Mapping[Job, Future[Any]]) -> None:
     try:
         with tempfile.TemporaryDirectory(prefix="piriscale-vm-") as name:
             scratch = Path(name)
-            disk = checkout.disk(boot.python, scratch)
+            more = [runc.binary()] if any(job.column.runtime == "runc" for job in jobs) else []
+            disk = checkout.disk(boot.python, scratch, more)
             with Machine(
                 build_image(boot.suite), disk, scratch, boot.kernel_arguments, quick=boot.quick
             ) as machine:

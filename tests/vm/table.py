@@ -1,18 +1,9 @@
-"""The table of operations in the node agent's README, made from what the tests found.
+"""`python -m tests.vm.table` prints what the tests found."""
 
-python -m tests.vm.table prints it; with --write it is put into the README.
-"""
-
-import sys
-from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from tests.vm import results
 from tests.vm.guest.operations import OPERATIONS
-
-README: Final = Path(__file__).parent.parent.parent / "components/node_agent/README.md"
-BEGIN: Final = "<!-- operations: made by `python -m tests.vm.table --write` -->"
-END: Final = "<!-- operations: end -->"
 
 
 def markdown() -> str:
@@ -29,7 +20,7 @@ def head(found: dict[str, Any]) -> str:
     """A column's head."""
     version = ".".join(found["podman"].split(".")[:2])
     whose = "rootless" if found["rootless"] else "rootful"
-    return f"Podman {version}, cgroup v{found['cgroup']}, {whose}, {found['manager']}"
+    return f"Podman {version}, cgroup v{found['cgroup']}, {whose}, {found['manager']}, {found['runtime']}"
 
 
 def shown(result: str) -> str:
@@ -42,17 +33,5 @@ def row(first: str, cells: list[str]) -> str:
     return f"| {' | '.join([first, *cells])} |"
 
 
-def insert(text: str) -> str:
-    """A README with the table between its marks. Raises ValueError when it has none."""
-    before, begin, rest = text.partition(BEGIN)
-    _, end, after = rest.partition(END)
-    if not begin or not end:
-        raise ValueError(f"{README} has no lines {BEGIN} and {END}")
-    return f"{before}{BEGIN}\n{markdown()}\n{END}{after}"
-
-
 if __name__ == "__main__":
-    if sys.argv[1:] == ["--write"]:
-        README.write_text(insert(README.read_text(encoding="utf-8")), encoding="utf-8")
-    else:
-        print(markdown())
+    print(markdown())

@@ -1,6 +1,7 @@
-"""Every operation of the table, on real Podmans: it does what the node agent's README says it does.
+"""Every operation of the table, on real Podmans: it does what `results/` says it does.
 
 With PIRISCALE_VM_RECORD=1 in the environment, what is found is written down instead of compared.
+A cell says `works` only if the kernel, read by `guest/bench.py` and not by the agent, shows what was asked for.
 """
 
 import os
@@ -43,3 +44,4 @@ def test_a_column_is_of_the_podman_that_its_head_names(fleet: Fleet, job: Job) -
     assert found["podman"].startswith(f"{version[0]}.{version[1]}.")
     assert (f"v{found['cgroup']}", found["rootless"]) == (cgroup, column.rootless)
     assert found["manager"] == column.manager
+    assert found["runtime"].endswith(column.runtime)

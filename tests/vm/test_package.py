@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import pytest
 
+from components import __version__
 from tests.requirements import require
 from tests.vm import checkout
 from tests.vm.columns import DEBIAN_13, USER
@@ -17,7 +18,7 @@ from tests.vm.reader import BUSY_PID, PATIENT, blocks, do, get, until, until_enf
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800), pytest.mark.usefixtures("in_order")]
 
-DOCUMENT: Final = "compose/systemd/README.md"
+DOCUMENT: Final = "components/docs/deployment.md"
 OK: Final = 49
 """Tenths of an exposure that `systemd-analyze security` still calls OK."""
 CERTS: Final = "/etc/piriscale/certs"
@@ -43,14 +44,15 @@ WantedBy=multi-user.target
 """
 UNITS: Final = (
     *(f"piriscale@{name}" for name in ("resource-manager", "action-controller", "policy-manager")),
-    *(f"piriscale@{name}" for name in ("monitoring-server", "debug-tap", "dashboard")),
+    *(f"piriscale@{name}" for name in ("monitoring-server", "debug-tap", "dashboard", "metrics-adapter")),
     "piriscale-agent",
 )
 ALL: Final = " ".join(UNITS)
-PORTS: Final = range(9471, 9478)
-NEXT_VERSION: Final = """
-dpkg-deb --raw-extract piriscale_0.1.0_all.deb next
-sed -i 's/^Version: .*/Version: 0.1.1/' next/DEBIAN/control next/usr/lib/piriscale/*.dist-info/METADATA
+PORTS: Final = range(9471, 9479)
+NEXT_VERSION: Final = f"""
+dpkg-deb --raw-extract piriscale_{__version__}_all.deb next
+sed -i 's/^Version: .*/Version: {__version__}.1/' next/DEBIAN/control
+sed -i 's/^__version__.*/__version__ = "{__version__}.1"/' next/usr/lib/piriscale/components/__init__.py
 dpkg-deb --build next .
 """
 
@@ -97,7 +99,7 @@ def of_units(machine: Machine, what: str) -> list[str]:
 def test_it_installs_with_packages_of_debian_alone_and_starts_nothing(machine: Machine) -> None:
     _build, install, *_ = blocks(DOCUMENT, "On Debian 13")[0].splitlines()
     do(machine, f"cd {CHECKOUT}; yes | {install}")
-    assert do(machine, "piriscale --version") == "piriscale 0.1.0\n"
+    assert do(machine, "piriscale --version") == f"piriscale {__version__}\n"
     assert set(of_units(machine, "ActiveState")) == {"inactive"}
 
 
@@ -133,9 +135,9 @@ def test_started_as_services_all_is_well(machine: Machine) -> None:
 def test_stopped_locked_and_started_every_component_is_ready(machine: Machine) -> None:
     do(machine, f"systemctl stop {ALL}")
     assert set(of_units(machine, "Result")) == {"success"}
-    lock = blocks(DOCUMENT, "## Locked")[0].replace("WORKLOAD", "navigation")
+    lock = blocks(DOCUMENT, "### Locked units")[0].replace("WORKLOAD", "navigation")
     do(machine, lock)
-    configuration = blocks(DOCUMENT, "## Locked", "toml")[0] + THRESHOLD
+    configuration = blocks(DOCUMENT, "### Locked units", "toml")[0] + THRESHOLD
     machine.check("tee", CONFIGURATION, stdin=configuration)
     do(machine, f"{PATIENT} {CONFIGURATION}; systemctl restart piriscale.target")
     until_healthy(machine)
@@ -147,7 +149,7 @@ def test_an_application_that_is_slow_gets_more_cpu_in_the_kernel(machine: Machin
     machine.check("install", "-D", "/dev/stdin", "/etc/containers/systemd/navigation.container", stdin=QUADLET)
     do(machine, "systemctl daemon-reload; systemctl start navigation")
     until_enforced(machine, 50)
-    until_enforced(machine, 100, blocks(DOCUMENT, "## Locked")[1].replace("WORKLOAD", "navigation"))
+    until_enforced(machine, 100, blocks(DOCUMENT, "### Locked units")[1].replace("WORKLOAD", "navigation"))
     until_confirmed(machine)
     agent = "$(systemctl show --property=MainPID --value piriscale-agent)"
     do(machine, f"nsenter --target {agent} --mount test -w /sys/fs/cgroup/system.slice")
@@ -186,9 +188,9 @@ def test_a_service_is_exposed_as_little_as_its_work_allows(machine: Machine, uni
 
 
 def test_an_upgrade_keeps_what_is_desired_and_runs_the_new_version(machine: Machine) -> None:
-    do(machine, f"apt-get -q -y install {CHECKOUT}/piriscale_0.1.1_all.deb")
+    do(machine, f"apt-get -q -y install {CHECKOUT}/piriscale_{__version__}.1_all.deb")
     until_confirmed(machine)
-    assert {each["version"] for each in status(machine)["components"]} == {"0.1.1"}
+    assert {each["version"] for each in status(machine)["components"]} == {f"{__version__}.1"}
 
 
 def test_after_a_reboot_limits_and_states_are_as_before(machine: Machine) -> None:

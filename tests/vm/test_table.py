@@ -1,4 +1,4 @@
-"""The node agent's README shows what the tests found, and nothing else."""
+"""The recorded results are complete, and hold no failure."""
 
 import pytest
 
@@ -9,14 +9,14 @@ from tests.vm.guest.operations import OPERATIONS
 KNOWN = [pytest.param(column, found, id=column.name) for column, found in results.known()]
 
 
-def test_the_readme_shows_what_was_found() -> None:
-    text = table.README.read_text(encoding="utf-8")
-    assert table.insert(text) == text, "run: python -m tests.vm.table --write"
+def test_the_table_has_a_row_for_each_operation_and_a_column_for_each_machine() -> None:
+    rows = table.markdown().splitlines()[2:]
+    assert [row.count(" | ") for row in rows] == [len(KNOWN)] * len(OPERATIONS)
 
 
 @pytest.mark.parametrize(("column", "found"), KNOWN)
 def test_a_column_has_every_operation(column: Column, found: dict[str, dict[str, str]]) -> None:
-    assert list(found["cells"]) == list(OPERATIONS), f"record {column.name} anew: see tests/vm/README.md"
+    assert list(found["cells"]) == list(OPERATIONS), f"record {column.name} anew: see test_operations.py"
 
 
 @pytest.mark.parametrize(("column", "found"), KNOWN)

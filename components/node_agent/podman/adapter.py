@@ -1,4 +1,9 @@
-"""Podman as a container runtime. Changes go through its REST API. A higher CPU limit goes to the kernel first."""
+"""Podman as a container runtime. Changes go through its REST API. A higher CPU limit goes to the kernel first.
+
+That is quicker, and is undone if Podman fails. If the agent dies in between, its intent is on disk, and the next
+agent tells Podman. More memory waits for Podman: the container might use it before Podman refuses, and undoing the
+change would then kill it.
+"""
 
 import logging
 import platform

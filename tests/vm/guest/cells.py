@@ -60,7 +60,8 @@ def tried(bench: Bench, name: str, **target: Any) -> Cell:
         elif key == "cpuset_cpus":
             taken = after[key] == parse_cpuset(wanted)
         else:
-            taken = abs(after[key] - wanted) <= KINDS[key].rounding(wanted)
+            whole_percents = key == "cpu_limit" and after[key] == -(-wanted // 10) * 10
+            taken = whole_percents or abs(after[key] - wanted) <= KINDS[key].rounding(wanted)
         if not taken:
             raise WrongError(f"{result.message}; but {key} went from {before[key]} to {after[key]}")
     return Cell(WORKS, result.message)

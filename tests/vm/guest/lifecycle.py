@@ -1,14 +1,15 @@
 """What happens to limits when others act: restarts, reloads of systemd, re-creation, updates behind our back."""
 
 import os
-import threading
+import queue
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from components.node_agent.podman.events import RELEVANT, PodmanEvents
-from components.node_agent.podman.rest import PodmanRest
+from components.node_agent.podman.adapter import PodmanRuntime
+from components.node_agent.runtime import ContainersChanged, RuntimeFound
 from tests.vm.guest.bench import Bench, resource_limits, run
-from tests.vm.guest.cells import STEADY, WORKS, Cell, WrongError, kept_or_lost, snapshot, tried
+from tests.vm.guest.cells import STEADY, WORKS, Cell, WrongError, kept_or_lost, snapshot, tried, wait_until
 
 EVENT_TIMEOUT_S: Final = 60.0
 
@@ -63,21 +64,27 @@ def foreign(bench: Bench) -> Cell:
 
 
 def events(bench: Bench) -> Cell:
-    seen: list[str] = []
-    arrived = threading.Event()
-    stream = PodmanEvents(PodmanRest(bench.url, EVENT_TIMEOUT_S).open_events(RELEVANT, None), bench.url)
-    identity = bench.runtime.resolve(STEADY).id
+    with watching(bench) as (runtime, notices):
+        runtime.containers(fresh=True)
+        before = runtime.resolve(STEADY).started_at
+        bench.call("POST", f"/containers/{STEADY}/restart?t=0")
+        until(notices, ContainersChanged(urgent=True))
+        wait_until(lambda: any(one.name == STEADY and one.started_at > before for one in runtime.cached()))
+    return Cell("told")
 
-    def listen() -> None:
-        for event in stream:
-            seen.append(event.action)
-            if event.container_id == identity and event.action == "start":
-                arrived.set()
 
-    listener = threading.Thread(target=listen, daemon=True)
-    listener.start()
-    bench.call("POST", f"/containers/{STEADY}/restart?t=0")
-    told = arrived.wait(EVENT_TIMEOUT_S)
-    stream.close()
-    listener.join(10)
-    return Cell("told" if told else "not told", " ".join(seen))
+@contextmanager
+def watching(bench: Bench):
+    """A runtime that follows Podman's and the kernel's events, and the queue of its notices."""
+    runtime, notices = PodmanRuntime(bench.url, EVENT_TIMEOUT_S), queue.SimpleQueue()
+    runtime.watch(notices.put)
+    try:
+        until(notices, RuntimeFound())
+        yield runtime, notices
+    finally:
+        runtime.close()
+
+
+def until(notices, wanted):
+    while notices.get(timeout=EVENT_TIMEOUT_S) != wanted:
+        pass

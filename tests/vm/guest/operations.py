@@ -60,7 +60,7 @@ def column(bench: Bench) -> dict[str, Any]:
         "cgroup": info.cgroup_version,
         "rootless": info.rootless,
         "manager": bench.manager,
-        "runtime": host["ociRuntime"]["name"],
+        "runtime": host["ociRuntime"]["name"].rpartition("/")[2],
         "cells": cells,
         "seconds": seconds,
     }

@@ -11,8 +11,8 @@ from tests.vm.guest.cells import STEADY, WORKS, Cell, WrongError, both, refused,
 
 
 def cpu_only(bench: Bench) -> Cell:
-    # Those that are no whole percents, systemd rounds up for the scope; within that it is done as asked.
-    return both(*(tried(bench, STEADY, cpu_limit=millicores) for millicores in (1500, 400, 1234, 255, 12, 21)))
+    # Those that are no whole percents, systemd rounds up for the scope, and runc for the container too.
+    return both(*(tried(bench, STEADY, cpu_limit=millicores) for millicores in (1500, 400, 1234, 12, 21, 375)))
 
 
 def memory_only(bench: Bench) -> Cell:

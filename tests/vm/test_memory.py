@@ -1,0 +1,18 @@
+"""Notices of written limits, memory.high, tight limits and OOM kills, under systemd, as root and as a user."""
+
+import pytest
+
+from tests.vm.columns import COLUMNS
+from tests.vm.fleet import Job
+from tests.vm.guest.memory import EXPECTED
+from tests.vm.test_whole import WHERE
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000)]
+
+JOBS = [pytest.param(Job(column, "memory"), id=column.name) for column in COLUMNS if column.name in WHERE]
+
+
+@pytest.mark.parametrize("step", EXPECTED)
+@pytest.mark.parametrize("job", JOBS)
+def test_the_agent_sees_what_the_kernel_does(fleet, job, step):
+    assert fleet.result(job)[step.__name__] == EXPECTED[step]
