@@ -35,12 +35,17 @@ def _up(running, count, containers):
     """Start `up`, and return its process id when all is known. Only the last entries match a container."""
     names = [*(f"other-{number}-*" for number in range(count - 1)), "sim-*"]
     sections = {
-        "node_agent": {"node": "hpc-1", "runtime": "simulated", "simulated_containers": containers},
+        "node_agent": {
+            "node": "hpc-1",
+            "runtime": "simulated",
+            "simulated_containers": containers,
+            "state_dir": str(running.folder / "agent"),
+        },
         "policy": [{"workload": name, "factor": 3} for name in names],
         "monitoring": {"thresholds": [{"workload": name, "latency_ms": 300} for name in names]},
     }
     program = str(Path(sys.executable).with_name("piriscale"))
-    running.spawn("up", [program, "up", "--temporary", "-c", str(running.configure(sections))])
+    running.spawn("up", [program, "up", "-c", str(running.configure(sections))])
     with ForeignClient(running.broker.port, subscribe=("resources/state/#",)) as client:
         running.await_states(client, containers)
     return running.processes["up"].pid
