@@ -181,7 +181,9 @@ class MonitoringServer(Component):
             workload.add_app(sample, now.monotonic)
         if workload.just_became_ready(now.monotonic):
             workload.episode = workload.episode or Episode(self._new_id(), now.monotonic)
-            return self._end(workload, now)  # the recovery ends its start-up boost
+            out = self._end(workload, now)  # the recovery ends its start-up boost
+            workload.reset(now.monotonic)  # the slow samples of its start must not begin another episode
+            return out
         return self._judge(workload, now)
 
     def _malformed(self, item: Malformed, now: Instant) -> list[Output]:

@@ -138,10 +138,8 @@ class Workload:
             return False
         self.use, self._memory_limit = use, limits.memory_limit
         span, self.used_at = now - self.used_at, now
-        if use.cpu_throttled_ms:
-            self.throttled_ms += use.cpu_throttled_ms
-        if use.memory_limit_hits:
-            self.limit_hits += use.memory_limit_hits
+        self.throttled_ms += use.cpu_throttled_ms or 0
+        self.limit_hits += use.memory_limit_hits or 0
         changed = before is not None and before.limits is not limits and _scaled(before.limits) != _scaled(limits)
         if use.oom_kills:
             # Older agents add kills to an ordinary sample. If that spans a change, either limit may have killed.

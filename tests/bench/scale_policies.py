@@ -41,6 +41,7 @@ def _up(running, count, containers):
             "simulated_containers": containers,
             "state_dir": str(running.folder / "agent"),
         },
+        "dashboard": {"port": 0},
         "policy": [{"workload": name, "factor": 3} for name in names],
         "monitoring": {"thresholds": [{"workload": name, "latency_ms": 300} for name in names]},
     }

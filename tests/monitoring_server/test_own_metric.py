@@ -159,5 +159,5 @@ def test_the_first_good_sample_after_a_start_ends_the_boost():
     policy = PolicySettings.model_validate({"startup": {"cpu": "2"}})
     monitor = MonitorDriver(ThresholdSettings(workload="nav", latency_ms=300), policy=(policy,))
     for runtime_id in "ab":
-        assert run(monitor, 2, 1000, 900, runtime_id=runtime_id) == []
+        assert len(run(monitor, 5, 1000, 900, runtime_id=runtime_id)) == 1
         assert told(run(monitor, 9, 1000, 20, runtime_id=runtime_id)) == [(PerfRecovered, ["latency_ms"])]
