@@ -148,7 +148,7 @@ class Link:
         """Write all that paho has queued. Otherwise the loop's next iteration writes it."""
         if self._descriptor is None or not self._client.want_write():
             return
-        self._client.loop_write()
+        self._client.write()
         was_congested, self.congested = self.congested, self._client.want_write()
         if self._descriptor is None:
             self._loop.call_soon(self._hand_over)

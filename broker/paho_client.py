@@ -34,6 +34,7 @@ class PahoClient(Client):
     def __init__(self, options: BrokerOptions, client_id: str, tls: ssl.SSLContext | None) -> None:
         self._packet_id: int | None = None
         self._duplicate = False
+        self._tcp: socket.socket | None = None
         super().__init__(
             CallbackAPIVersion.VERSION2,
             client_id,
@@ -69,11 +70,8 @@ class PahoClient(Client):
         except BaseException:
             self._half_open.close()  # paho would leave it to the garbage collector, for each failed attempt
             raise
-        if (opened := self.socket()) is None:
+        if self.socket() is None:
             raise ConnectionResetError("closed")
-        if options.transport != "unix":
-            with socket.fromfd(opened.fileno(), socket.AF_INET, socket.SOCK_STREAM) as plain:
-                plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
     def send(self, frame: Frame, packet_id: int, *, duplicate: bool = False) -> None:
         """Publish under this packet id. A session that goes on needs its unacknowledged frames' earlier ids."""
@@ -92,6 +90,16 @@ class PahoClient(Client):
         if result == MQTTErrorCode.MQTT_ERR_PROTOCOL:
             raise ValueError("a packet that cannot be read")
 
+    def write(self) -> None:
+        """Write the queued packets. They leave together, or each one would wake the broker."""
+        if self._tcp is None or len(self._out_packet) < 2:
+            self.loop_write()
+            return
+        self._tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+        self.loop_write()
+        if self.socket() is not None:
+            self._tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 0)
+
     def has_unread(self) -> bool:
         """Whether TLS holds decrypted bytes. The socket does not show them as readable."""
         pending = getattr(self.socket(), "pending", None)
@@ -106,7 +114,9 @@ class PahoClient(Client):
         self._sock_close()
 
     def _create_socket_connection(self) -> socket.socket:
-        return self._half_open.enter_context(super()._create_socket_connection())
+        self._tcp = self._half_open.enter_context(super()._create_socket_connection())
+        self._tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        return self._tcp
 
     def _create_unix_socket_connection(self) -> socket.socket:
         """With a time-out: a broker that accepts no connections would block for ever."""
@@ -118,7 +128,8 @@ class PahoClient(Client):
     def _ssl_wrap_socket(self, tcp_sock: socket.socket) -> ssl.SSLSocket:
         """Within the socket's time-out. paho 2.1 waits as long as the keep-alive is."""
         tls = cast("ssl.SSLContext", self._tls)
-        return self._half_open.enter_context(tls.wrap_socket(tcp_sock, server_hostname=self._options.host))
+        self._tcp = self._half_open.enter_context(tls.wrap_socket(tcp_sock, server_hostname=self._options.host))
+        return self._tcp
 
     def _mid_generate(self) -> int:
         """Frames bring their ids. All else gets the one id that no frame has."""

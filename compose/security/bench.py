@@ -13,9 +13,9 @@ import time
 from pathlib import Path
 from typing import Any, Final
 
+from broker.access import PER_NODE
 from broker.mosquitto import find_mosquitto
 from broker.secured import GUESTS_PORT, PORT
-from broker.access import PER_NODE
 from components.node_agent.podman.private import PrivatePodman, PrivatePodmanError, missing
 from components.tools.cli.assembly import ROLES, WITH_DATABASE
 from components.tools.cli.demo.applications import child, free_port, last_lines

@@ -19,7 +19,8 @@ _log = logging.getLogger(__name__)
 LOOPBACK: Final = "127.0.0.1"
 REQUEST_WITHIN_S: Final = 5.0
 """From the connection to the end of the answer."""
-STOP_POLL_S: Final = 0.1
+STOP_POLL_S: Final = 1.0
+"""How often the server looks for connections that take too long."""
 CONNECTIONS_MAX: Final = 32
 """Each connection takes a thread and a file, which the component needs for other things."""
 _TEXT: Final = "text/plain; charset=utf-8"
@@ -66,6 +67,7 @@ class HealthServer(ThreadingTCPServer):
     def stop(self) -> None:
         """Close the port."""
         if self._thread.is_alive():
+            self.socket.shutdown(socket.SHUT_RDWR)  # wakes its thread
             self.shutdown()
             self._thread.join()
         self.server_close()

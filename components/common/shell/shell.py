@@ -240,11 +240,16 @@ class Shell:
     def _after_item(self) -> None:
         """Something may be due soon, or the component may have to restart."""
         self._pause_s = TICK_S
-        self._tick_within(TICK_S)
+        self._tick_within(self._until_due(TICK_S))
         if self.component.renewal is not None and not self._stopping:
             self.renewal = self.component.renewal
             _log.warning("restarts: %s", self.renewal)
             self._end()
+
+    def _until_due(self, usual_s: float) -> float:
+        """A component that knows when its next work is due is ticked then, and not before."""
+        ahead_s = (self.component.due_at or 0.0) - time.monotonic()
+        return min(ahead_s, IDLE_TICK_S) if ahead_s > 0 else usual_s
 
     def _tick_within(self, pause_s: float) -> None:
         at = time.monotonic() + pause_s
@@ -261,7 +266,7 @@ class Shell:
         self._dispatcher.tick(self._denial() or self._withheld_source() or self.beside)
         self._status.report("noisy", self.noise.report(now))
         self._check_denial(now)
-        self._tick_within(self._pause_s)
+        self._tick_within(self._until_due(self._pause_s))
         self._pause_s = min(self._pause_s * GROWTH, IDLE_TICK_S)
 
     def _denial(self) -> str | None:
