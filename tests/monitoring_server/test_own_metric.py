@@ -95,6 +95,13 @@ def test_an_event_after_a_change_waits_for_the_own_metric():
     assert {one.metric: one.value for one in event.indicators} == {"cpu_percent": 100, "latency_ms": 700}
 
 
+def test_a_recovery_after_a_change_waits_for_the_own_metric():
+    monitor = watching(latency_ms=300, cpu_percent=80)
+    run(monitor, 3, 1000, 20)
+    assert run(monitor, 8, 1000, None, TWO) == []
+    assert told(run(monitor, 1, 1000, 20, TWO)) == [(PerfRecovered, ["cpu_percent", "latency_ms"])]
+
+
 def grow(monitor, course, limit=100, after_s=1.0):
     """The use at each event, while memory takes this course."""
     used = []
