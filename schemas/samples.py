@@ -86,7 +86,8 @@ class _Reader:
 
     def sample(self, body: Any) -> AppMetrics | None:
         if not isinstance(body, dict):
-            return self._drop(f"an entry of the array is {_kind(body)}: {_A_SAMPLE}")
+            self._drop(f"an entry of the array is {_kind(body)}: {_A_SAMPLE}")
+            return None
         body = from_pullpiri(body)
         common = self.common(body)
         if common is None:
@@ -101,9 +102,11 @@ class _Reader:
         for field, value in self._named.items():
             if body.get(field, value) != value:
                 text = f"{field} is {value!r} in the topic and {_shown(body[field])!r} in the body: leave it out"
-                return self._drop(text, RejectReason.CONTRADICTION)
+                self._drop(text, RejectReason.CONTRADICTION)
+                return None
         if body.get("v", 1) != 1:
-            return self._drop("v is the version of the format: send 1, or leave it out")
+            self._drop("v is the version of the format: send 1, or leave it out")
+            return None
         texts = {name: self._text(name, body[name]) for name in ("id", "source") if body.get(name) is not None}
         stamp = next((self._stamp(name, body[name]) for name in STAMPS if body.get(name) is not None), None)
         return {**self._named, **texts, "ts": stamp, "wire": self._wire}
@@ -113,9 +116,11 @@ class _Reader:
             return None
         number = _finite(value)
         if number is None or (isinstance(value, bool) and not signed):
-            return self._drop(f"{name} is {_kind(value)}: send a finite number without a unit, or nothing")
+            self._drop(f"{name} is {_kind(value)}: send a finite number without a unit, or nothing")
+            return None
         if number < 0 and not signed:
-            return self._drop(f"{name} is negative: send nothing if nothing was measured")
+            self._drop(f"{name} is negative: send nothing if nothing was measured")
+            return None
         return number
 
     def _values(self, given: Any) -> dict[str, float]:
@@ -161,7 +166,7 @@ class _Reader:
         if len(self.notes) < UNREAD_MAX:
             self.notes[text] = None
 
-    def _drop(self, text: str, reason: RejectReason = RejectReason.INVALID) -> Any:
+    def _drop(self, text: str, reason: RejectReason = RejectReason.INVALID) -> None:
         self._note(text)
         self.refusal = self.refusal or reason
 
