@@ -153,7 +153,7 @@ class UpdateProcedure:
         present = self._runtime.read(container)
         seen = Updated(container=container, actual=present.limits, seq=seq, wrote=wrote)
         resend = container.id in self._interrupted
-        changes = order.target if resend else order.target.only(mismatches(order.target, present.limits))
+        changes = order.target if resend else _changes(order.target, present.limits)
         if changes.empty:
             message = f"{container.name} already has {_in_force(order.target, present.limits)}; nothing to do"
             return replace(seen, success=True, message=message)
@@ -213,6 +213,20 @@ class UpdateProcedure:
             seq, done = self._stamp(), replace(done, container=now, restarted=restarted)
             actual = self._runtime.read(now).limits
         return judge(target, changes, failure, replace(done, seq=seq), actual)
+
+
+def _changes(target: Limits, present: Limits) -> Limits:
+    """The part of a target that is to be written.
+
+    A limit in force that may be the target rounded up is written too: most runtimes do not round.
+    """
+    had = present.numbers
+    higher = (
+        name
+        for name, wanted in target.only(ROOMS).numbers.items()
+        if had.get(name, 0) > wanted + KINDS[name].rounding(wanted)
+    )
+    return target.only({*mismatches(target, present), *higher})
 
 
 def _keeps_own_memory(container: Container, target: Limits) -> bool:

@@ -1,5 +1,6 @@
 """Where a container can be reached, and how it ended, on a real Podman."""
 
+import os
 import urllib.request
 
 import pytest
@@ -15,7 +16,16 @@ def listed(update, name):
     return next(one for one in update.runtime.containers(fresh=True) if one.name == name)
 
 
+@pytest.fixture(scope="module")
+def bridge(private_podman):
+    """A network of its own: Podmans that share the default one give out the same addresses."""
+    name = private_podman.command("network", "create", "--disable-dns", f"piriscale-test-{os.getpid()}")
+    yield name
+    private_podman.command("network", "rm", "--force", "--time", "0", name)
+
+
 def hostname_at(address):
+    assert address
     try:
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         with direct.open(f"http://{address}:8080/hostname", timeout=5) as answer:
@@ -38,8 +48,9 @@ def test_a_container_that_joined_one_on_the_hosts_network_is_on_loopback(update,
 
 
 @pytest.mark.slow
-def test_a_container_on_a_bridge_answers_at_its_address_also_after_a_restart(update, box, private_podman):
-    name = box(None, *SERVE, options=["--network", "bridge", "--hostname", "alone"]).name
+def test_a_container_on_a_bridge_answers_at_its_address_also_after_a_restart(update, bridge, box):
+    alone = box(None, *SERVE, options=["--network", bridge, "--hostname", "alone"])
+    name, private_podman = alone.name, alone.podman
     wait_for(lambda: hostname_at(listed(update, name).address) == "alone", "it answers")
     private_podman.command("restart", "--time", "0", name)
     wait_for(lambda: hostname_at(listed(update, name).address) == "alone", "it answers again")
@@ -48,12 +59,11 @@ def test_a_container_on_a_bridge_answers_at_its_address_also_after_a_restart(upd
 
 
 @pytest.mark.slow
-def test_a_member_of_a_pod_answers_at_the_pods_address(update, private_podman):
+def test_a_member_of_a_pod_answers_at_the_pods_address(update, bridge, private_podman):
     infra = ("--infra-image", IMAGE, "--infra-command", "/bin/busybox sleep 1000")
-    private_podman.command("pod", "create", "--name", "bridged", "--network", "bridge", *infra)
+    private_podman.command("pod", "create", "--name", "bridged", "--network", bridge, *infra)
     try:
         private_podman.run("bridged-web", *SERVE, options=["--pod", "bridged"])
-        assert listed(update, "bridged-web").address
         wait_for(lambda: hostname_at(listed(update, "bridged-web").address) == "bridged", "it answers")
     finally:
         private_podman.command("pod", "rm", "--force", "--time", "0", "bridged")

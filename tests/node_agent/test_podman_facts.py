@@ -1,8 +1,14 @@
 """What a real Podman does with careless calls, and what it tells: why the agent asks and reads as it does."""
 
+import json
+from pathlib import Path
+
+from components.node_agent.podman.rest import full_set
 from schemas.limits import Limits
 from tests.fixtures.podman import FaultyPodman, MakeBox
 from tests.node_agent.updater import Updater
+
+RATES = {"read-bps": "100mb", "write-bps": "90mb", "read-iops": 9000, "write-iops": 8000}
 
 MIB = 1024 * 1024
 
@@ -50,3 +56,14 @@ def test_a_weight_that_the_kernel_would_bend_is_never_asked_for(box: MakeBox, up
         assert result.success, result.message
         assert result.actual is not None
         assert result.actual.cpu_shares == shares
+
+
+def test_what_is_repeated_for_podman_5_1_is_what_a_real_podman_stored(box, update):
+    """The OCI specification of the container is the reference. Its rules for device access cannot be repeated."""
+    disks = (path for path in Path("/dev").glob("*d[a-z]") if path.is_block_device())
+    rates = [f"--device-{what}={disk}:{rate}" for disk in [*disks][:1] for what, rate in RATES.items()]
+    container = box(cpus=0.5, memory_mib=64, options=["--cpu-shares=512", "--memory-reservation=32m", *rates])
+    inspected = update.runtime._rest.inspect(container.name)
+    stored = json.loads(Path(inspected["OCIConfigPath"]).read_text())["linux"]["resources"]
+    own = update.runtime._kernel.own_values(update.runtime.resolve(container.name))
+    assert full_set({}, own, inspected["HostConfig"]) == {key: stored[key] for key in stored.keys() - {"devices"}}

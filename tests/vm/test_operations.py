@@ -45,3 +45,8 @@ def test_a_column_is_of_the_podman_that_its_head_names(fleet: Fleet, job: Job) -
     assert (f"v{found['cgroup']}", found["rootless"]) == (cgroup, column.rootless)
     assert found["manager"] == column.manager
     assert found["runtime"].endswith(column.runtime)
+
+
+@pytest.mark.parametrize("job", [job for job in JOBS if job.id.endswith("runc")])
+def test_the_runc_of_its_column_does_round_a_quota_up(fleet: Fleet, job: Job) -> None:
+    assert "380m" in fleet.result(job)["cells"]["CPU limit, raised and lowered"]["detail"]

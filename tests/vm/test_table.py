@@ -3,7 +3,7 @@
 import pytest
 
 from tests.vm import results, table
-from tests.vm.columns import Column
+from tests.vm.columns import COLUMNS, Column
 from tests.vm.guest.operations import OPERATIONS
 
 KNOWN = [pytest.param(column, found, id=column.name) for column, found in results.known()]
@@ -11,7 +11,7 @@ KNOWN = [pytest.param(column, found, id=column.name) for column, found in result
 
 def test_the_table_has_a_row_for_each_operation_and_a_column_for_each_machine() -> None:
     rows = table.markdown().splitlines()[2:]
-    assert [row.count(" | ") for row in rows] == [len(KNOWN)] * len(OPERATIONS)
+    assert [row.count(" | ") for row in rows] == [len(COLUMNS)] * len(OPERATIONS)
 
 
 @pytest.mark.parametrize(("column", "found"), KNOWN)
