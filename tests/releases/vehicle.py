@@ -147,11 +147,16 @@ class Vehicle:
         )
 
     def relieve(self, workload):
-        """The whole chain: a workload is lowered by hand, is slow, is raised, and recovers."""
+        """The whole chain: a workload is lowered by hand, is slow, is raised, and recovers.
+
+        Slow samples may still arrive after the raise. It is then rightly undone, so it need not last.
+        """
+        since = len(self.messages)
         assert self.scale(workload, cpu_limit=BUSY_CPU)["outcome"] == "COMPLETED"
         self.degrade(workload, outcome="COMPLETED")
         self.recover(workload)
-        self.until(f"raise of {workload}", lambda: self.in_force(workload) > BUSY_CPU)
+        done = self.published("scaling/status", since, workload_id=workload, outcome="COMPLETED")
+        assert any(one["cause"]["type"] == "PERF" and one["actual"]["cpu_limit"] > BUSY_CPU for one in done), done
 
     def ask(self, release, *words):
         """The JSON that a command prints. Several lines become a list."""
