@@ -59,8 +59,9 @@ def run(scale: Scale, progress: Progress) -> Report:
         PrivatePodman(Path(name) / "others") as others,
     ):
         steps.measure(podman, client, report, scale, progress)
-        folder = Path(name) if scale.short else Path(__file__).parent
-        page = ["# Figures of the benchmark relief", "", "Written by it; [what they mean](../README.md#relief)."]
+        folder = Path(name if scale.short else tempfile.mkdtemp(prefix="piriscale-relief-"))
+        report.remarks += [] if scale.short else [f"all figures and pictures: {folder / 'figures.md'}"]
+        page = ["# Figures of the benchmark relief"]
         for trace in ("burst",) if scale.short else TRACES:
             podmans = {one: podman if one.startswith(OURS) else others for one in CONTROLLERS}
             played = _play(trace, seconds, podmans, broker.port, progress)
