@@ -185,10 +185,9 @@ class System:
 
     def room(self, node: str) -> Amount:
         """What the broker would tell is free on a node."""
-        about = f"resources/capacity/{node}"
-        told = once(about, self.broker.retained[about][1].payload)
-        assert isinstance(told, NodeCapacity)
-        return told.available
+        kept = self.broker.retained.get(f"resources/capacity/{node}")
+        told = once(kept[1].topic, kept[1].payload) if kept else None
+        return told.available if isinstance(told, NodeCapacity) else Amount()
 
     def retains(self, record: WorkloadRecord) -> bool:
         """Whether it is what a lost ledger had said; taken over late, if the disk was full when it came."""
