@@ -9,7 +9,7 @@ import socket
 import ssl
 from typing import Any, Final, cast
 
-from paho.mqtt.client import Client
+from paho.mqtt.client import Client, MQTTMessage
 from paho.mqtt.enums import CallbackAPIVersion, MQTTErrorCode, MQTTProtocolVersion
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
@@ -147,6 +147,11 @@ class PahoClient(Client):
         **named: Any,
     ) -> MQTTErrorCode:
         return super()._send_publish(mid, topic, payload, qos, retain, dup or self._duplicate, *more, **named)
+
+    def _handle_on_message(self, message: MQTTMessage) -> None:
+        """Skip paho's callbacks by topic. Its search for them leaves a reference cycle behind for each message."""
+        if self._on_message is not None:
+            self._on_message(self, None, message)
 
     def _handle_pubackcomp(self, cmd: Any) -> MQTTErrorCode:
         """Take a reason code that paho does not know as a refusal of the oldest frame: answers come in order."""

@@ -1,6 +1,7 @@
 """What only the real client can get wrong: sockets, threads, and a broker that hangs."""
 
 import ctypes
+import gc
 import os
 import resource
 import signal
@@ -159,6 +160,21 @@ class TestLoop:
         finally:
             os.kill(broker.pid, signal.SIGCONT)
         listener.wait(lambda: len(listener.messages) == 150)
+
+
+def test_messages_leave_nothing_for_the_garbage_collector(broker: RunningBroker, started: Started) -> None:
+    """It runs seldom in our processes, so their memory would grow in between."""
+    client = started.client(broker, UNIT)
+    client.wait_connected()
+    gc.collect()
+    gc.disable()
+    try:
+        for number in range(300):
+            client.bus.publish(Frame("t", b"%d" % number))
+        client.wait_messages(b"299")
+        assert gc.collect() < 300
+    finally:
+        gc.enable()
 
 
 class TestTwoInstances:

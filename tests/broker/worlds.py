@@ -83,7 +83,7 @@ class Client:
         published = self.bus.counts.published
         for _ in range(WINDOW + 1):  # so that the last acknowledgement is for one of these
             self.bus.publish(Frame("round/trip", b""))
-        self.wait(lambda: self.bus.counts.published > published + WINDOW)
+        self.wait(lambda: self.bus.counts.published > published + WINDOW and self.bus._sending.idle)
 
     def wait_fatal(self) -> str:
         self.wait(lambda: any(event.fatal for event in self.disconnections))
