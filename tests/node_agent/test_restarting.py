@@ -11,6 +11,7 @@ import pytest
 
 from components.node_agent.podman.catalog import from_inspect
 from components.node_agent.podman.cgroups import Levels
+from components.node_agent.podman.reading import RunReader
 from components.node_agent.runtime import Container, Enforced, NotRunningError, RuntimeRefusedError
 from schemas.enums import Reason
 from schemas.limits import Limits
@@ -199,16 +200,17 @@ class TestEnding:
         """Its cgroup's path may be back by then: a restart makes it anew."""
         tree = crun_with_systemd(tmp_path, {}, {})
         reader = tree.reader()
-        whole = reader._read
+        whole = RunReader.read
 
-        def ends(*arguments: Any) -> Any:
+        def ends(*arguments: Any, **how: Any) -> Any:
             tree.write(f"proc/{PID}/cgroup", "0::/\n")
             (tmp_path / f"proc/{PID}/stat").unlink()
-            return whole(*arguments)
+            return whole(*arguments, **how)
 
-        monkeypatch.setattr(reader, "_read", ends)
+        monkeypatch.setattr(RunReader, "read", ends)
         with pytest.raises(NotRunningError):
             reader.read(CONTAINER)
+        assert not reader._readers, "no later sample may repeat that reading"
 
     def test_a_process_that_moves_while_its_files_are_read_is_not_told_half(
         self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

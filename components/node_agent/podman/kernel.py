@@ -90,18 +90,23 @@ class Kernel:
 
     def read(self, container: Container, *, exact: bool = True) -> Enforced:
         """The limits in force now, and the use. Unless `exact`, what is known to be unchanged is not read."""
+        run = (container.id, container.pid)
         try:
-            known = None if exact else self._readers.get((container.id, container.pid))
+            known = None if exact else self._readers.get(run)
             if known is not None and (seen := known.unchanged()) is not None:
                 return seen
             placement = self.cgroups.of(container)
             seen = self._reader(container, placement).read(exact=exact)
+            if self.cgroups.of(container) == placement:  # else files that were gone have read as "unlimited"
+                return seen
         except (OSError, ValueError) as error:
-            self.cgroups.forget((container.id, container.pid))
+            self.cgroups.forget(run)
             raise _named(container, error) from error
-        if self.cgroups.of(container) != placement:  # files that were gone read as "unlimited"
-            raise NotRunningError(f"{container.name} has just stopped")
-        return seen
+        except NotRunningError:
+            self._forget(run)
+            raise
+        self._forget(run)
+        raise NotRunningError(f"{container.name} has just stopped")
 
     def _reader(self, container: Container, placement: Placement) -> RunReader:
         run = (container.id, container.pid)
@@ -126,9 +131,15 @@ class Kernel:
     def keep_only(self, containers: Iterable[Container]) -> None:
         """Forget all other runs."""
         with self._lock:
-            for run in self._readers.keys() - {(one.id, one.pid) for one in containers}:
-                self.watches.remove(self._readers.pop(run).watch)
-                self.cgroups.forget(run)
+            gone = self._readers.keys() - {(one.id, one.pid) for one in containers}
+        for run in gone:
+            self._forget(run)
+
+    def _forget(self, run: tuple[str, int]) -> None:
+        with self._lock:
+            if reader := self._readers.pop(run, None):
+                self.watches.remove(reader.watch)
+        self.cgroups.forget(run)
 
     @contextmanager
     def updating(self, container: Container) -> Iterator[None]:
