@@ -42,7 +42,7 @@ def validate(work: UnitOfWork, request: ValidateRequest) -> None:
     """Answer `resources/validate`: whether limits may be given. Reserve capacity for them if asked to."""
     if _is_coming(work, request.node):
         return
-    found = find(work, request.node, request.workload_id)
+    found = find(work, request.node, request.workload_id, request.wanted)
     record = found if isinstance(found, WorkloadRecord) else None
     available = work.available(request.node)
     result = _no_reservation(request) or _grant(work, request, found)
@@ -113,8 +113,8 @@ def _grant(work: UnitOfWork, request: ValidateRequest, found: WorkloadRecord | R
     return Granted()
 
 
-def find(work: UnitOfWork, node_name: str, workload_id: str) -> WorkloadRecord | Refusal:
-    """Find a workload that can be scaled by its name, full container id, or Pullpiri model."""
+def find(work: UnitOfWork, node_name: str, workload_id: str, wanted: Limits) -> WorkloadRecord | Refusal:
+    """Find a workload that can take `wanted`, by its name, full container id, or Pullpiri model."""
     node, agent = work.node(node_name), work.agent(node_name)
     unknown = node_name not in work.ledger.nodes
     if unknown and work.ledger.replaces_lost:
@@ -139,7 +139,7 @@ def find(work: UnitOfWork, node_name: str, workload_id: str) -> WorkloadRecord |
     if record is None or (record.dormant and record.managed):
         text = f"{node_name} has no container {workload_id}; give its exact name or full id"
         return Refusal(Reason.UNKNOWN_WORKLOAD, text)
-    if not (record.running or record.awaits_start):
+    if not record.can_take(wanted):
         return Refusal(Reason.NOT_RUNNING, f"{record.name} is not running on {node_name}; start it first")
     return record
 

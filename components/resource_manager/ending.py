@@ -22,7 +22,7 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.unit_of_work import UnitOfWork
 from schemas.enums import Reason, Verdict
-from schemas.limits import mismatches
+from schemas.limits import ROOMS, mismatches
 from schemas.node import StatusReply, StatusRequest
 from schemas.resources import LastFailure, Reconcile
 from schemas.wording import difference
@@ -43,12 +43,19 @@ def close(work: UnitOfWork, row: ActionRow, end: _End) -> _End:
 
 
 def defer(work: UnitOfWork, row: ActionRow) -> Ended:
-    """End a recorded action on a killed container. Its target stays desired; a reconcile applies it later."""
-    text = (
-        f"{row.workload} was killed for lack of memory, so nothing is in force yet; "
-        f"it gets {row.target} at its next start from the same image"
-    )
-    return close(work, row, Ended(Verdict.SYNCHRONIZED, None, text))
+    """End a recorded action on a container that does not run. A reconcile applies it at the next start.
+
+    What the container had above the target is free at once, and no later rollback returns to it.
+    """
+    record = work.ledger.workloads[row.key]
+    actual = record.actual and record.actual.at_most(row.target.only(ROOMS))
+    work.save(replace(record, actual=actual, synchronized=record.desired))
+    for held in work.ledger.active_rows(row.key):
+        if held.stage is Stage.HELD:
+            free(work, held)
+    why = "was killed for lack of memory" if record.oom_killed else "does not run"
+    text = f"{row.workload} {why}, so nothing is in force yet; it gets {row.target} at its next start"
+    return close(work, row, Ended(Verdict.SYNCHRONIZED, None, f"{text} from the same image"))
 
 
 def free(work: UnitOfWork, row: ActionRow) -> None:

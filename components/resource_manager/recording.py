@@ -75,14 +75,14 @@ def _record(work: UnitOfWork, request: DesiredRequest) -> Result:
     if lease is not None and lease.until <= work.now.monotonic:
         return close(work, row, _OVER)  # do not wait for housekeeping
     record = work.ledger.workloads.get(row.key)
-    if record is None or not (record.running or record.awaits_start):
+    if record is None or not record.can_take(row.target):
         text = f"{row.workload} stopped in the meantime"
         return close(work, row, failed(Reason.NOT_RUNNING, text))
     end = _why_not_recorded(work, request, row, record)
     if end is not None:
         return close(work, row, end)
     recorded = _record_granted(work, request, row, record)
-    return defer(work, recorded) if record.awaits_start else Granted()
+    return Granted() if record.running else defer(work, recorded)
 
 
 def _why_not_recorded(

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from components.common.component import Refusal
 from schemas.enums import Reason, ReconcileCause, SyncState, Verdict
 from schemas.labels import OwnPolicy
-from schemas.limits import Amount, Limits, mismatches
+from schemas.limits import ROOMS, Amount, Limits, mismatches
 from schemas.message import LARGEST_INTEGER
 from schemas.node import Parent
 from schemas.resources import ATTEMPT_MAX, Fence, LastFailure, ResourceState
@@ -231,6 +231,18 @@ class WorkloadRecord:
     def awaits_start(self) -> bool:
         """Whether it was lately killed for lack of memory. It may be given limits for its next start."""
         return bool(self.oom_killed) and not (self.running or self.dormant)
+
+    def can_take(self, target: Limits) -> bool:
+        """Whether an action may ask for this target.
+
+        A container that does not run gets it at its next start. That is allowed if it was killed for lack of
+        memory, or if the target only frees capacity that is held for it.
+        """
+        if self.running or self.awaits_start:
+            return True
+        desired = self.desired_limits.numbers
+        falls = [desired.get(name, 0) - value for name, value in target.only(ROOMS).numbers.items()]
+        return not self.dormant and any(falls) and min(falls) >= 0
 
     @property
     def shown(self) -> dict[str, object]:

@@ -355,3 +355,51 @@ def test_after_a_restart_it_has_them_again_only_when_the_use_of_unlimited_ones_i
     kept.advance(1)
 
     assert kept.all(Reconcile) == []
+
+
+def leave(bench, how):
+    """Cam is raised to 4000m, which fills the node, and then ends."""
+    bench.scaled("a-1", cpu_limit=4000)
+    stopped = [container("cam", running=False)] if how == "stopped" else []
+    bench.snapshot(*stopped, NAV, trigger=SnapshotTrigger.CONTAINER)
+
+
+def lower(bench):
+    assert bench.validate("lower", cpu=2000).allowed
+    return bench.record("lower", cpu_limit=2000)
+
+
+@pytest.mark.parametrize("how", ["vanished", "stopped"])
+def test_lowering_an_absent_workload_frees_its_capacity_at_once_and_holds_at_its_next_start(kept, how):
+    leave(kept, how)
+    reply = lower(kept)
+    assert (reply.verdict, reply.desired) == (Verdict.SYNCHRONIZED, None)
+    kept.reopen()
+    assert kept.capacity().available.cpu == 2000
+    kept.scaled("a-2", "nav", cpu_limit=5000)
+
+    kept.snapshot(container("cam", 4000, started_at=2), container("nav", 5000, 2048))
+    assert kept.only(Reconcile).desired == Limits(cpu_limit=2000)
+
+
+@pytest.mark.parametrize("asked", [{"cpu": 4000}, {"cpu": 4010}, {"cpu": 2000, "memory": 512}, {}])
+def test_nothing_else_can_be_asked_for_it(bench, asked):
+    leave(bench, "stopped")
+    assert bench.validate("a-2", **asked).reason is Reason.NOT_RUNNING
+
+
+def test_a_later_failure_does_not_roll_back_to_what_it_had_before(bench):
+    leave(bench, "vanished")
+    lower(bench)
+    bench.snapshot(container("cam", runtime_id="cam-id-2"), NAV)
+    bench.fails("a-2", generation=bench.recorded("a-2", cpu_limit=2100).generation, reason=Reason.INFEASIBLE)
+    assert bench.state().desired == Limits(cpu_limit=2000)
+
+
+def test_it_also_frees_what_an_action_holds_that_failed_because_the_container_ended(bench):
+    bench.scaled("a-1", cpu_limit=4000)
+    recorded = bench.recorded("a-2", cpu_limit=2000)
+    vanish(bench)
+    bench.fails("a-2", generation=recorded.generation, reason=Reason.UNKNOWN_WORKLOAD)
+    lower(bench)
+    assert bench.capacity().available.cpu == 2000
