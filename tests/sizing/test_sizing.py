@@ -102,6 +102,13 @@ def test_a_killed_job_is_recommended_more_after_its_only_sample():
     assert "at least 128 MiB: 1 OOM kill at 64 MiB" in told.message
 
 
+def test_a_limit_under_which_it_was_killed_guards_lowering_although_no_sample_saw_the_spike():
+    app = Observed()
+    app.run(1, memory=3, oom_kills=1, limits=Limits(memory_limit=64))
+    app.run(100, memory=3, limits=Limits(memory_limit=128))
+    assert app.sizing.memory_peak("hpc-1", "app") == 64
+
+
 def test_old_use_fades():
     app = Observed()
     app.run(60)

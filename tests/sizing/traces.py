@@ -105,11 +105,12 @@ def compare(trace, seconds, screen):
         verdicts[f"piriscale-{n}"].late_s <= verdicts[f"vpa-{n}"].late_s + slack_s for n in OBSERVED_UNDER
     )
     best = min((limits[name] for name, one in verdicts.items() if one.late_s <= slack_s), default=None)
+    if best is None:
+        screen.print("late under every limit: the machine is busy, or the recommendation is too low")
+        return False
     screen.print(f"never later than the VPA-like recommender: {sooner}")
-    screen.print(
-        f"recommendation ÷ lowest limit that is not late: {f'{ours / best:.2f}' if best else 'all are late'}"
-    )
-    return sooner and best is not None and ours <= 1.1 * best
+    screen.print(f"recommendation ÷ lowest limit that is not late: {ours / best:.2f}")
+    return sooner and ours <= 1.1 * best
 
 
 def main():

@@ -173,9 +173,14 @@ class Sizing:
             self._changed((node, workload))
 
     def memory_peak(self, node: str, workload: str) -> int | None:
-        """The most MiB that a workload took in the present mode, or at a start; None: it was never sampled."""
+        """The most MiB that a workload took in the present mode, or at a start; None: it was never sampled.
+
+        A limit that it exhausted counts as taken: no sample shows the spike that a kill ends.
+        """
         record = self._records.get((node, workload))
-        return record.memory_peak if record is not None and record.starts else None
+        if record is None or not record.starts:
+            return None
+        return max(record.memory_peak, record.usage.highest("memory_exhausted"))
 
     def tick(self, now: Instant) -> list[Output]:
         """The recommendations that changed. Writes to the disk when that is due."""
