@@ -27,7 +27,7 @@ class Claim:
     own: int = 0
     """What it needs of its baseline."""
     kept: int = 0
-    """What only a lender can take from it."""
+    """What it gives up only for the baseline of another."""
     used: int = 0
     """The part of its demand that it uses, or would use."""
     urgent: bool = False

@@ -28,7 +28,7 @@ def is_idle_lender(facts: Facts) -> bool:
 def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: int) -> Claim:
     """The claim on one resource, for the demand `wanted`.
 
-    `peak` is its need in the last minute, if its agent has just said so. `owed` is what lenders here want back.
+    `peak` is its need in the last minute, if its agent has just said so. `owed`: what others lack of their own.
     """
     limit, policy = facts.limits[name], facts.policy
     own = min(wanted, baseline(facts, name))

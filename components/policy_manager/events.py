@@ -17,7 +17,7 @@ from schemas.performance import PerfEvent, PerfRecovered
 from schemas.scaling import ScalingAction, ScalingStatus
 from schemas.wording import compared
 
-RETRY_S: Final = (0.25, 120.0)
+RETRY_S: Final = (0.25, 30.0)
 """The first and the longest delay after a refusal. It doubles each time."""
 FOREIGN_S: Final = 15.0
 """ActionController reports on an open action at least this often."""
@@ -86,7 +86,7 @@ def _ended(facts: Facts, workload: Workload, action: ScalingAction, status: Scal
         return
     times = max((one.times for one in earlier), default=0)
     wait_s = min(RETRY_S[0] * 2 ** min(times, 32), RETRY_S[1])
-    if status.outcome is not ActionOutcome.REJECTED:
+    if status.outcome is not ActionOutcome.REJECTED and action.cause.type is CauseType.PERF:
         wait_s = max(wait_s, facts.policy.cooldown_s)
     refused = Refused(times + 1, work.at, work.at + wait_s, action, f"{status.reason}: {status.message}")
     workload.refusals |= dict.fromkeys(action.target.by_name, refused)
@@ -119,4 +119,4 @@ def _by_hand(workload: Workload, status: ScalingStatus, work: Work) -> None:
         workload.foreign[status.action_id] = Foreign(work.at + FOREIGN_S, waits_for)
     elif status.outcome is ActionOutcome.COMPLETED and (status.generation or 0) > workload.record.generation:
         workload.refusals = {}
-        work.edit(workload, workload.record.without(frozenset((status.target or Limits()).by_name)))
+        work.edit(workload, workload.record.without((status.target or Limits()).by_name))

@@ -38,15 +38,10 @@ class Facts:
 
     def account(self, name: str) -> Account:
         """The account of a limit. One that piriscale has not touched is as its owner set it."""
-        return self.record.accounts.get(name) or self._untouched(name, None)
-
-    def opened(self, name: str) -> Account:
-        """The account of a limit that is about to change. From then on the policy's baseline is its own limit."""
-        baseline = None if name in self.set_by_hand else self.policy.baseline.number(name)
-        return self.record.accounts.get(name) or self._untouched(name, baseline)
-
-    def _untouched(self, name: str, own: int | None) -> Account:
-        return Account(own=own or self.limits[name], given=self.limits[name], need=self.limits[name])
+        if name in self.record.accounts:
+            return self.record.accounts[name]
+        limit = self.limits[name]
+        return Account(own=limit, given=limit, need=limit, by_hand=name in self.set_by_hand)
 
     @property
     def boosted(self) -> bool:

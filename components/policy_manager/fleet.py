@@ -10,6 +10,7 @@ from components.common.settings import PolicySettings
 from components.policy_manager.record import CPU_LIMIT, LONG_AGO, Record
 from components.policy_manager.usage import Usage
 from schemas.allocation import WorkloadDemand
+from schemas.enums import Reason
 from schemas.labels import OwnPolicy
 from schemas.limits import CPU, KINDS, ROOMS, SCALED, Amount, Limits, parse_cpuset, rooms
 from schemas.node import ContainerReport
@@ -62,7 +63,9 @@ class Reported:
     @cached_property
     def limits(self) -> dict[str, int]:
         """The scaled limits that it has, or is about to have."""
-        actual = (self.state.actual or self.last_seen).only(SCALED).numbers
+        actual = (
+            (self.state.actual or self.last_seen.merged(self.state.desired or _NO_LIMITS)).only(SCALED).numbers
+        )
         return {name: self.desired.get(name, value) for name, value in actual.items()}
 
     @cached_property
@@ -102,6 +105,15 @@ class Workload:
         pending = record.episode or record.asks or record.growth or record.boost_until > LONG_AGO
         return bool(changed or pending or self.actions or policy.lend or policy.mode)
 
+    @property
+    def stopped(self) -> bool:
+        """Whether its container is known not to run. ResourceManager keeps its capacity for a while."""
+        return (
+            self.reported is not None
+            and self.reported.state.reason in (Reason.NOT_RUNNING, Reason.UNKNOWN_WORKLOAD)
+            and self.reported.state.actual is None
+        )
+
     def _behind(self, now: float) -> bool:
         """Whether its last action has ended, and the state that shows this has yet to come."""
         known, record = self.reported, self.record
@@ -128,29 +140,27 @@ class Workload:
 
         A limit that is not what piriscale gave is its owner's, whoever set it. So is one that was released.
         """
-        record, limits, container = self.record, self.limits(now), self.report.runtime_id if self.report else ""
-        managed = limits if self.reported is None or self._behind(now) else self.reported.desired
-        void = frozenset(
-            name
-            for name, one in record.accounts.items()
-            if limits
-            and (not KINDS[name].same(one.given, limits.get(name, 0)) or (one.cause and name not in managed))
-        )
-        record = record.without(void)
-        if not container or container == record.container:
+        record, limits = self.record, self.limits(now)
+        if not record.container and self.report is not None:
+            record = replace(record, container=self.report.runtime_id)
+        if self.reported is None or self._behind(now) or 0 < self.reported.state.generation < record.generation:
             return record
-        if not record.container:
-            return replace(record, container=container)
-        # A new container keeps what ResourceManager gives back to it, and what its killed predecessor needed.
-        fresh = Record(accounts=record.accounts, asks=record.asks, generation=record.generation, calm_at=now)
-        return replace(fresh, container=container, boosted_run=record.boosted_run, boost_until=record.boost_until)
+        managed = self.reported.desired
+        accounts = ((name, one) for name, one in record.accounts.items() if limits)
+        return record.without(
+            {
+                name
+                for name, one in accounts
+                if not KINDS[name].same(one.given, limits.get(name, 0)) or (one.cause and name not in managed)
+            }
+        )
 
     def holds(self, name: str, now: float) -> int:
         """The capacity that it takes, or may take through an open action."""
         held = self.reported.held[name] if self.reported else 0
         if not self.actions and not self.record.accounts:
             return held
-        asked = [action.target.number(name) or 0 for action in self.actions.values()]
+        asked = [action.target.number(name) or 0 for action in self.actions.values() if not action.dry_run]
         limit = self.limits(now).get(name, 0) if self.actions or self._behind(now) else held
         return max(limit, *asked, 0)
 

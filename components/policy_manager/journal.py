@@ -95,6 +95,8 @@ class Change:
     effects: list[PerfEffect] = field(default_factory=list)
     records: dict[Key, Record | None] = field(default_factory=dict)
     """None deletes a record."""
+    converted: list[Key] = field(default_factory=list)
+    """Workloads whose rows of an earlier version are a record now."""
     begins: list[ScalingAction] = field(default_factory=list)
     ends: list[str] = field(default_factory=list)
     pauses: tuple[Pause, ...] | None = None
@@ -204,8 +206,12 @@ class Journal:
                 "INSERT INTO open_action (action_id, event_id, body) VALUES (?, ?, ?)",
                 [(action.action_id, action.cause.event_id, _text(action)) for action in change.begins],
             )
-            for table in ("record", "history", "lender"):
-                run(f"DELETE FROM {table} WHERE node = ? AND workload = ?", change.records)  # noqa: S608
+            for table, keys in (
+                ("record", change.records),
+                ("history", change.converted),
+                ("lender", change.converted),
+            ):
+                run(f"DELETE FROM {table} WHERE node = ? AND workload = ?", keys)  # noqa: S608
             kept = [(*key, _RECORD.dump_json(one).decode()) for key, one in change.records.items() if one]
             run("INSERT INTO record VALUES (?, ?, ?)", kept)
             run("INSERT INTO notice VALUES (?, NULL, NULL, ?)", [(now.epoch_ms, text) for text in change.notices])

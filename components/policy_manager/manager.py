@@ -96,12 +96,14 @@ class PolicyManager(Durable):
     def _reconcile(self, name: str, now: Instant, event: PerfEvent | None = None) -> list[Output]:
         """Reconcile a node. An event cannot wait for a tick, so it is decided in the same commit."""
         node, informed = self.state.nodes.get(name), now.monotonic >= self._informed_at
+        self.state.changed.discard(name)
+        self._active.add(name)  # if this fails, it is tried each second, and holds up no other node
         with self.state.work(now) as work:
             if event is not None:
                 events.on_event(self.state, event, work)
             plans = settle(self.state, node, work, informed=informed) if node else []
-        self.state.changed.discard(name)
-        (self._active.add if node and (plans or not informed) else self._active.discard)(name)
+        if node is None or (informed and not plans):
+            self._active.discard(name)
         return [*work.out, *(retained(node, plans, now.epoch_ms) if node and informed else ())]
 
     def due(self, now: Instant) -> Iterator[Output]:
@@ -125,7 +127,7 @@ class PolicyManager(Durable):
         self.state.journal.prune(now.epoch_ms - round(KEEP_S * 1000))
         with self.state.work(now) as work:
             for node in self.state.nodes.values():
-                self.state.forget(node, work, before=work.at - KEEP_S)
+                self.state.forget(node, work, after_s=KEEP_S)
         return []
 
     def samples(self) -> Iterable[Metric]:

@@ -141,6 +141,8 @@ def _troubles(plan: Plan) -> Iterable[str]:
             f"likely a memory leak: it grew by {per}, from {growth.first_mib}Mi to {growth.last_mib}Mi, through "
             f"{len(growth.limits) - 1} raises. Mend the application, or give it more memory of its own"
         )
+    if plan.facts.policy.observe and any(limits[name] < baseline(plan.facts, name) for name in limits):
+        yield "it has less than its own limits, and is only observed; scale it by hand"
     for name, refused in plan.workload.refusals.items():
         if refused.times >= ATTENTION_AFTER and refused.action.cause.type is not CauseType.PERF:
             wanted = KINDS[name].words(refused.action.target.number(name))

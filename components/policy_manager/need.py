@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from components.policy_manager.demand import ceiling
+from components.policy_manager.demand import baseline, ceiling
 from components.policy_manager.effect import Step, Verdict, reading_of, rounded, used_by
 from components.policy_manager.facts import HEADROOM, Facts
 from components.policy_manager.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT, Episode, Growth, Record
@@ -49,7 +49,10 @@ def degraded(facts: Facts, event: PerfEvent, *, neighbours: str = "", raising: s
         return Decision(
             _heard(facts, event), Reason.COOLDOWN, f"action {raising or 'for its last event'} has not ended yet"
         )
-    if any(account.lent_to for account in facts.record.accounts.values()):
+    lends = any(
+        facts.account(name).lent_to and limit < baseline(facts, name) for name, limit in facts.limits.items()
+    )
+    if lends and (facts.paused is not None or not memory_ran_out(facts, event)):
         return Decision(replace(facts.record, needed_own_at=facts.now, asks=event.event_id))
     if facts.paused is not None:
         return Decision(facts.record, Reason.PAUSED, f"automatic scaling is paused {facts.paused}")
@@ -94,7 +97,8 @@ def _answer(facts: Facts, event: PerfEvent, episode: Episode, found: Mapping[str
 
 def _raised(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
     """The limit times the factor, or at once what cured the last episode."""
-    account, limit, record = facts.opened(name), facts.limits[name], facts.record
+    account, limit, record = facts.account(name), facts.limits[name], facts.record
+    own = account.own if account.by_hand else facts.policy.baseline.number(name) or account.own
     stepped = math.ceil(limit * facts.policy.factor - _ROUNDING)
     need = max(stepped, account.cure, account.need, facts.policy.min.number(name) or 0)
     bad = [
@@ -105,7 +109,7 @@ def _raised(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
     why = "; ".join([*bad[:1], evidence, *(["this cured it last time"] if need == account.cure > stepped else [])])
     on_trial = name == MEMORY_LIMIT and not memory_ran_out(facts, event) and not facts.high_memory_is_short
     account = replace(
-        account, need=need, why=why, urgent=for_own(event), on_trial_from=limit if on_trial else None
+        account, own=own, need=need, why=why, urgent=for_own(event), on_trial_from=limit if on_trial else None
     )
     if name == CPU_LIMIT:
         used = used_by(event).cpu
@@ -173,9 +177,10 @@ def _with_growth(facts: Facts, record: Record, event: PerfEvent) -> Record:
 
 def _holding(record: Record, limits: Mapping[str, int], but: Iterable[str] = ()) -> Record:
     """A record that asks for nothing more than the workload has."""
-    names = (record.accounts.keys() & limits.keys()) - set(but)
-    accounts = {name: record.accounts[name] for name in names if record.accounts[name].need > limits[name]}
-    return record.having(**{name: replace(one, need=limits[name]) for name, one in accounts.items()})
+    accounts = {name: record.accounts[name] for name in (record.accounts.keys() & limits.keys()) - set(but)}
+    return record.having(
+        **{name: replace(one, need=min(one.need, max(limits[name], one.own))) for name, one in accounts.items()}
+    )
 
 
 def recovered(facts: Facts, event: PerfEvent) -> Decision:
@@ -202,7 +207,7 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
     """The record after an action came into force."""
     record, cause, before, target = facts.record, action.cause, action.replaced.numbers, action.target.numbers
     for name in before:
-        account = replace(facts, limits=before).opened(name)
+        account = replace(facts, limits=before).account(name)
         lent_to = cause.for_workload if cause.type is CauseType.LEND else account.lent_to
         lends = cause.type in (CauseType.LEND, CauseType.RETURN) and target[name] < account.own
         need = max(account.need, target[name]) if cause.type is CauseType.PERF else account.need

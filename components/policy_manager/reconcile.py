@@ -1,16 +1,17 @@
 """The difference between what a node's workloads have and what they should have: the only source of actions."""
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
-from components.policy_manager.allocate import allocate
+from components.policy_manager.allocate import Claim, allocate
 from components.policy_manager.claims import claim, is_idle_lender
 from components.policy_manager.demand import Demand, baseline, demand
 from components.policy_manager.facts import Facts
 from components.policy_manager.fleet import Node, Workload
 from components.policy_manager.need import WORTHWHILE
 from schemas.enums import CauseType
+from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, ROOMS, SCALED
 from schemas.scaling import Cause
 
@@ -28,7 +29,7 @@ class Move(NamedTuple):
     """Whether it is a raise that falls have yet to pay for."""
 
 
-@dataclass
+@dataclass(eq=False)
 class Plan:
     """What one workload should have."""
 
@@ -46,12 +47,14 @@ def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float) -> lis
         Plan(one, facts, {name: _demand(facts, name) for name in facts.limits}) for one, facts in involved.items()
     ]
     for name in SCALED:
-        free, sharing = node.free(name, now), []
-        for plan in (one for one in plans if name in one.demands and _within_reach(one, name, now)):
+        free, sharing = node.free(name, now), {}
+        for plan in plans:
+            if (wanted := _within_reach(plan, name, now)) is None:
+                continue
             if free is None or plan.facts.policy.observe or node.in_full_pod(plan.workload, name):
-                _move(plan, name, plan.demands[name].limit)  # it takes no capacity, or none that is known
+                _move(plan, name, wanted)  # it takes no capacity, or none that is known
             else:
-                sharing.append(plan)
+                sharing[plan] = wanted
         if free is not None and sharing:
             _share(node, name, free, sharing, now)
     return plans
@@ -65,53 +68,68 @@ def _demand(facts: Facts, name: str) -> Demand:
     return found._replace(limit=baseline(facts, name) if facts.account(name).lent_to else facts.limits[name])
 
 
-def _within_reach(plan: Plan, name: str, now: float) -> bool:
-    workload, refused = plan.workload, plan.workload.refusals.get(name)
-    state = workload.reported.state if workload.reported else None
-    if state is None or workload.foreign or (refused is not None and now < refused.retry_at):
-        return False
-    if state.policy is not None and (state.policy.untouchable or name in state.policy.held):
-        return False
-    # For an event it is tried anyway: ResourceManager knows best why it cannot be done.
-    tried = state.oom_killed or plan.facts.record.asks is not None
-    return state.actual is not None or (tried and plan.demands[name].limit > plan.facts.limits[name])
+def _within_reach(plan: Plan, name: str, now: float) -> int | None:
+    """The part of a demand that can be asked for now; None: this limit cannot be changed at all."""
+    workload, labels = plan.workload, plan.workload.labels or OwnPolicy()
+    if (
+        name not in plan.demands
+        or not workload.reported
+        or workload.foreign
+        or labels.untouchable
+        or name in labels.held
+    ):
+        return None
+    state, refused, limit = workload.reported.state, workload.refusals.get(name), plan.facts.limits[name]
+    # For an event a raise is tried anyway: ResourceManager knows best why it cannot be done.
+    rises = state.actual is not None or state.oom_killed or plan.facts.record.asks is not None
+    if refused is not None and now < refused.retry_at:
+        if (refused.action.target.number(name) or 0) < limit:
+            return None
+        rises = False
+    if not rises and state.actual is None and not (workload.stopped and name in workload.reported.desired):
+        return None
+    return plan.demands[name].limit if rises else min(limit, plan.demands[name].limit)
 
 
-def _share(node: Node, name: str, free: int, plans: Sequence[Plan], now: float) -> None:
+def _share(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: float) -> None:
     """Share one resource, and turn the shares into moves."""
-    has = {
-        plan.facts.name: plan.workload.holds(name, now) if plan.workload.actions else plan.facts.limits[name]
-        for plan in plans
-    }
-    lenders = [plan for plan in plans if plan.facts.account(name).lent_to and not is_idle_lender(plan.facts)]
-    owed = sum(max(0, baseline(plan.facts, name) - plan.facts.limits[name]) for plan in lenders)
-    capacity, claims = free + sum(has.values()), []
-    # On an overcommitted node nobody lends: ResourceManager could not give it back.
-    returnable = sum(baseline(plan.facts, name) for plan in plans) <= capacity
-    for plan in plans:
-        report, fresh = plan.workload.report, now - plan.workload.peak_at < PEAK_FRESH_S
-        peak = report.peak if report is not None and fresh and returnable else None
-        claims.append(claim(plan.facts, name, plan.demands[name].limit, peak=peak, owed=owed))
+    limits = {plan: plan.facts.limits[name] for plan in wanted}
+    has = {plan: plan.workload.holds(name, now) if plan.workload.actions else limits[plan] for plan in wanted}
     waiting = sorted(node.waiting(name, now))
-    shares = allocate(capacity, claims, [amount for _, amount in waiting])
+    capacity = free + sum(has.values())
+    by_name = allocate(capacity, _claims(name, capacity, wanted, now), [amount for _, amount in waiting])
+    shares = {plan: by_name[plan.facts.name] for plan in wanted}
 
-    rising = [plan for plan in plans if shares[plan.facts.name] > plan.facts.limits[name]]
-    rising = [plan for plan in rising if _worthwhile(plan, name, shares[plan.facts.name])]
-    rising.sort(key=lambda plan: (plan not in lenders, -plan.facts.policy.priority, plan.facts.name))
+    rising = [plan for plan in wanted if shares[plan] > limits[plan] and _worthwhile(plan, name, shares[plan])]
+    rising.sort(key=lambda plan: (not plan.facts.account(name).lent_to, -plan.facts.policy.priority))
     for plan in rising:
-        free -= max(0, shares[plan.facts.name] - has[plan.facts.name])
-        _move(plan, name, shares[plan.facts.name], waits=free < 0)
+        free -= max(0, shares[plan] - has[plan])
+        _move(plan, name, shares[plan], waits=free < 0)
     pays = (rising and free < 0) or any(amount > free for _, amount in waiting)
     gainer = [*(plan.facts.name for plan in rising), *(who for who, _ in waiting), node.newest][0]
-    for plan in plans:
-        share = shares[plan.facts.name]
-        called_for = plan.demands[name].limit < plan.facts.limits[name] or (
-            free < 0 and _worthwhile(plan, name, share)
+    for_lender = any(plan.facts.account(name).lent_to for plan in rising)
+    for plan, share in shares.items():
+        called_for = pays or wanted[plan] < limits[plan] or (free < 0 and _worthwhile(plan, name, share))
+        if share < limits[plan] and called_for:
+            _move(plan, name, share, gainer=gainer, for_lender=for_lender)
+        if share < wanted[plan]:
+            plan.lacks[name] = _lack(node, plan, name, by_name, now)
+
+
+def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) -> Iterator[Claim]:
+    own = {plan: baseline(plan.facts, name) for plan in wanted}
+    owed = sum(
+        max(0, min(own[it], wanted[it]) - it.facts.limits[name]) for it in wanted if not is_idle_lender(it.facts)
+    )
+    # On an overcommitted node nobody lends: ResourceManager could not give it back.
+    returnable = sum(own.values()) <= capacity
+    for plan in wanted:
+        report, fresh = plan.workload.report, now - plan.workload.peak_at < PEAK_FRESH_S
+        peak = report.peak if report is not None and fresh and returnable else None
+        found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed)
+        yield (
+            replace(found, used=0) if plan.workload.stopped and wanted[plan] <= plan.facts.limits[name] else found
         )
-        if share < plan.facts.limits[name] and (pays or called_for):
-            _move(plan, name, share, gainer=gainer, for_lender=bool(rising) and rising[0] in lenders)
-        if share < plan.demands[name].limit:
-            plan.lacks[name] = _lack(node, plan, name, shares, now)
 
 
 def _worthwhile(plan: Plan, name: str, share: int) -> bool:

@@ -1,6 +1,6 @@
 """What is stored of one workload. Moments are seconds of the journal's clock."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final, Self
 
@@ -21,6 +21,8 @@ class Account:
     own: int
     """The baseline."""
     given: int
+    by_hand: bool = False
+    """Whether a person set the baseline. Else that of the policy counts, from its first raise on."""
     need: int
     """What the workload's episodes have shown it to need, less what was taken back since."""
     why: str = ""
@@ -113,7 +115,13 @@ class Record:
         """A copy with these accounts."""
         return replace(self, accounts={**self.accounts, **accounts})
 
-    def without(self, names: frozenset[str]) -> Self:
+    def renewed(self, container: str, now: float) -> "Record":
+        """The record of a new container. It keeps the limits that ResourceManager gives back to it."""
+        return Record(
+            accounts=self.accounts, container=container, asks=self.asks, calm_at=now, generation=self.generation
+        )
+
+    def without(self, names: Collection[str]) -> Self:
         """A copy after somebody else has set these limits: they are the workload's own now."""
         if not names:
             return self

@@ -36,7 +36,9 @@ def on_state(state: State, reported: ResourceState, work: Work) -> None:
         node.newest, workload.refusals = workload.name, {}
     if limits := workload.limits(work.at):
         if key in state.earlier:
-            work.edit(workload, state.earlier[key].record(limits, work.now, work.at))
+            earlier = state.earlier[key].record(limits, work.now, work.at)
+            work.edit(workload, replace(earlier, accounts={**workload.record.accounts, **earlier.accounts}))
+            work.change.converted.append(key)
         accounts = workload.valid_record(work.at).accounts
         own = {name: accounts[name].own if name in accounts else limit for name, limit in limits.items()}
         state.sizing.baseline(*key, Limits.model_validate(own))
@@ -70,6 +72,8 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
         if named is not workload:  # ResourceManager moves its limits to the new name, so its baseline must follow
             work.edit(workload, replace(record, asks=workload.record.asks))
             work.edit(named, Record(asks=record.asks) if named.record is record else named.record)
+        elif report.runtime_id and workload.record.container not in ("", report.runtime_id):
+            work.edit(workload, workload.record.renewed(report.runtime_id, work.at))
         run, startup = f"start-{report.runtime_id[:12]}-{report.started_at}", workload.policy.startup
         young = report.running and 0 <= (snapshot.ts or 0) - report.started_at <= YOUNG_MS
         if young and startup is not None and run != workload.record.boosted_run:
@@ -133,7 +137,7 @@ def on_cleared(state: State, item: Cleared, work: Work) -> None:
     elif item.message is NodeCapacity and node is not None:
         node.capacity = None
         if not any(one.reported for one in node.workloads.values()):  # another machine may take its name
-            state.forget(node, work, before=work.at)
+            state.forget(node, work, after_s=0.0)
             work.out += state.sizing.forget_node(node.name)
     elif item.message is VehicleMode and state.mode is not None:
         work.change.mode = ""

@@ -77,7 +77,7 @@ def _act(state: State, plan: Plan, work: Work) -> None:
         proposed = action.target.numbers if action else {}
         action, record = action if proposed != record.proposed else None, replace(record, proposed=proposed)
     if action is not None:
-        record = record.having(**{name: facts.opened(name) for name in moves})
+        record = record.having(**{name: facts.account(name) for name in moves})
         work.begin(plan.workload, action)
         work.decisions.append(_decision(plan, action, answers))
     if record.asks is not None and (answers or action is None):

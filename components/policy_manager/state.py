@@ -32,6 +32,8 @@ _log = logging.getLogger(__name__)
 
 WORKLOADS_MAX: Final = 100_000
 NODES_MAX: Final = 10_000
+KEPT_LONGER: Final = 50
+"""A baseline is kept so many times as long while it is not in force: a parked vehicle comes back."""
 _NO_CHANGE: Final = Change()
 
 
@@ -139,10 +141,12 @@ class State:
         self.changed.add(workload.node)
         return self.nodes[workload.node]
 
-    def forget(self, node: Node, work: Work, *, before: float) -> None:
-        """Forget a node's workloads that are gone, if nothing has happened to them since `before`."""
+    def forget(self, node: Node, work: Work, *, after_s: float) -> None:
+        """Forget a node's workloads that are gone, if nothing has happened to them for so long."""
         for one in node.workloads.values():
-            old = max(one.record.ended_at, one.record.calm_at, one.record.needed_own_at) <= before
+            quiet_s = work.at - max(one.record.ended_at, one.record.calm_at, one.record.needed_own_at)
+            lent = any(account.given != account.own for account in one.record.accounts.values())
+            old = quiet_s >= after_s * (KEPT_LONGER if lent else 1)
             if old and not (one.reported or one.actions or one.record.asks):
                 work.change.records |= {(one.node, one.name): None} if one.record != Record() else {}
                 work.forgotten.append(one)
@@ -220,8 +224,8 @@ class State:
             self._set_mode(change.mode or None)
         for notice in change.notices:
             _log.warning("%s", notice)
-        for key in change.records:
-            self.earlier.pop(key, None)
+        for key in change.converted:
+            del self.earlier[key]
         for action_id in change.ends:
             self._requests.answered(action_id)
         self.counts.add(work.decisions, change.effects)

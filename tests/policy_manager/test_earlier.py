@@ -28,7 +28,8 @@ def opened(folder, version, rows, cpu, *policies):
         connection.commit()
     driver = PolicyDriver(folder, *policies, connect=False)
     driver.restart()  # before any state has come
-    driver.deliver(state(actual=Limits(cpu_limit=cpu, memory_limit=512)))
+    if cpu:
+        driver.deliver(state(actual=Limits(cpu_limit=cpu, memory_limit=512)))
     return driver
 
 
@@ -122,3 +123,16 @@ def test_an_open_action_ends_as_the_outcome_of_its_event_and_sets_the_baseline(t
     ]
     assert driver.wait(50) == []
     assert next_action(driver, 20).target == Limits(cpu_limit=1000)
+
+
+def test_the_baseline_survives_a_final_status_that_comes_before_the_state(tmp_path):
+    limits = {"current": Limits(cpu_limit=1000), "target": Limits(cpu_limit=2000)}
+    action = ScalingAction(
+        id="a", action_id="a", node="hpc-1", workload_id="nav", cause=Cause(type=CauseType.PERF), **limits
+    )
+    rows = history(baseline={"cpu_limit": 500}) | {"open_action": ("a", None, action.model_dump_json())}
+    driver = opened(tmp_path, 7, rows, None)
+    driver.deliver(final(action))
+    driver.deliver(state(actual=Limits(cpu_limit=2000)))
+    driver.wait(3)
+    assert driver.retained["scaling/demand/hpc-1/nav"].baseline == Limits(cpu_limit=500)

@@ -273,3 +273,15 @@ def test_where_the_broker_proves_names_its_actions_are_said_below_its_own(driver
     assert action.asked_by == "policy_manager/main"
     (outcome,) = driver.deliver(final(action))
     assert isinstance(outcome, PerfOutcome)
+
+
+def test_a_stale_state_does_not_make_the_extra_its_own(driver):
+    """A broker that was killed has retained an earlier state."""
+    raised = Limits(cpu_limit=2000, memory_limit=512)
+    driver.deliver(final(driver.action(degraded("e-1"))).model_copy(update={"generation": 8}))
+    driver.restart(10)
+    driver.deliver(state())
+    driver.deliver(recovered("e-2"))
+    driver.deliver(state(8, raised))
+    driver.wait(3)
+    assert driver.retained["scaling/demand/hpc-1/nav"].baseline == LIMITS

@@ -11,6 +11,7 @@ from components.common.component import Instant
 from components.common.storage import StorageError
 from components.policy_manager.journal import Change, Journal
 from components.policy_manager.manager import KEEP_S, PRUNE_S
+from components.policy_manager.state import KEPT_LONGER
 from schemas.codec import Cleared
 from schemas.enums import EventOutcome, Reason
 from schemas.limits import Limits
@@ -19,7 +20,7 @@ from schemas.performance import PerfOutcome
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingControl
 from tests.fixtures.disk import full_disk
-from tests.policy_manager.driver import BUSY, PolicyDriver, degraded, final, recovered, state
+from tests.policy_manager.driver import BUSY, IDLE, PolicyDriver, degraded, final, recovered, state
 
 
 @pytest.fixture
@@ -241,11 +242,13 @@ def test_a_wild_fleet_does_not_fill_the_disk(tmp_path: Path):
     journal.database.close()
 
 
-def test_workloads_that_are_gone_for_a_day_are_forgotten(driver):
+def test_a_workload_that_is_gone_is_forgotten_but_a_baseline_that_is_not_in_force_much_later(driver):
     driver.deliver(state(workload="radio"))
-    for number, workload in enumerate(("nav", "radio")):
-        driver.deliver(final(driver.action(degraded(f"e-{number}", workload=workload))))
-    driver.deliver(state(workload="radio"))
-    driver.deliver(Cleared(ResourceState, {"node": "hpc-1", "workload_id": "nav"}))
-    driver.wait(KEEP_S + PRUNE_S, step_s=PRUNE_S)
-    assert [key for key, _ in driver.component.state.journal.records()] == [("hpc-1", "radio")]
+    driver.outcome(degraded("e-1", workload="radio", usage=IDLE))
+    driver.deliver(final(driver.action(degraded("e-2"))))
+    for workload in ("nav", "radio"):
+        driver.deliver(Cleared(ResourceState, {"node": "hpc-1", "workload_id": workload}))
+    driver.wait(KEEP_S + 2 * PRUNE_S, step_s=PRUNE_S)
+    assert [key for key, _ in driver.component.state.journal.records()] == [("hpc-1", "nav")]
+    driver.wait(KEPT_LONGER * KEEP_S, step_s=KEEP_S)
+    assert not list(driver.component.state.journal.records())

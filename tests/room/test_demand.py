@@ -227,3 +227,23 @@ def test_a_job_that_was_killed_for_lack_of_memory_has_more_at_its_next_run(node)
         vehicle.wait(10)
         vehicle.add("job", 100, 64, needs=10)
         vehicle.until(lambda: vehicle.memory("job") == expected, 2)  # noqa: B023
+
+
+def test_a_re_created_container_gives_the_extra_of_its_predecessor_back(node):
+    vehicle = cured(node(policy=[{"restore_after_s": 5}]))
+    vehicle.add("app", 200, needs=10, **APP)
+    vehicle.until(lambda: vehicle.cpu("app") == 800, 2)
+    vehicle.until(lambda: vehicle.cpu("app") == 200, 20)
+
+
+def test_memory_does_not_return_to_a_limit_that_killed(node):
+    vehicle = node(policy=[{"restore_after_s": 5}])
+    vehicle.add("job", 100, 64, needs=10)
+    vehicle.wait(2)
+    vehicle.runtime.oom_kill("job")
+    vehicle.changed()
+    vehicle.wait(3)
+    vehicle.runtime.restart("job")
+    vehicle.changed()
+    vehicle.wait(30)
+    assert vehicle.changes("job", "memory_limit") == [128, 64 + 32]

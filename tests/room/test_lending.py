@@ -8,8 +8,10 @@ import pytest
 from schemas.codec import Cleared
 from schemas.enums import CauseType
 from schemas.limits import Amount
+from schemas.metrics import Strain
+from schemas.performance import PerfDegraded
 from schemas.scaling import Loan, NodeLoans, ScalingAction
-from tests.room.vehicle import Vehicle
+from tests.room.vehicle import NODE, Vehicle
 
 WATCHED_S = 65.0
 """Who lends must have been watched for a minute."""
@@ -143,3 +145,11 @@ def test_under_any_load_the_node_is_never_overcommitted_and_nobody_is_robbed(see
     for _ in random_load(vehicle, random.Random(seed), minutes=10):
         watch.look()
     assert watch.made >= 3, "else this proves nothing"
+
+
+def test_a_lender_that_is_killed_gets_memory_as_well_as_its_cpu(vehicle):
+    vehicle.need("app-busy", 1200)
+    vehicle.until(lambda: vehicle.cpu("app-busy") == 1200, 5)
+    event = {"event_id": "e", "episode_id": "p", "node": NODE, "workload_id": "sleeper", "usage": Amount()}
+    vehicle.publish(PerfDegraded(**event, limits=vehicle.runtime.limits_of("sleeper"), strain=Strain(oom_kills=1)))
+    vehicle.until(lambda: (vehicle.cpu("sleeper"), vehicle.memory("sleeper")) == (800, 512), 1)

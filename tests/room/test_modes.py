@@ -85,3 +85,16 @@ def test_a_mode_cuts_a_boost_and_the_boost_does_not_become_the_baseline(vehicle)
     vehicle.need("media", 10)
     vehicle.wait(10)
     assert enter(vehicle, None) == 500
+
+
+def test_its_own_limit_comes_before_extra_that_is_not_reclaimed(vehicle):
+    enter(vehicle, "parking")
+    vehicle.add("job", 200, needs=4000, reclaim="false")
+    vehicle.until(lambda: vehicle.cpu("job") == 1600, 10)
+    assert (enter(vehicle, None), vehicle.cpu("job")) == (500, 1300)
+
+
+def test_a_mode_does_not_bring_the_baseline_of_the_policy_into_force(node):
+    vehicle = node(policy=[POLICIES[0] | {"baseline": {"cpu": "300m"}}, {"baseline": {"cpu": "300m"}}])
+    vehicle.add("media", 500, needs=10)
+    assert [enter(vehicle, mode) for mode in ("parking", None)] == [200, 500]

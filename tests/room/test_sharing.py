@@ -168,3 +168,23 @@ def test_an_observed_workload_is_told_what_it_would_get_once_and_nothing_changes
     assert len(vehicle.all(ScalingAction)) == 2, "once more for the next episode"
     vehicle.scale("camera", cpu_limit=900)
     assert vehicle.cpu("camera") == 900
+
+
+@pytest.mark.parametrize("end", ["stop", "remove"])
+def test_a_job_that_has_ended_holds_no_extra(node, end):
+    vehicle = held_by_a_job(node(), priority="100")
+    getattr(vehicle.runtime, end)("job")
+    del vehicle.needs["job"]
+    vehicle.changed()
+    vehicle.wait(2)
+    vehicle.need("camera", 700)
+    vehicle.until(lambda: vehicle.cpu("camera") == 800, 5)
+
+
+def test_the_dry_run_of_an_observed_workload_takes_nothing_from_others(node):
+    vehicle = held_by_a_job(node())
+    vehicle.components.pop(1)  # without ActionController the dry run stays open
+    vehicle.add("camera", 200, needs=700, priority="100", observe="true", **APP)
+    vehicle.wait(5)
+    assert [one.dry_run for one in vehicle.all(ScalingAction, "camera")][0]
+    assert vehicle.all(ScalingAction, "job")[-1].target.cpu_limit == 1600
