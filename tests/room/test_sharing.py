@@ -186,5 +186,5 @@ def test_the_dry_run_of_an_observed_workload_takes_nothing_from_others(node):
     vehicle.components.pop(1)  # without ActionController the dry run stays open
     vehicle.add("camera", 200, needs=700, priority="100", observe="true", **APP)
     vehicle.wait(5)
-    assert [one.dry_run for one in vehicle.all(ScalingAction, "camera")][0]
+    assert vehicle.all(ScalingAction, "camera")[0].dry_run
     assert vehicle.all(ScalingAction, "job")[-1].target.cpu_limit == 1600
