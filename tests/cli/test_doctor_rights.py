@@ -97,7 +97,7 @@ def test_nobody_hears_that_rights_are_looked_at() -> None:
 
 def test_where_they_are_heard_after_all_they_are_no_message_to_anybody() -> None:
     """A broker may hand on what was not released: then it ends in the dead letters, whatever the topic."""
-    names = dict.fromkeys(("node", "workload_id", "component", "instance"), "x")
+    names = dict.fromkeys(("node", "workload_id", "component", "instance", "metric"), "x")
     for topic in TOPICS:
         assert isinstance(decode(topic.address(names), PROBE_BODY), Malformed), topic.template
 
