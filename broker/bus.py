@@ -129,6 +129,8 @@ class Identity:
     """Whether to subscribe before the birth is published, to receive the retained message that it replaces."""
     principal: str = ""
     """The client's name in the broker's access rules (`broker.access`). If empty, the options decide."""
+    read_after_s: float = 0.0
+    """How long messages may lie unread. Reading them at once would delay the other clients of the process."""
 
     def received_as(self, whole_topic: str, prefix: TopicPrefix) -> tuple[str | None, bool]:
         """`topic` and `foreign` of a delivery. The topic is None if it is neither foreign nor below the prefix."""

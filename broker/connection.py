@@ -264,6 +264,7 @@ class Connection:
         counts.refused.clear()
         if self._link is not None:
             self._link.keep_alive()
+            self._link.read_after_s = self._identity.read_after_s
         too_large = self._sending.connected(
             limits.receive_maximum, limits.packet_max, session_present=self._session_present
         )

@@ -138,6 +138,8 @@ class Link:
         self._descriptor: int | None = opened.fileno()
         self._without_pause = self._in_a_row = 0
         self._read_at = 0.0
+        self.read_after_s = 0.0
+        """How long to wait with reading when something arrives."""
         self._timer: asyncio.TimerHandle | None = None
         client.on_socket_close = lambda *_: self._unwatch()
         client.on_socket_register_write = lambda *_: self._flush_soon()
@@ -208,7 +210,18 @@ class Link:
 
     def _watch(self) -> None:
         if self._descriptor is not None:
-            self._loop.add_reader(self._descriptor, self._read)
+            self._loop.add_reader(self._descriptor, self._readable)
+
+    def _readable(self) -> None:
+        if self.read_after_s and not self._without_pause and self._descriptor is not None:
+            self._loop.remove_reader(self._descriptor)
+            self._loop.call_later(self.read_after_s, self._read_late)
+        else:
+            self._read()
+
+    def _read_late(self) -> None:
+        self._watch()
+        self._read()
 
     def _unwatch(self) -> None:
         """The socket is about to be closed, and its number may soon mean another one."""

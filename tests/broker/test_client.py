@@ -67,6 +67,16 @@ class TestLatency:
         listener.wait_messages(*stream, last)
         assert time.monotonic() - began > 0.9
 
+    def test_a_client_that_is_in_no_hurry_reads_late_and_loses_nothing(self, broker, started) -> None:
+        sender = started.client(broker, Identity("sender"))
+        listener = started.client(broker, replace(LISTENER, read_after_s=0.3))
+        listener.wait_connected()
+        began, payloads = time.monotonic(), [b"%d" % number for number in range(150)]
+        for payload in payloads:
+            sender.bus.publish(Frame("m", payload))
+        listener.wait_messages(*payloads)
+        assert time.monotonic() - began >= 0.3
+
 
 class TestMembers:
     def test_when_the_first_dies_the_next_takes_its_place(self, broker: RunningBroker, started: Started) -> None:

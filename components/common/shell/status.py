@@ -26,6 +26,8 @@ ECHO_S: Final = 3.0
 """How long an agent waits for the echo of its own status; a broker may withhold it."""
 WITHHELD_S: Final = 10.0
 """If a component's own status does not come back within this time, the broker's rules withhold it."""
+COPY_AFTER_S: Final = 0.03
+"""A component that only copies messages reads them this late. By then most scalings are in force."""
 PROBLEM_MAX: Final = 1024
 CONTEST_S: Final = 30.0
 """How long another machine's agent may take to show that it is alive. A dead agent's will comes within 23 s."""
@@ -163,6 +165,7 @@ def identity_of(
         birth=status.frame(ConnectionState.INIT, wire),
         subscribes_first=component.machine is not None,
         principal=component_identity(component.role, component.instance),
+        read_after_s=COPY_AFTER_S if component.observes_only and component.raw else 0.0,
     )
 
 
