@@ -36,7 +36,7 @@ from schemas.wording import describe, describe_actual
 
 OWN_WITHIN_S: Final = 60.0
 ANSWER_MARGIN_S: Final = 2.0
-"""An action that waits for room gives up this much earlier than the command, so that the command sees its end."""
+"""An action that waits for capacity gives up this much earlier than the command, which then sees its end."""
 
 LONGEST_S: Final = 86_400.0
 
@@ -81,10 +81,10 @@ def scale(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what would happen.")] = False,
     wait: Annotated[str, typer.Option(help="How long this command waits for the end: 60s, 5m.")] = "60s",
     on_shortage: Annotated[
-        str, typer.Option(help="What to do if there is no room: reject, or wait (as long as --wait).")
+        str, typer.Option(help="Without free capacity: reject, or wait (as long as --wait).")
     ] = "reject",
     priority: Annotated[
-        int | None, typer.Option(help="0 to 100; default: 50. The highest gets room first.")
+        int | None, typer.Option(help="0 to 100; default: 50. The highest gets capacity first.")
     ] = None,
     as_json: Json = False,
     **limits: str | None,

@@ -34,7 +34,7 @@ class OpenAction:
 
     @property
     def waiting(self) -> bool:
-        """Whether it waits: for its turn, or for room."""
+        """Whether it waits: behind another action, or for capacity."""
         return self.status.phase in _WAITING
 
 

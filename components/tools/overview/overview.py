@@ -110,7 +110,7 @@ class Overview:
         self.reliefs: dict[Key, Relief] = {}
         """What was done last for each workload, and whether it helped."""
         self.loans: dict[str, NodeLoans] = {}
-        """Who lends room to whom, by node."""
+        """Who lends capacity to whom, by node."""
         self.measures = Measures()
         self.history = History(thresholds_of=self.thresholds_of)
         """What was measured of workloads over the last minutes."""

@@ -68,7 +68,7 @@ class WorkloadRow:
     trouble: str
     """What is wrong, what was done, and why nothing more is done; empty: nothing needs attention."""
     note: str
-    """What else is worth knowing: what was done last, who lends it room, what it suffers, that it is paused."""
+    """What else is worth knowing: what was done last, who lends to it, what it suffers, that it is paused."""
     desired: str
     in_force: str
     share: Share

@@ -24,7 +24,7 @@ _MEASURE: Final = {
 
 
 def describe_loans(loans: NodeLoans | None, workload: str) -> str | None:
-    """Who lends room to a workload, and to whom it lends: "lends 0.9 CPU to navigation"; None: nobody."""
+    """Who lends to a workload, and to whom it lends: "lends 0.9 CPU to navigation"; None: nobody."""
     parts = []
     for loan in loans.loans if loans else ():
         lent = ", ".join(kind.words(value) for kind in ROOMS.values() if (value := kind.room(loan.lent)))
