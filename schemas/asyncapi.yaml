@@ -4103,16 +4103,16 @@ components:
           description: 'CPU time that it may save up for later periods, microseconds; 0: none'
       type: object
     Loan:
-      description: Room that one workload lends to another, until it needs it again.
+      description: Capacity that one workload lends to another, until it needs it again.
       properties:
         lender:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the workload that gives the room
+          description: the workload that gives the capacity
         borrower:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: the workload that gets the room
+          description: the workload that gets the capacity
         lent:
           description: the amount that moved from lender to borrower
           allOf:
@@ -4477,7 +4477,7 @@ components:
           type: integer
       type: object
     OnShortage:
-      description: What happens to an action if there is no room now.
+      description: What happens to an action if capacity is short.
       enum:
       - reject
       - wait
@@ -4521,10 +4521,10 @@ components:
           maximum: 100
           minimum: 0
           type: integer
-          description: a higher priority gets room first
+          description: a higher priority gets capacity first
         lend:
           type: boolean
-          description: 'true: it lends its unused room to others on its node'
+          description: 'true: it lends its unused capacity to others on its node'
         startup_cpu:
           maximum: 9007199254740992
           minimum: 0
@@ -5298,24 +5298,24 @@ components:
           type: boolean
         on_shortage:
           default: reject
-          description: what to do when there is no room now
+          description: what to do when capacity is short
           allOf:
           - $ref: '#/components/schemas/OnShortage'
         wait_s:
           default: 60.0
-          description: longest wait for room with on_shortage=wait, seconds
+          description: longest wait for capacity with on_shortage=wait, seconds
           maximum: 86400
           minimum: 0
           type: number
         keeps_room:
           default: false
-          description: keep freed room for it for 10 s while it waits; set if room is being made for it
+          description: keep freed capacity for it for 10 s while it waits; set if others free some
           type: boolean
         priority:
           maximum: 100
           minimum: 0
           type: integer
-          description: 'a higher priority gets room first; absent: 50'
+          description: 'a higher priority gets capacity first; absent: 50'
         cause:
           default:
             type: EXTERNAL
@@ -5525,24 +5525,24 @@ components:
           type: boolean
         on_shortage:
           default: reject
-          description: what to do when there is no room now
+          description: what to do when capacity is short
           allOf:
           - $ref: '#/components/schemas/OnShortage'
         wait_s:
           default: 60.0
-          description: longest wait for room with on_shortage=wait, seconds
+          description: longest wait for capacity with on_shortage=wait, seconds
           maximum: 86400
           minimum: 0
           type: number
         keeps_room:
           default: false
-          description: keep freed room for it for 10 s while it waits; set if room is being made for it
+          description: keep freed capacity for it for 10 s while it waits; set if others free some
           type: boolean
         priority:
           maximum: 100
           minimum: 0
           type: integer
-          description: 'a higher priority gets room first; absent: 50'
+          description: 'a higher priority gets capacity first; absent: 50'
         cause:
           default:
             type: EXTERNAL
@@ -6138,7 +6138,7 @@ components:
         reserve:
           default: false
           type: boolean
-          description: reserve the room if the limits are allowed
+          description: reserve the capacity if the limits are allowed
         keeps_room:
           default: false
           description: in a shortage, keep freed capacity for it for 10 s

@@ -70,7 +70,7 @@ meanings:
   available: total − allocated − reserved, never below 0
   base_generation: refuse unless this is the present generation
   boot_id: which run of the agent or component; grows with each start
-  borrower: the workload that gets the room
+  borrower: the workload that gets the capacity
   busy: it was being changed when it was observed
   capabilities: for each limit, whether it can be changed on this node
   cgroup_version: '1 or 2; 0: not known'
@@ -86,7 +86,7 @@ meanings:
   indicators: the relevant metrics, each with its threshold
   labels: its Pullpiri labels
   last_failure: its last failed action
-  lender: the workload that gives the room
+  lender: the workload that gives the capacity
   limits: limits in force
   machine: id of the agent's machine, in parts joined by '-'; two machines have no part in common
   message: an explanation for people, with numbers and units
@@ -100,7 +100,7 @@ meanings:
   podman_version: the version that Podman reports
   policy: 'the scaling settings in its labels; absent: none'
   reason: why, in one word
-  reserve: reserve the room if the limits are allowed
+  reserve: reserve the capacity if the limits are allowed
   reserved: kept for the system
   result: the result of the update
   rootless: Podman runs without root

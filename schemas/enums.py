@@ -176,7 +176,7 @@ class Verdict(StrEnum):
 
 
 class OnShortage(StrEnum):
-    """What happens to an action if there is no room now."""
+    """What happens to an action if capacity is short."""
 
     REJECT = "reject"
     WAIT = "wait"

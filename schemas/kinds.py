@@ -66,11 +66,11 @@ class Kind:
     falls_freely: bool = True
     """Whether it can be lowered at any time. False: lowering it can kill processes, so it may be refused."""
     part: str = ""
-    """Its field in an `Amount`, such as the total of a node; empty: it takes no room."""
+    """Its field in an `Amount`, such as the total of a node; empty: it takes no capacity."""
     chart_units: tuple[tuple[str, int], ...] = ()
-    """For a kind that takes room: the name and size of each unit in the page's chart, the largest first."""
+    """For a kind that takes capacity: the name and size of each unit in the page's chart, the largest first."""
     shortage: Reason | None = None
-    """The reason for a refusal when the node has no room; None: it takes no room."""
+    """The reason for a refusal when the node has no capacity; None: it takes no capacity."""
     relieves: str = ""
     """The field in an `Amount` whose use can grow when this limit rises; empty: no policy scales it."""
     gauge: Gauge | None = None

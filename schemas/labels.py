@@ -21,9 +21,9 @@ class OwnPolicy(Frozen):
     memory_max: Count | None = Field(None, description="the maximum for any scaling, MiB")
     factor: Annotated[float, Field(ge=1, le=100)] | None = Field(None, description="a limit grows by this")
     priority: Annotated[int, Field(ge=0, le=100)] | None = Field(
-        None, description="a higher priority gets room first"
+        None, description="a higher priority gets capacity first"
     )
-    lend: bool | None = Field(None, description="true: it lends its unused room to others on its node")
+    lend: bool | None = Field(None, description="true: it lends its unused capacity to others on its node")
     startup_cpu: Count | None = Field(None, description="CPU limit while it starts, millicores")
     startup_s: Annotated[float, Field(ge=0, le=86_400)] | None = Field(
         None, description="longest time with startup_cpu, seconds; absent: 30"

@@ -321,7 +321,7 @@ SETTINGS: Final = MappingProxyType({name: kind.setting for name, kind in KINDS.i
 SCALED: Final = MappingProxyType({name: kind for name, kind in KINDS.items() if kind.relieves})
 """The kinds that a policy raises when a workload is degraded, and lowers again."""
 SHORTAGES: Final = MappingProxyType({kind.shortage: kind for kind in ROOMS.values()})
-"""The kinds that take room, by the reason that says there is no room for them."""
+"""The kinds that take capacity, by the reason that says there is no capacity for them."""
 
 
 def rooms(amount: Amount) -> dict[str, int]:

@@ -17,7 +17,7 @@ DECIDER: Final = "policy_manager/main"
 OURS: Final = ("act-", "reconcile:")
 """Id prefixes of PolicyManager's actions and of reconciles. These ids are predictable, so they are reserved."""
 AGEING_S: Final = 5.0
-"""Each time this long passes, an action that waits for room gains one priority level. So none waits for ever."""
+"""Each time this long passes, a waiting action gains one priority level. So none waits for ever."""
 LOANS_MAX: Final = 256
 """The maximum number of loans on one node at a time."""
 
@@ -47,15 +47,15 @@ class ScalingAction(Order):
     target: Limits
     base_generation: Count | None = Field(None, description="refuse unless this is the present generation")
     dry_run: bool = Field(False, description="only say what would happen")
-    on_shortage: OnShortage = Field(OnShortage.REJECT, description="what to do when there is no room now")
+    on_shortage: OnShortage = Field(OnShortage.REJECT, description="what to do when capacity is short")
     wait_s: Annotated[float, Field(ge=0, le=86_400)] = Field(
-        60.0, description="longest wait for room with on_shortage=wait, seconds"
+        60.0, description="longest wait for capacity with on_shortage=wait, seconds"
     )
     keeps_room: bool = Field(
-        False, description="keep freed room for it for 10 s while it waits; set if room is being made for it"
+        False, description="keep freed capacity for it for 10 s while it waits; set if others free some"
     )
     priority: Annotated[int, Field(ge=0, le=100)] | None = Field(
-        None, description="a higher priority gets room first; absent: 50"
+        None, description="a higher priority gets capacity first; absent: 50"
     )
     cause: Cause = Cause()
 
@@ -95,7 +95,7 @@ def read_action(body: str) -> ScalingAction:
 def proved(action: ScalingAction) -> ScalingAction | None:
     """The trusted form of an action when the broker verifies senders. None if it misuses a component's id.
 
-    Only PolicyManager may name an internal cause, keep room, or set `source` freely.
+    Only PolicyManager may name an internal cause, keep capacity, or set `source` freely.
     """
     if action.asked_by == DECIDER:
         return action
@@ -141,7 +141,7 @@ class ScalingStatus(Message):
 
 
 class Loan(Frozen):
-    """Room that one workload lends to another, until it needs it again."""
+    """Capacity that one workload lends to another, until it needs it again."""
 
     lender: Name
     borrower: Name

@@ -146,7 +146,7 @@ TOPICS: Final[tuple[Topic, ...]] = (
         retained=True,
         deleters={_CLI},
     ),
-    Topic("resources/validate", ValidateRequest, {_AC}, {_RM}),  # it can reserve room: one writer only
+    Topic("resources/validate", ValidateRequest, {_AC}, {_RM}),  # it reserves: one writer only
     Topic("resources/validate/reply", ValidateReply, {_RM}, {_AC, _CLI}),
     Topic("resources/desired", DesiredRequest, {_AC}, {_RM}),
     Topic("resources/desired/reply", DesiredReply, {_RM}, {_AC}),

@@ -56,6 +56,6 @@ def named_uses(settings: Settings, workload: str) -> frozenset[str]:
 
 
 def thresholds_of_lender(settings: Settings, workload: str, own: OwnPolicy | None) -> ThresholdSettings:
-    """The thresholds of a workload that lends room. Its usage is always watched, with its policy's percentages."""
+    """The thresholds of a lender. Its usage is always watched, with its policy's percentages."""
     found = thresholds_for(settings, workload, own) or ThresholdSettings(workload=workload)
     return found.model_copy(update=settings.policy_of(workload).model_dump(include=set(USE_METRICS)))

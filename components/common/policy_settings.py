@@ -40,7 +40,7 @@ class PolicySettings(Section):
     min: WrittenLimits = Limits()
     max: WrittenLimits = Limits()
     max_shares: Annotated[int, Field(ge=CPU_SHARES_MIN, le=CPU_SHARES_MAX)] = 8192
-    """Most CPU weight that a container without a CPU limit is raised to while its node is busy."""
+    """The most CPU weight that a container gets which waits behind its neighbours."""
     baseline: WrittenLimits = Limits()
     """The limits to return to after `restore_after_s`; by default the limits before the first scaling."""
     cooldown_s: Annotated[float, Field(ge=0, le=86_400)] = 10.0
@@ -57,11 +57,11 @@ class PolicySettings(Section):
     observe: bool = False
     """Whether decisions are only sent as dry runs."""
     priority: Annotated[int, Field(ge=0, le=100)] = PRIORITY_DEFAULT
-    """Among workloads that wait for room, the higher priority goes first."""
+    """A higher priority gets extra first, and takes it from a lower one."""
     mode: Mode | None = None
     startup: StartupSettings | None = None
     lend: bool = False
-    """Whether the workload lends its unused room to others on its node."""
+    """Whether the workload lends its unused capacity to others on its node."""
 
     @property
     def ceiling(self) -> Limits:

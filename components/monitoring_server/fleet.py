@@ -21,7 +21,7 @@ WORKLOADS_OF_NODE_MAX: Final = 2_000
 """A client that may publish for one node cannot invent more workloads than this."""
 NODES_MAX: Final = 10_000
 NODES_NAMED: Final = 4
-_NO_MORE: Final = ", and there is no room for more: others are not watched; check the names below metrics/"
+_NO_MORE: Final = ", and the limit is reached: others are not watched; check the names below metrics/"
 SILENT_S: Final = 300.0
 """Measurements older than this are forgotten."""
 
@@ -55,18 +55,18 @@ class Node:
 
 
 class Fleet:
-    """The nodes by name. Samples refused for lack of room are counted."""
+    """The nodes by name. Samples refused beyond a limit are counted."""
 
     def __init__(self, settings: Settings) -> None:
         self.nodes: dict[str, Node] = {}
         self.workloads = 0
-        self.refused = counter("piriscale_samples_refused", "Samples of workloads for which there was no room")
+        self.refused = counter("piriscale_samples_refused", "Samples of workloads beyond the limit")
         self.forgotten = 0
         """Workloads that fell silent."""
         self._full: set[str] = set()
-        """Nodes for which the warning "no room for more workloads" was logged."""
+        """Nodes for which the warning about their limit was logged."""
         self._lenders: dict[str, set[str]] = {}
-        """The workloads that lend room, by node. They outlive a `Node`, because loans arrive only once."""
+        """The workloads that lend capacity, by node. They outlive a `Node`, because loans arrive only once."""
         self._configured = self._settings = settings
         self._silent_s = max(SILENT_S, 2 * settings.monitoring.stale_s)
 
@@ -90,7 +90,7 @@ class Fleet:
             self.refused.inc()
             if node.name not in self._full and len(self._full) < NODES_MAX:
                 self._full.add(node.name)
-                text = "no room for more workloads of %s, which has %d; the others are not watched"
+                text = "the limit is reached for workloads of %s, which has %d; the others are not watched"
                 _log.warning(text, node.name, len(node.workloads))
             return None
         self.workloads += 1
@@ -103,7 +103,7 @@ class Fleet:
 
     @property
     def problem(self) -> str | None:
-        """A text that says which nodes are full, or that the fleet is; None: there is room."""
+        """A text that says which nodes are full, or that the fleet is; None: neither is."""
         if self.workloads >= WORKLOADS_MAX or len(self.nodes) >= NODES_MAX:
             return f"{self.workloads} workloads of {len(self.nodes)} nodes are measured{_NO_MORE}"
         known = {name: len(self.nodes[name].workloads) for name in self._full if name in self.nodes}

@@ -26,7 +26,7 @@ def test_names_that_one_node_invents_are_bounded_and_told_and_the_others_are_wat
     assert refused(server) == 500
     assert server.fleet.find("quiet", "nav") is not None
     assert [record.message for record in caplog.records] == [
-        "no room for more workloads of noisy, which has 2000; the others are not watched"
+        "the limit is reached for workloads of noisy, which has 2000; the others are not watched"
     ]
 
 
@@ -40,7 +40,7 @@ def test_that_there_is_no_room_is_a_problem_until_there_is(monkeypatch: pytest.M
     server.handle(AppMetrics(node="noisy", workload_id="nav", latency_ms=1), Instant(2.0, 2))
 
     assert server.problem is not None
-    assert server.problem.startswith("3 workloads are measured for noisy, and there is no room for more")
+    assert server.problem.startswith("3 workloads are measured for noisy, and the limit is reached")
     for second in range(3, 400, 10):
         server.tick(Instant(float(second), second))
         server.handle(AppMetrics(node="noisy", workload_id="x0", latency_ms=1), Instant(float(second), second))
