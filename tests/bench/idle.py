@@ -24,7 +24,7 @@ def run(scale, progress):
         agent, boxes = {"runtime": "podman", "podman_url": podman.url}, []
         for count in progress.each((scale.of(20, short=2), scale.of(110, short=4)), "idle"):
             for number in range(len(boxes), count):
-                full_id = podman.run(f"box-{number}", cpus=0.01, memory_mib=16)
+                full_id = podman.run(f"box-{number}", cpus=0.5, memory_mib=16)
                 boxes.append(Box(podman, f"box-{number}", full_id))
             cost(podman, agent, count, scale.of(30, short=2), report)
             drift(boxes, agent, scale.of(20, short=3), report)
