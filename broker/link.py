@@ -21,8 +21,9 @@ READ_MAX: Final = 250
 BEHIND_AFTER: Final = 1000
 """After this many packets without a pause in the stream, more arrives than we can handle."""
 GATHER_S: Final = 0.005
+PAUSE_S: Final = 0.01
 GATHER_AFTER: Final = 100
-"""After this many QoS 0 messages in a row, each within `GATHER_S` of the last, reading pauses for `GATHER_S`.
+"""After this many QoS 0 messages in a row, each within `GATHER_S` of the last, reading pauses for `PAUSE_S`.
 
 The next messages are then read together. Waking up for each one would be a fifth of all the work.
 """
@@ -204,7 +205,7 @@ class Link:
             if isinstance(packet, MQTTMessage):
                 self._in_a_row = 0 if packet.qos else self._in_a_row + 1
         if self._in_a_row >= GATHER_AFTER and self._descriptor is not None:
-            self._read_at += GATHER_S
+            self._read_at += PAUSE_S
             self._loop.remove_reader(self._descriptor)
             self._loop.call_at(self._read_at, self._watch)
 

@@ -53,6 +53,7 @@ class TestLatency:
         self, broker: RunningBroker, started: Started, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         monkeypatch.setattr(link, "GATHER_S", 1.0)
+        monkeypatch.setattr(link, "PAUSE_S", 1.0)
         sender, listener = started.client(broker, Identity("sender")), started.client(broker, LISTENER)
         sender.wait_connected()
         listener.wait_connected()
