@@ -28,10 +28,12 @@ HURRIED_INTERVAL_S: Final = 0.04
 """Each tick. Requests that are 0.1 s apart would all meet the same phase of the kernel's CPU period."""
 LOAD_MAX: Final = 0.1
 """The share of the time that a healthy endpoint may spend on hurried requests. More would make it slow."""
-OPEN_MAX: Final = 3
+OPEN_MAX: Final = 12
 """Hurried requests to an endpoint that was once fast overlap, so that slow answers do not slow the probe."""
-OVERDUE_S: Final = 0.25
+OVERDUE_S: Final = 0.1
 """A request that began while all was well is a bad sample when it is this much beyond the threshold."""
+OVERDUE_MAX: Final = 3
+"""Enough to begin an episode. Further samples must be whole times, since raises are judged by them."""
 AT_LIMIT: Final = 0.8
 THROTTLED_PERCENT: Final = 10.0
 """From this share of its CPU limit, or of throttled periods, a container may be about to slow down."""
@@ -77,7 +79,8 @@ class Probe(Source):
         MonitoringServer takes samples that arrive together for a backlog.
         """
         for began, sampled in self._open.items():
-            if not (self._bad or sampled) and now.monotonic - began > self._bad_s + OVERDUE_S:
+            overdue = now.monotonic - began > self._bad_s + OVERDUE_S
+            if overdue and not (self._bad or sampled) and sum(self._open.values()) < OVERDUE_MAX:
                 self._open[began] = True
                 self._times_s.append(now.monotonic - began)
         if not self._times_s or now.monotonic < self._sampled_at + HURRIED_INTERVAL_S:

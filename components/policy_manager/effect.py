@@ -99,7 +99,10 @@ class Step:
         )
         if step.gain >= BETTER or (uses_more and before.metric in USE_METRICS):
             return replace(step, verdict=Verdict.HELPED)
-        if uses_more and not still_short and now - before.at < DRAINS_S:
+        in_flight_s = (
+            value / 1000 if before.metric == "latency_ms" else 0.0
+        )  # those requests began before the raise
+        if now - before.at < (DRAINS_S if uses_more and not still_short else in_flight_s):
             return self
         grows = uses_more and still_short and min(step.gain, last_gain) <= -BETTER
         return replace(step, verdict=Verdict.GROWS if grows else Verdict.DID_NOT)

@@ -54,7 +54,7 @@ def test_answers_that_take_seconds_give_three_bad_samples_before_the_first_has_c
     while not adapter.calls:
         adapter.advance(0.05)
     early = values(adapter.advance(0.7))
-    assert len(early) == 3 and all(sample["latency_ms"] > 300 for sample in early)
+    assert len(early) == 3 and all(sample["latency_ms"] > 150 for sample in early)
     assert values(adapter.advance(2)) == [] and len(adapter.calls) == 3
     adapter.answer = Answer(200, b"", 2.7)
     assert values(adapter.run()) == [], "each request gives one sample"

@@ -104,6 +104,7 @@ def test_an_episode_goes_on_with_the_patience_that_is_left(tmp_path):
     second = step | {"came_from": {"cpu_limit": 500}, "target": {"cpu_limit": 1000}}
     episode = {"episode_id": "episode", "steps": [step | {"after": 450.0, "verdict": "DID_NOT"}, second]}
     driver = opened(tmp_path, 7, history(baseline={"cpu_limit": 250}, episode=episode), 1000)
+    driver.wait(1)
     _, outcome, undo = driver.deliver(
         degraded("e", indicators=[Indicator(metric="latency_ms", value=450, threshold=300)])
     )

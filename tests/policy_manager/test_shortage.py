@@ -120,6 +120,7 @@ def test_weight_that_did_not_help_leaves_the_patience_for_the_limit(tmp_path):
     driver, limits, asked = PolicyDriver(tmp_path), LIMITS, []
     for number, (usage, strain) in enumerate([(IDLE, WAITS), (IDLE, WAITS), (Amount(cpu=950), WAITS)]):
         driver.deliver(state(7 + number, limits))
+        driver.wait(1)
         event = degraded(f"e-{number}", usage=usage, limits=limits, indicators=[SLOW], strain=strain)
         pending = [one for one in driver.deliver(event) if isinstance(one, ScalingAction)]
         while pending:

@@ -131,6 +131,14 @@ def test_raises_go_on_while_the_latency_stands_at_a_time_out(node):
     assert vehicle.changes("app") == [200, 400, 800, 1600]
 
 
+def test_a_raise_is_not_judged_by_requests_that_began_before_it(node):
+    vehicle = node()
+    vehicle.add("app", 100, needs=700, **APP)
+    for _ in vehicle.run(10):
+        vehicle.latency["app"] = 4000 if vehicle.slow("app") else 50
+    assert vehicle.changes("app") == [200, 400, 800]
+
+
 def test_a_workload_that_got_enough_has_time_to_work_off_its_queue_but_not_for_ever(node):
     vehicle = node()
     vehicle.latency["app"] = 900
