@@ -23,7 +23,7 @@ BYTECODE: Final = "/opt/bytecode"
 PYTHON: Final = (
     "env",
     f"--chdir={CHECKOUT}",
-    f"PYTHONPATH={CHECKOUT}/packages",
+    f"PYTHONPATH={CHECKOUT}:{CHECKOUT}/packages",
     f"PYTHONPYCACHEPREFIX={BYTECODE}",
     "python3",
 )
