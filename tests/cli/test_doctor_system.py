@@ -190,7 +190,8 @@ def test_a_source_without_a_value_is_told_with_its_address_and_cause() -> None:
     source = SourceStatus(
         workload_id="cam", kind="topic", address="collectd/x", metric="fps", error="no number at a.b; mend path"
     )
-    (found,) = judge(heard(NodeSources(node=NODE, sources=(source,))))
+    adapter = ComponentStatus(component="metrics_adapter", instance=NODE, state="ready", boot_id=1)
+    (found,) = judge(heard(adapter, NodeSources(node=NODE, sources=(source,))))
     assert "collectd/x gives no fps: no number at a.b; mend path" in found.text
 
 
