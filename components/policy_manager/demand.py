@@ -82,7 +82,7 @@ def ceiling(facts: Facts, name: str) -> tuple[int, str]:
     """The most that automatic scaling gives, and why. Only a mode cuts a limit that piriscale has not touched."""
     policy, own, limit, show = facts.policy, facts.account(name).own, facts.limits[name], KINDS[name].show
     bounds = [(LARGEST_QUANTITY, "")]
-    if (most := policy.ceiling.number(name)) is not None:
+    if (most := policy.max_shares if name == WEIGHT else policy.max.number(name)) is not None:
         spared = name == WEIGHT or (policy.mode is None and limit == own)
         bounds.append((max(most, own) if spared else most, f"its maximum is {show(most)}"))
     elif name == MEMORY_LIMIT and policy.max_memory_factor is not None:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from components.metrics_adapter.probe import OPEN_MAX
 from components.metrics_adapter.source import Answer, NoAnswerError, SourceError
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
@@ -55,12 +56,13 @@ def test_answers_that_take_seconds_give_three_bad_samples_before_the_first_has_c
         adapter.advance(0.05)
     early = values(adapter.advance(0.7))
     assert len(early) == 3 and all(sample["latency_ms"] > 150 for sample in early)
-    assert values(adapter.advance(2)) == [] and len(adapter.calls) == 3
+    assert values(adapter.advance(2)) == [] and len(adapter.calls) == OPEN_MAX
     adapter.answer = Answer(200, b"", 2.7)
-    assert values(adapter.run()) == [], "each request gives one sample"
+    spaced = [values(adapter.run()), *(values(adapter.advance(0.05)) for _ in range(OPEN_MAX))]
+    assert {len(one) for one in spaced} == {0, 1}, "samples that come together would pass for a backlog"
+    whole = [sample for one in spaced for sample in one]
+    assert whole == [{"latency_ms": 2700}] * (OPEN_MAX - 3), "each request gives one sample"
     assert values(adapter.advance(2)) == [], "from now on the whole time counts, so that relief shows"
-    spaced = [values(adapter.run()), values(adapter.advance(0.05)), values(adapter.advance(0.05))]
-    assert spaced == [[{"latency_ms": 2700}]] * 3, "samples that come together would pass for a backlog"
 
 
 def test_a_costly_endpoint_is_not_made_slow_by_the_probe():
