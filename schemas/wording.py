@@ -19,6 +19,8 @@ _BY_UNIT: Final = {kind.unit: kind for kind in reversed([*KINDS.values()]) if ki
 """If several kinds have the same unit, the first one formats it."""
 _QUANTITY: Final = re.compile(rf"(?<![\w.-])([0-9]{{1,15}})({'|'.join(map(re.escape, _BY_UNIT))})(?![\w-]|\.\w)")
 """An exact quantity: "500m", "512Mi". The same letters within a name do not match."""
+_VERBATIM: Final = re.compile(r"""(\bwrite [^;)]*|(?<!\w)'[^']*'(?!\w)|"[^"]*")""")
+"""What somebody wrote, or is to write. There "512m" may be memory."""
 
 
 def difference(desired: Limits, actual: Limits, names: Iterable[str]) -> str:
@@ -76,7 +78,9 @@ def overcommit_remedy(kind: Kind, node: NodeCapacity, more: int = 0) -> str:
 
 def for_people(message: str) -> str:
     """Convert the exact quantities in a message: "needs 3000m more CPU" becomes "needs 3 more CPU"."""
-    return _QUANTITY.sub(lambda found: _BY_UNIT[found[2]].plain(int(found[1])), message)
+    parts = _VERBATIM.split(message)
+    parts[::2] = (_QUANTITY.sub(lambda one: _BY_UNIT[one[2]].plain(int(one[1])), part) for part in parts[::2])
+    return "".join(parts)
 
 
 def root_reason(reason: Reason | None, message: str) -> Reason | None:

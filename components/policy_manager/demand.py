@@ -23,7 +23,7 @@ class Demand(NamedTuple):
 def demand(facts: Facts, name: str) -> Demand:
     """The demand for one limit. Each layer may replace the one before."""
     found = _baseline(facts, name)
-    for layer in (_needed, _boosted, _safe, _bounded):
+    for layer in (_needed, _boosted, _bounded, _safe):
         found = layer(facts, name, found)
     return found
 
@@ -55,17 +55,6 @@ def _boosted(facts: Facts, name: str, found: Demand) -> Demand:
     return found
 
 
-def _safe(facts: Facts, name: str, found: Demand) -> Demand:
-    """Memory cannot be taken from a process."""
-    if name != MEMORY_LIMIT:
-        return found
-    limit = facts.limits[name]
-    safe = min(limit, facts.safe_memory(facts.account(name).own) or limit)
-    if safe > found.limit:
-        return found._replace(limit=safe, why=f"it has taken up to {facts.memory_peak or limit}Mi")
-    return found
-
-
 def _bounded(facts: Facts, name: str, found: Demand) -> Demand:
     policy, (most, why) = facts.policy, ceiling(facts, name)
     least = policy.min.number(name) or 0
@@ -76,6 +65,19 @@ def _bounded(facts: Facts, name: str, found: Demand) -> Demand:
     if policy.mode is not None and most == policy.max.number(name) and most <= facts.limits[name]:
         return Demand(most, CauseType.MODE, f"the maximum in the mode {policy.mode}")
     return Demand(most, found.cause, f"{found.why}; {why}")
+
+
+def _safe(facts: Facts, name: str, found: Demand) -> Demand:
+    """Memory cannot be taken from a process, not even by a mode."""
+    if name != MEMORY_LIMIT:
+        return found
+    limit = facts.limits[name]
+    safe = min(limit, facts.safe_memory(facts.account(name).own) or limit)
+    if safe <= found.limit:
+        return found
+    # ResourceManager grants nothing above the maximum, not even a fall.
+    stays = safe > (facts.policy.max.memory_limit or safe)
+    return found._replace(limit=limit if stays else safe, why=f"it has taken up to {facts.memory_peak or limit}Mi")
 
 
 def ceiling(facts: Facts, name: str) -> tuple[int, str]:

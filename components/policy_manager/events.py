@@ -53,8 +53,10 @@ def _decide(state: State, workload: Workload | None, event: PerfEvent, at: float
         if event.limits is None:
             return need.Decision(record, Reason.NO_DATA, f"the limits of {workload.name} are not known")
         workload.reported = replace(reported, last_seen=event.limits)
-    for refused in workload.refusals.values():  # a new event is worth a new try, once the cooldown is over
-        refused.retry_at = min(refused.retry_at, refused.at + workload.policy.cooldown_s)
+    # A new event is worth a new try once the cooldown is over. A crash loop cannot wait: its restarts are counted.
+    cooldown_s = 0 if event.strain is not None and event.strain.oom_kills else workload.policy.cooldown_s
+    for refused in workload.refusals.values():
+        refused.retry_at = min(refused.retry_at, refused.at + cooldown_s)
     raises = (key for key, one in workload.actions.items() if one.target.at_most(one.replaced) != one.target)
     neighbours = state.nodes[event.node].busiest(workload)
     return need.degraded(state.facts(workload, at), event, neighbours=neighbours, raising=next(raises, None))

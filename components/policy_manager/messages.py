@@ -143,6 +143,9 @@ def _troubles(plan: Plan) -> Iterable[str]:
         )
     if plan.facts.policy.observe and any(limits[name] < baseline(plan.facts, name) for name in limits):
         yield "it has less than its own limits, and is only observed; scale it by hand"
+    mode, most, peak = plan.facts.policy.mode, plan.facts.policy.max.memory_limit, plan.facts.memory_peak
+    if mode and most and peak and MEMORY_LIMIT in limits and plan.demands[MEMORY_LIMIT].limit > most:
+        yield f"the maximum of {most}Mi in the mode {mode} is not applied: it has taken up to {peak}Mi"
     for name, refused in plan.workload.refusals.items():
         if refused.times >= ATTENTION_AFTER and refused.action.cause.type is not CauseType.PERF:
             wanted = KINDS[name].words(refused.action.target.number(name))

@@ -60,7 +60,7 @@ def degraded(facts: Facts, event: PerfEvent, *, neighbours: str = "", raising: s
         return Decision(facts.record, Reason.NO_DATA, f"the use of {facts.name} on {event.node} is not known")
     facts = replace(facts, record=_heard(facts, event))
     left_s = facts.record.ended_at + facts.policy.cooldown_s - facts.now
-    if left_s > 0 and not _measured_under(facts.limits, event):
+    if left_s > 0 and not _measured_under(facts.limits, event) and not memory_ran_out(facts, event):
         return Decision(facts.record, Reason.COOLDOWN, f"{left_s:.1f} s of {facts.policy.cooldown_s:g} s are left")
     found = findings(facts, event, neighbours)
     short = frozenset(name for name, one in found.items() if one.short)
@@ -99,7 +99,8 @@ def _raised(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
     """The limit times the factor, or at once what cured the last episode."""
     account, limit, record = facts.account(name), facts.limits[name], facts.record
     own = account.own if account.by_hand else facts.policy.baseline.number(name) or account.own
-    stepped = math.ceil(limit * facts.policy.factor - _ROUNDING)
+    tried = event.limits.number(name) if event.limits and name == MEMORY_LIMIT else None  # and rolled back since
+    stepped = math.ceil(max(limit, tried or 0) * facts.policy.factor - _ROUNDING)
     need = max(stepped, account.cure, account.need, facts.policy.min.number(name) or 0)
     bad = [
         f"{one.metric} is {rounded(one.value)}, {'below' if one.lower_is_worse else 'above'} {one.threshold:g}"

@@ -48,8 +48,9 @@ def findings(facts: Facts, event: PerfEvent, neighbours: str) -> dict[str, Findi
     # Memory that is high but steady is not short. MonitoringServer names it when it grows towards the limit.
     high = percent >= policy.memory_percent and (facts.high_memory_is_short or not metrics)
     short = MEMORY_LIMIT in facts.limits and (high or MEMORY_METRIC in metrics or memory_ran_out(facts, event))
-    if event.limits is not None and event.limits.memory_limit is not None:  # such as a kill before the last raise
-        short = short and not MEMORY.exceeds(facts.limits[MEMORY_LIMIT], event.limits.memory_limit)
+    then = event.limits.memory_limit if event.limits else None
+    if short and then is not None and MEMORY.exceeds(facts.limits[MEMORY_LIMIT], then):
+        short, text = False, f"{text}, but under {MEMORY.show(then)}, before its raise was in force"
     return {**found, MEMORY_LIMIT: Finding(short, text)}
 
 

@@ -105,3 +105,10 @@ def test_a_deleted_topic_that_ends_a_pause_or_a_mode_is_an_event():
         "control/scaling was deleted, which ends every pause",
         "control/mode was deleted, which ends the mode",
     ]
+
+
+@pytest.mark.parametrize("code", [0, 143])
+def test_a_scaled_job_that_has_finished_needs_no_attention_but_one_that_was_stopped_does(code):
+    snapshot, state = ended("job", code)
+    seen = picture([*shared(), snapshot, state.model_copy(update={"desired": Limits(cpu_limit=400)})])
+    assert bool(attention(seen, NOW_MS)) == bool(code)

@@ -100,3 +100,8 @@ def test_a_value_at_its_threshold_is_not_over_it(metric: str) -> None:
     at_it = Indicator(metric=metric, value=300, threshold=300)
     assert not at_it.over
     assert describe_indicators([at_it]).startswith("300 = 300")
+
+
+def test_what_somebody_wrote_or_is_to_write_stays_as_it_is():
+    text = "'16m' is no quantity; write 512Mi, 2Gi, 512m or bytes; the node's 500m"
+    assert for_people(text) == text.replace("500m", "0.5")

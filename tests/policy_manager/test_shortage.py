@@ -3,7 +3,7 @@
 import pytest
 
 from components.common.settings import PolicySettings
-from schemas.enums import Reason
+from schemas.enums import ActionOutcome, Reason
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse, Strain
@@ -130,3 +130,11 @@ def test_weight_that_did_not_help_leaves_the_patience_for_the_limit(tmp_path):
             driver.deliver(final(pending[0]))
             pending = [one for one in driver.tick() if isinstance(one, ScalingAction)]
     assert asked == [{"cpu_shares": 2048}, {"cpu_shares": 4096}, {"cpu_shares": 1024}, {"cpu_limit": 2000}]
+
+
+def test_a_crash_loop_does_not_wait_for_the_cooldown_of_a_raise_that_it_outran(tmp_path):
+    driver, killed = PolicyDriver(tmp_path), {"usage": IDLE, "indicators": [FILLS], "strain": Strain(oom_kills=1)}
+    driver.deliver(state())
+    first = driver.action(degraded("e-1", **killed))
+    driver.deliver(final(first, ActionOutcome.FAILED, Reason.NOT_RUNNING))
+    assert driver.action(degraded("e-2", limits=first.target, **killed)).target == Limits(memory_limit=2048)

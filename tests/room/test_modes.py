@@ -3,6 +3,7 @@
 import pytest
 
 from schemas.enums import CauseType
+from schemas.limits import Limits
 from schemas.scaling import ScalingAction, ScalingControl
 
 POLICIES = [
@@ -67,13 +68,23 @@ def test_while_scaling_is_paused_a_mode_changes_nothing(vehicle):
     assert enter(vehicle, "parking") == 500
 
 
-def test_a_limit_of_the_mode_that_is_refused_needs_attention_and_holds_up_no_other(vehicle):
+def test_a_mode_does_not_take_memory_that_a_start_took_and_says_so(vehicle):
+    vehicle.need("media", memory=183)
+    vehicle.wait(2)
+    vehicle.need("media", memory=10)
+    vehicle.wait(70)
     enter(vehicle, "saving")
-    vehicle.wait(40)
     assert (vehicle.cpu("media"), vehicle.memory("media")) == (200, 256)
-    assert "64 MiB (the maximum in the mode saving) was refused: BELOW_USAGE" in vehicle.plan("media").attention
+    assert "64Mi in the mode saving is not applied: it has taken up to 183Mi" in vehicle.plan("media").attention
     enter(vehicle, None)
     assert vehicle.plan("media") is None
+
+
+def test_a_limit_of_the_mode_that_is_refused_needs_attention(vehicle):
+    vehicle.runtime.set_parents("media", Limits(cpu_limit=600))
+    enter(vehicle, "driving")
+    vehicle.wait(40)
+    assert "0.9 CPU (the minimum in the mode driving) was refused: PARENT_LIMIT" in vehicle.plan("media").attention
 
 
 def test_a_mode_cuts_a_boost_and_the_boost_does_not_become_the_baseline(vehicle):

@@ -96,3 +96,14 @@ def test_own_dead_letters_are_not_consumed() -> None:
 
     assert bench.bus.frames == []
     assert bench.probe.handled == []
+
+
+def test_the_same_fault_on_a_topic_is_logged_once(caplog):
+    bench = SteppedDispatcher()
+    for topic in ("resources/validate", "resources/validate", "resources/desired"):
+        bench.dispatcher.delivered(delivery(topic, b"\xc1garbage"))
+    assert len(bench.bus.said) == 3
+    assert [one.topic for one in caplog.records if "dead letter" in one.message] == [
+        "resources/validate",
+        "resources/desired",
+    ]

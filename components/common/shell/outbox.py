@@ -1,6 +1,7 @@
 """A component's output in one turn. Nothing leaves before the turn's changes are on disk."""
 
 import logging
+import math
 import os
 from collections.abc import Callable
 from typing import Final
@@ -14,6 +15,9 @@ from schemas.operations import DeadLetter
 
 _log = logging.getLogger(__name__)
 
+LOG_AGAIN_S: Final = 3600.0
+"""A topic's dead letters of one reason are logged once in this time."""
+LOGGED_MAX: Final = 1000
 LETTERS_PER_S: Final = 10.0
 BURST: Final = 20.0
 """Dead letters are limited to this rate after a burst, so that they cannot flood."""
@@ -45,6 +49,7 @@ class Outbox:
         self._source = f"{component.role}/{component.instance}"
         self._log = log
         self._letters_left, self._letter_at = BURST, 0.0
+        self._logged_at: dict[tuple[str, str], float] = {}
 
     def send(self) -> None:
         """One sync of the disk, then one write to the broker, then calls and the log.
@@ -76,7 +81,10 @@ class Outbox:
             return []
         self._letters_left -= 1
         topic, reason = malformed.topic, malformed.reason
-        _log.warning("dead letter: %s", malformed.text, extra={"topic": topic, "reason": reason})
+        if now - self._logged_at.get((topic, reason), -math.inf) >= LOG_AGAIN_S:
+            self._logged_at = self._logged_at if len(self._logged_at) < LOGGED_MAX else {}
+            self._logged_at[topic, reason] = now
+            _log.warning("dead letter: %s", malformed.text, extra={"topic": topic, "reason": reason})
         letter = DeadLetter(
             component=self._component.role,
             topic=topic[: 8 * NAME_LENGTH_MAX],

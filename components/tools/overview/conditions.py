@@ -125,14 +125,14 @@ def _on_labels(own: OwnPolicy) -> Iterator[Remark]:
 
 
 def _absent(overview: Overview, key: Key, absence: str) -> Condition:
-    """A stopped container needs attention if it holds capacity, or crashed. A failed one-off command does not."""
+    """A stopped container needs attention if it crashed, or holds capacity. A job that has finished does not."""
     state, code = overview.workloads[key], overview.measures.exit_code_of(key)
     told = for_people(state.message or "") if state.actual is None else ""
     told = told or (absence if code is None else f"{absence} with exit code {code}")
     failed = code is not None and code not in ASKED_TO_END
     if failed and ((code or 0) > BY_SIGNAL or key in overview.health or state.policy is not None):
         return Condition(absence, Level.WARN, told, "crashed", in_force=False)
-    if state.desired is not None:
+    if state.desired is not None and code != 0:
         return Condition(absence, Level.WARN, told, in_force=False)
     return Condition(absence, Level.QUIET, in_force=False, note="" if told == absence else told)
 
