@@ -22,6 +22,7 @@ if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
 ALONE = {
     "test_demo.py",
     "test_ecu.py",
+    "test_lending.py",
     "test_recommend.py",
     "test_relief.py",
     "test_sharing.py",
