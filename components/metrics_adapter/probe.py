@@ -30,6 +30,9 @@ LOAD_MAX: Final = 0.1
 """The share of the time that a healthy endpoint may spend on hurried requests. More would make it slow."""
 OPEN_MAX: Final = 12
 """Hurried requests to an endpoint that was once fast overlap, so that slow answers do not slow the probe."""
+UNKNOWN_OPEN_MAX: Final = 6
+UNKNOWN_PAUSE_S: Final = 0.25
+"""Those to one that never was overlap less, and only while its container is at its CPU limit."""
 OVERDUE_S: Final = 0.1
 """A request that began while all was well is a bad sample when it is this much beyond the threshold."""
 OVERDUE_MAX: Final = 3
@@ -65,9 +68,11 @@ class Probe(Source):
         if not self._bad and any(began - earlier > self._bad_s for earlier in self._open):
             self._hurry(now)
         pause_s = max(HURRIED_INTERVAL_S, (self._fastest_s or 0) / LOAD_MAX)
+        at_once = OPEN_MAX
+        if self._fastest_s is None:  # it may be costly, or overloaded since its start
+            pause_s, at_once = (UNKNOWN_PAUSE_S, UNKNOWN_OPEN_MAX) if self._use and self._use[1] else (pause_s, 1)
         hurried = self._asked_at + pause_s <= began < self._hurry_until and not self._times_s
-        at_once = OPEN_MAX if hurried and self._fastest_s is not None else 1
-        if len(self._open) >= at_once or not (self.schedule.due(began) or hurried):
+        if len(self._open) >= (at_once if hurried else 1) or not (self.schedule.due(began) or hurried):
             return None
         self._asked_at, self._open[began] = began, False
         return lambda: get(self.settings.address, self._timeout_s)

@@ -99,3 +99,13 @@ def test_a_quick_error_does_not_pass_for_health_but_a_slow_one_is_bad():
     assert adapter.poll(Answer(503, b"", 0.001)) == []
     assert "HTTP 503" in adapter.status.error
     assert adapter.poll(Answer(503, b"", 0.5)) == [{"latency_ms": 500}]
+
+
+@pytest.mark.parametrize(("cpu", "open_requests"), [(20, 1), (200, 6)])
+def test_requests_to_an_endpoint_that_never_was_fast_overlap_only_at_the_cpu_limit(cpu, open_requests):
+    """Else each raise of a container that is overloaded from its start waits for five slow answers in a row."""
+    adapter = AdapterDriver(container(latency_ms=60, probe=":8080/health"))
+    adapter.deliver(use(20))
+    adapter.deliver(use(cpu))
+    adapter.advance(1.9)
+    assert len(adapter.calls) == open_requests

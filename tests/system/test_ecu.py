@@ -215,7 +215,14 @@ def test_a_camera_with_a_label_is_helped_by_bare_frame_rates_and_hears_what_is_d
 def test_a_job_that_is_killed_and_gone_gives_an_event_and_needs_attention(bench, box):
     since = bench.client.mark()
     options = ["--rm", "--label", "piriscale.latency-ms=30"]
-    job = box("killed-job-1", "tail", "/dev/zero", memory_mib=16, options=options)
+    job = box(
+        "killed-job-1",
+        "sh",
+        "-c",
+        "/bin/busybox sleep 3; exec /bin/busybox tail /dev/zero",
+        memory_mib=16,
+        options=options,
+    )
     event = bench.client.await_message(
         "perf/degraded",
         lambda b: b["workload_id"] == job.name and b.get("strain", {}).get("oom_kills"),

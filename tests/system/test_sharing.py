@@ -38,6 +38,7 @@ time.sleep(1000)
 def system(private_podman):
     with running({"podman_url": private_podman.url, "metrics_interval_s": 1}, **SECTIONS) as up:
         yield up
+        assert "Traceback" not in up.log, up.log
 
 
 @pytest.fixture
@@ -76,7 +77,14 @@ def raised(system, name, limit="cpu_limit"):
 
 
 def story(system, name):
-    return lambda: [(one.get("reason"), one["message"]) for one in heard(system, "perf/outcome", name)]
+    def told():
+        outcomes = [(one.get("reason"), one["message"]) for one in heard(system, "perf/outcome", name)]
+        actions = [(one["target"], one["cause"].get("message")) for one in heard(system, "scaling/action", name)]
+        return "\n".join(
+            map(str, [*outcomes, *actions, *system.client.heard(f"scaling/demand/{NODE}/{name}")[-1:]])
+        )
+
+    return told
 
 
 def test_nginx_gets_the_cpu_that_xz_took_and_xz_gets_it_back(system, podman):

@@ -51,7 +51,7 @@ def _cpu(usage: Usage) -> tuple[int, str]:
 
 def _memory(record: Record) -> tuple[int, str]:
     usage, peak = record.usage, record.memory_peak
-    if not record.starts:
+    if not record.starts or not (peak or usage.highest("memory_exhausted")):
         return 0, ""
     limit = _round_up(max(peak * MEMORY_MARGIN, peak + MEMORY_MARGIN_MIB), MEMORY_STEP_MIB)
     exhausted, cured = usage.highest("memory_exhausted"), usage.highest("memory_cured")
