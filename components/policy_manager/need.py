@@ -76,7 +76,8 @@ def _answer(facts: Facts, event: PerfEvent, episode: Episode, found: Mapping[str
     record, short, seen = facts.record, episode.short, "; ".join(one.text for one in found.values())
     if not short and not facts.limits.keys() & {CPU_LIMIT, MEMORY_LIMIT}:
         return Decision(record, Reason.UNLIMITED, f"nothing to raise: {seen}")
-    patience = facts.policy.patience if short else 1
+    other_cause = not short and episode.steps and episode.steps[-1].verdict is Verdict.DID_NOT
+    patience = 1 if other_cause else facts.policy.patience
     for name in {name for name in facts.limits if len(episode.in_vain(name)) >= patience} - episode.given_up:
         record, episode = _given_up(replace(facts, record=record), episode, name)
     short -= episode.given_up - ({MEMORY_LIMIT} if memory_ran_out(facts, event) else set())  # a kill is proof

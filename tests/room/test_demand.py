@@ -139,6 +139,14 @@ def test_a_raise_is_not_judged_by_requests_that_began_before_it(node):
     assert vehicle.changes("app") == [200, 400, 800]
 
 
+def test_one_useless_raise_before_those_that_helped_does_not_end_the_episode(node):
+    vehicle = node()
+    vehicle.add("app", 100, needs=500, **APP)
+    for _ in vehicle.run(10):
+        vehicle.latency["app"] = {100: 900, 200: 900, 400: 700, 800: 500}[vehicle.cpu("app")]
+    assert reasons(vehicle)[-1] is Reason.NO_BOTTLENECK
+
+
 def test_a_workload_that_got_enough_has_time_to_work_off_its_queue_but_not_for_ever(node):
     vehicle = node()
     vehicle.latency["app"] = 900
