@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Any, Final
 from components.common.component import Output
 from components.resource_manager.records import ActionRow, Key, Stage, Stamp, WorkloadRecord
 from schemas.codec import Frame
-from schemas.enums import Reason, SyncState, Verdict
+from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
 from schemas.limits import Limits
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply
 from schemas.operations import ComponentStatus
-from schemas.resources import ActualReport, ResourceState, ValidateReply, ValidateRequest
+from schemas.resources import ActualReport, DesiredRequest, ResourceState, ValidateReply, ValidateRequest
 from tests.simulation.absences import Absences
 from tests.simulation.processes import Life, Process
 from tests.simulation.step import Step
@@ -246,7 +246,7 @@ class Transitions:
     def _record(self, key: Key, old: WorkloadRecord | None, new: WorkloadRecord, item: object) -> None:
         if new.desired is None:
             self._synchronized[key] = {}
-        elif old is not None and new.confirmed_generation == new.generation != old.confirmed_generation:
+        elif old is not None and (_confirmed(old, new) or _deferred(old, new, item)):
             self._synchronized[key] = dict(new.desired.by_name)
         proved = old is not None and new.fence is not None and new.fence.generation >= new.generation
         rebuilt = isinstance(item, ResourceState) or (proved and isinstance(item, NodeSnapshot | StatusReply))
@@ -312,3 +312,13 @@ class Transitions:
         for name, value in (new.desired or Limits()).by_name.items():
             if before.get(name) != value and (key[1], name, value) not in given:
                 self._fail("12 (lost limits return)", f"{key}: {name} {value} was adopted, nobody gave it")
+
+
+def _confirmed(old, new):
+    return new.confirmed_generation == new.generation != old.confirmed_generation
+
+
+def _deferred(old, new, item):
+    """A target for a container that does not run is complete when it is recorded."""
+    records = isinstance(item, DesiredRequest) and item.operation is DesiredOperation.RECORD
+    return records and not old.running and new.desired != old.desired

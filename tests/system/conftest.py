@@ -1,13 +1,17 @@
 """One running system for most tests of this folder; those that disturb it start their own."""
 
+import tempfile
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
-from components.node_agent.podman.private import PrivatePodman
+from components.node_agent.podman.private import PrivatePodman, missing
+from tests.fixtures.podman import FaultyPodman
 from tests.fixtures.podman import box as box
 from tests.fixtures.podman import own_podman as own_podman
 from tests.fixtures.podman import private_podman as private_podman
+from tests.requirements import require
 from tests.system.bench import Bench, running
 from tests.system.checker import CHECKERS
 
@@ -33,6 +37,14 @@ def bench(private_podman: PrivatePodman) -> Iterator[Bench]:
         resource_manager={"reserved": {"cpu": "200m", "memory": "1Gi"}, "absent_hold_s": 2},
     ) as bench:
         yield bench
+
+
+@pytest.fixture(scope="module")
+def module_podman() -> Iterator[PrivatePodman]:
+    """For a file with a system of its own. The shared one would scale its labelled containers, too."""
+    require(missing() is None, missing() or "")
+    with FaultyPodman(Path(tempfile.mkdtemp(prefix="ps-podman-"))) as podman:
+        yield podman
 
 
 @pytest.fixture(autouse=True)

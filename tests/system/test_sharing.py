@@ -35,17 +35,17 @@ time.sleep(1000)
 
 
 @pytest.fixture(scope="module")
-def system(private_podman):
-    with running({"podman_url": private_podman.url, "metrics_interval_s": 1}, **SECTIONS) as up:
+def system(module_podman):
+    with running({"podman_url": module_podman.url, "metrics_interval_s": 1}, **SECTIONS) as up:
         yield up
         assert "Traceback" not in up.log, up.log
 
 
 @pytest.fixture
-def podman(private_podman, system):
+def podman(module_podman, system):
     """An empty node."""
-    yield private_podman
-    private_podman.command("rm", "--all", "--force", "--time", "0")
+    yield module_podman
+    module_podman.command("rm", "--all", "--force", "--time", "0")
     system.await_room()
 
 

@@ -61,7 +61,7 @@ LoadPlugin mqtt
 
 
 @pytest.fixture(scope="module")
-def system(private_podman):
+def system(module_podman):
     off = {"cpu_percent": "off", "memory_percent": "off"}
     thresholds = [{"workload": "maps", "latency_ms": 60, **off}, {"workload": "*", **off}]
     source = {
@@ -71,14 +71,14 @@ def system(private_podman):
         "scale": 1000,
     }
     sections = {"monitoring": {"thresholds": thresholds}, "resource_manager": {"absent_hold_s": 0}}
-    with running({"podman_url": private_podman.url}, source=[source], **sections) as up:
+    with running({"podman_url": module_podman.url}, source=[source], **sections) as up:
         yield up
 
 
 @pytest.fixture
-def podman(private_podman):
-    yield private_podman
-    private_podman.command("rm", "--force", "--ignore", "--time", "0", "web", "routes", "maps", "collectd")
+def podman(module_podman):
+    yield module_podman
+    module_podman.command("rm", "--force", "--ignore", "--time", "0", "web", "routes", "maps", "collectd")
 
 
 @contextlib.contextmanager
