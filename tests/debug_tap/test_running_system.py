@@ -92,6 +92,9 @@ def seen(system: Configuration) -> Iterator[Explorer]:
         until(lambda: len(watching.of("debug/perf/outcome")) == 2, "what is too large is shown, too")
         until(lambda: watching.says("debug/deadletter/monitoring_server", reason="too_large"), "buried")
         until(lambda: len(watching.of(f"debug/metrics/{NODE}/containers")) > 1, "metrics are shown")
+        # The last topics to appear: after them, no mirror is still under way.
+        advice = [f"debug/scaling/recommendation/{NODE}/sim-{number + 1}" for number in range(CONTAINERS)]
+        until(lambda: all(map(watching.of, advice)), "recommendations are shown")
         yield watching
 
 

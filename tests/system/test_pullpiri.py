@@ -100,9 +100,14 @@ def test_beside_its_scaler_piriscale_is_the_owner_if_nobody_says_anything(bench:
     assert in_force(container) == OURS
 
     scaled_by_pullpiri(container)
-    told = bench.client.state(NODE, container.name, lambda b: b.get("reason") == "CONTESTED", since=since)
-    assert told["desired"] == OURS
-    assert ITS.items() <= told["actual"].items(), "both are told, and nobody fights"
+    # The runtime writes one limit after the other, so a first state may hold only one of the two.
+    told = bench.client.state(
+        NODE,
+        container.name,
+        lambda b: b.get("reason") == "CONTESTED" and ITS.items() <= b["actual"].items(),
+        since=since,
+    )
+    assert (told["desired"], in_force(container)) == (OURS, ITS), "both are told, and nobody fights"
     says(bench, "own", container.name)
     assert in_force(container) == OURS
 
