@@ -123,6 +123,23 @@ class MemoryBroker:
         with self.turn():
             self._connected(client_id).release_acks()
 
+    def attach(self, bus: "MemoryBus") -> None:
+        """Connect a client, now or when the broker runs. Like the next three methods, it needs the turn."""
+        if bus not in self.clients:
+            self.clients.append(bus)
+        bus.connect()
+
+    def detach(self, bus: "MemoryBus", *, with_will: bool) -> None:
+        """Let a client leave for good."""
+        bus.close(with_will=with_will)
+        self.clients = [other for other in self.clients if other is not bus]
+
+    def acknowledge(self, client_id: str, packet_id: int) -> None:
+        """Note that a client has handled a delivery."""
+        session = self.sessions[client_id]
+        if session.unacknowledged.pop(packet_id, None) is not None:
+            self.todo.append(session.flow)
+
     def accept(self, frame: Frame) -> None:
         """Take a published frame: retain it if asked, and route it to all subscribers."""
         self.todo.append(lambda: self._route(frame))
@@ -189,8 +206,7 @@ class MemoryBus:
     def start(self) -> None:
         """Connect, or wait for the broker to run."""
         with self._broker.turn():
-            self._broker.clients.append(self)
-            self.connect()
+            self._broker.attach(self)
 
     def publish(self, frame: Frame) -> bool:
         """Give the frame to the broker, or queue it."""
@@ -219,7 +235,7 @@ class MemoryBus:
             if last is not None:
                 self._sending.put(self._prefix.add_to(last))
                 self._write()
-            self._close(with_will=not self._sending.idle)
+            self._broker.detach(self, with_will=not self._sending.idle)
             self._end()
 
     def connect(self) -> None:
@@ -260,9 +276,10 @@ class MemoryBus:
 
     def lose(self, reason: str, *, with_will: bool = True, for_good: bool = False) -> None:
         """The connection breaks, or cannot be made. `for_good`: a second instance took over."""
-        self._close(with_will=with_will)
+        self.close(with_will=with_will)
         self.counts.dropped_out += self._sending.connection_lost()
         if for_good:
+            self._broker.detach(self, with_will=False)
             self._end()
         if for_good or reason != self._announced:
             self._announced = reason
@@ -301,10 +318,11 @@ class MemoryBus:
             self._broker.accept(self._prefix.add_to(frame))
 
     def _ack(self, packet_id: int) -> None:
-        if self._session is not None and self._session.unacknowledged.pop(packet_id, None) is not None:
-            self._broker.todo.append(self._session.flow)
+        if self._session is not None:
+            self._broker.acknowledge(self.identity.client_id, packet_id)
 
-    def _close(self, *, with_will: bool) -> None:
+    def close(self, *, with_will: bool) -> None:
+        """End the present connection, if there is one."""
         if self._session is None:
             return
         self._session.interrupt()
@@ -316,5 +334,4 @@ class MemoryBus:
 
     def _end(self) -> None:
         self._ended = True
-        self._broker.clients = [bus for bus in self._broker.clients if bus is not self]
         self.counts.dropped_out += self._sending.clear()

@@ -96,7 +96,7 @@ def step(number: int, what: str) -> Iterator[None]:
     try:
         yield
     except Exception as error:
-        raise AssertionError(f"step {number} of components/new-limit.md: {what}") from error
+        raise AssertionError(f"step {number} of a new kind of limit, in components/docs/contributing.md: {what}") from error
 
 
 def test_these_tests_have_a_value_of_each_kind() -> None:
@@ -110,11 +110,11 @@ def test_the_agent_knows_each_kind() -> None:
 
 
 @pytest.mark.parametrize("kind", [name for name, kind in limits.KINDS.items() if not kind.falls_freely])
-def test_a_limit_whose_fall_can_kill_is_checked_and_never_written_ahead(kind: str) -> None:
+def test_a_limit_whose_fall_can_kill_is_checked_and_written_ahead_only_at_a_start(kind: str) -> None:
     """What is written ahead of Podman is lowered again when Podman refuses."""
-    with step(2, "`refuse`, and no `ahead`"):
+    with step(2, "`refuse`, and no `ahead` without `ahead_only_at_start`"):
         assert CGROUP_KINDS[kind].refuse is not CgroupKind.refuse
-        assert CGROUP_KINDS[kind].ahead is None
+        assert CGROUP_KINDS[kind].ahead is None or CGROUP_KINDS[kind].ahead_only_at_start
 
 
 @each_version

@@ -33,10 +33,10 @@ OPEN_MAX: Final = 12
 UNKNOWN_OPEN_MAX: Final = 6
 UNKNOWN_PAUSE_S: Final = 0.25
 """Those to one that never was overlap less, and only while its container is at its CPU limit."""
-OVERDUE_S: Final = 0.1
-"""A request that began while all was well is a bad sample when it is this much beyond the threshold."""
+OVERDUE_S: Final = 0.02
+"""An open request is a bad sample when it is this much beyond the threshold. Its answer may be on its way here."""
 OVERDUE_MAX: Final = 3
-"""Enough to begin an episode. Further samples must be whole times, since raises are judged by them."""
+"""So many bad samples in a row begin an episode. Further ones must be whole times: raises are judged by them."""
 AT_LIMIT: Final = 0.8
 THROTTLED_PERCENT: Final = 10.0
 """From this share of its CPU limit, or of throttled periods, a container may be about to slow down."""
@@ -58,6 +58,8 @@ class Probe(Source):
         """Measured times that are not published yet."""
         self._bad = False
         """Whether the last request that ended was beyond the threshold."""
+        self._bad_samples = 0
+        """In a row."""
         self._fastest_s: float | None = None
         """Its fastest good answer, which bounds what a request costs; None: there was none."""
         self._use: tuple[int | None, bool] | None = None
@@ -85,9 +87,9 @@ class Probe(Source):
         """
         for began, sampled in self._open.items():
             overdue = now.monotonic - began > self._bad_s + OVERDUE_S
-            if overdue and not (self._bad or sampled) and sum(self._open.values()) < OVERDUE_MAX:
+            if overdue and not sampled and self._bad_samples < OVERDUE_MAX:
                 self._open[began] = True
-                self._times_s.append(now.monotonic - began)
+                self._note(now.monotonic - began)
         if not self._times_s or now.monotonic < self._sampled_at + HURRIED_INTERVAL_S:
             return None
         self._sampled_at = now.monotonic
@@ -111,8 +113,12 @@ class Probe(Source):
             self._bad = bad
             self._hurry(now)
         if not sampled and (bad or not self.error or isinstance(outcome, NoAnswerError)):
-            self._times_s.append(took_s)
+            self._note(took_s)
         return self.next_sample(now)
+
+    def _note(self, took_s: float) -> None:
+        self._times_s.append(took_s)
+        self._bad_samples = self._bad_samples + 1 if took_s > self._bad_s else 0
 
     def see(self, use: ContainerUse, now: Instant) -> None:
         """Hurry when the container reaches its CPU limit, or gets another one."""

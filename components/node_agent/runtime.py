@@ -330,6 +330,10 @@ class ContainerRuntime(Protocol):
         """Whether a container keeps running after it was given limits. The check takes a moment."""
         return True
 
+    def had_memory(self, container: Container, limit: int) -> bool:
+        """Whether a run that has ended is known to have got this memory limit in time. Never raises."""
+        return False
+
     def has_ended(self, container_id: str) -> bool:
         """Whether all updates of this origin that have lost their caller have ended for this container.
 

@@ -111,7 +111,7 @@ class UpdateProcedure:
             del self._writing[container.id]
 
     def _update_across_restarts(self, order: UpdateOrder, container: Container) -> Updated:
-        """Update the container. If it restarts by itself, try again at each start until it survives."""
+        """Update the container. If it restarts by itself, try again at each start until that was in time."""
         wrote = False
         while True:
             result = self._update_one_run(order, container, wrote=wrote)
@@ -129,6 +129,10 @@ class UpdateProcedure:
             ended = dead or result.restarted or now.restarting or now.pid != ran.pid
             if not ended or refuse_container(now, order.runtime_id) is not None:
                 return result
+            # Its restarts may be counted, so none is spent on a limit that it has outgrown already.
+            if (memory := order.target.memory_limit) and self._runtime.had_memory(ran, memory):
+                text = f"{now.name} ended again, although it had {order.target.only(['memory_limit'])}"
+                return result.failed(Refusal(Reason.NOT_RUNNING, text))
             if self._clock() > order.deadline:
                 text = f"{now.name} restarts by itself, and no run lasted long enough: {result.message}"
                 return result.failed(Refusal(Reason.RUNTIME_TIMEOUT, text))

@@ -7,7 +7,8 @@ from components.policy_manager.allocate import Claim
 from components.policy_manager.demand import baseline
 from components.policy_manager.facts import Facts
 from components.policy_manager.need import unused_s
-from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT
+from components.policy_manager.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT
+from schemas.enums import CauseType
 from schemas.limits import ROOMS, Amount, Limits
 
 LENDER_KEEPS: Final = 1.25
@@ -61,7 +62,8 @@ def _in_use(facts: Facts, name: str, wanted: int) -> int:
     """The part of the demand that it uses. All of it while it is short, or until its use has been watched."""
     record, watch_s = facts.record, unused_s(facts.record)
     short = wanted > facts.limits[name] or (record.episode is not None and name in record.episode.short)
-    if short or facts.boosted or facts.now - max(record.ended_at, record.calm_at) < watch_s:
+    raised_at = record.ended_at if facts.account(name).cause is not CauseType.RESTORE else LONG_AGO
+    if short or facts.boosted or facts.now - max(raised_at, record.calm_at) < watch_s:
         return wanted
     enough = facts.enough_cpu(watch_s) if name == CPU_LIMIT else 0  # memory in use is its floor
     return wanted if enough is None else min(wanted, enough)

@@ -53,10 +53,12 @@ class Facts:
         """The CPU limit that would have been enough lately; None: not known.
 
         A bursty workload is throttled even at low use. Enough lies between what throttled it and what cured it.
+        Where its own metric decides, use that touches the threshold degrades nothing, so it needs no headroom.
         """
         peak = self.usage.cpu.since(self.now - over_s)
+        for_use = (1 if self.account(CPU_LIMIT).urgent else HEADROOM) * 100 / self.policy.cpu_percent
         for_bursts = self.record.burstiness * math.sqrt(self.policy.factor)
-        return None if peak is None else int(peak * max(HEADROOM * 100 / self.policy.cpu_percent, for_bursts)) + 1
+        return None if peak is None else int(peak * max(for_use, for_bursts)) + 1
 
     def safe_memory(self, own: int) -> int | None:
         """The lowest memory limit that kills nothing; None: not known. Its own limit needs no margin."""

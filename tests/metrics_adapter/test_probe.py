@@ -55,7 +55,7 @@ def test_answers_that_take_seconds_give_three_bad_samples_before_the_first_has_c
     while not adapter.calls:
         adapter.advance(0.05)
     early = values(adapter.advance(0.7))
-    assert len(early) == 3 and all(sample["latency_ms"] > 150 for sample in early)
+    assert len(early) == 3 and all(sample["latency_ms"] > 60 for sample in early)
     assert values(adapter.advance(2)) == [] and len(adapter.calls) == OPEN_MAX
     adapter.answer = Answer(200, b"", 2.7)
     spaced = [values(adapter.run()), *(values(adapter.advance(0.05)) for _ in range(OPEN_MAX))]
@@ -63,6 +63,14 @@ def test_answers_that_take_seconds_give_three_bad_samples_before_the_first_has_c
     whole = [sample for one in spaced for sample in one]
     assert whole == [{"latency_ms": 2700}] * (OPEN_MAX - 3), "each request gives one sample"
     assert values(adapter.advance(2)) == [], "from now on the whole time counts, so that relief shows"
+
+
+def test_a_first_slow_answer_does_not_make_the_next_bad_samples_wait_for_theirs():
+    adapter = probing()
+    adapter.answer = Answer(200, b"", 0.08)
+    while not values(adapter.advance(0.05, run=True)):
+        pass
+    assert [sample["latency_ms"] > 60 for sample in values(adapter.advance(0.25))] == [True, True]
 
 
 def test_a_costly_endpoint_is_not_made_slow_by_the_probe():

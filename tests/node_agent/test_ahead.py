@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from components.node_agent.podman import adapter
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.podman.cgroups import Levels, Placement
 from components.node_agent.podman.kernel import Kernel, put_back
@@ -89,6 +90,17 @@ class TestRealPodman:
         assert box.quota_and_period == (50_000, 100_000)
         os.kill(own_podman.service_pid, signal.SIGCONT)
         thread.join()
+
+    @pytest.mark.parametrize(("young_ms", "mib"), [(10**9, 128), (0, 64)])
+    def test_more_memory_goes_ahead_only_at_a_start(self, own_podman, monkeypatch, young_ms, mib):
+        box = Box(own_podman, "app", own_podman.run("app", memory_mib=64))
+        update, seen = Updater(own_podman.url), []
+        monkeypatch.setattr(adapter, "YOUNG_MS", young_ms)
+        send = update.runtime._rest.update
+        monkeypatch.setattr(update.runtime._rest, "update", lambda *sent: (seen.append(box.memory), send(*sent)))
+        assert update(box, memory_limit=128).success
+        assert (seen, box.memory) == ([mib * 2**20], 128 * 2**20)
+        assert update.runtime.had_memory(update.runtime.resolve("app"), 128)
 
     def test_an_unlimited_container_keeps_all_it_has_until_podman_limits_it(
         self, box: MakeBox, update: Updater

@@ -55,3 +55,10 @@ def test_a_quick_crash_loop_raises_an_event_and_is_raised_only_once(client, box)
         client.await_message(f"metrics/{NODE}/node", since=client.mark())
     assert told(client, loop.name)["oom_kills"] >= 1
     assert loop.memory == 64 * 2**20
+
+
+def test_a_crash_loop_that_needs_two_raises_gets_them_before_its_restarts_run_out(client, box):
+    script = f"/bin/busybox sleep 0.3; {NEEDS_40_MIB} && exec /bin/busybox sleep 99"
+    loop = box("oom-twice", "sh", "-c", script, memory_mib=16, options=["--restart", "on-failure:5"])
+    wait_for(lambda: "1+0 records" in logs(loop), "a run survives", 60)
+    assert loop.memory == 64 * 2**20

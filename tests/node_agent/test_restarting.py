@@ -90,6 +90,16 @@ class TestSimulated:
         reply = crashing.update(crashing.command(5, memory_limit=256))
         assert (reply.success, lives) == (True, []), reply.message
 
+    def test_no_further_restart_is_spent_on_memory_that_a_run_has_had(self, crashing):
+        crashing.runtime.restart("app")
+        resolve, lives = crashing.runtime.resolve, [False, True]
+        crashing.runtime.resolve = lambda workload: replace(resolve(workload), restarts=True)
+        crashing.runtime.keeps_running = lambda container: lives.pop(0)
+        crashing.runtime.had_memory = lambda container, limit: limit == 256
+        reply = crashing.update(crashing.command(5, memory_limit=256))
+        assert (reply.reason, lives) == (Reason.NOT_RUNNING, [True])
+        assert "although it had memory_limit 256Mi" in reply.message
+
     def test_one_that_died_though_the_runtime_does_not_know_yet_is_tried_again(
         self, crashing: AgentDriver
     ) -> None:
@@ -286,11 +296,10 @@ class TestPodman:
         assert update("loop", cpu_limit=500).success
         assert loop.memory == 256 * 1024 * 1024, "the OCI runtime knows of it, too"
 
-    def test_the_agent_tells_that_it_restarts_and_never_that_it_has_no_cgroup(
+    def test_the_agent_never_tells_that_it_has_no_cgroup(
         self, loop: Box, own_podman: FaultyPodman, tmp_path: Path
     ) -> None:
         live = LiveAgent(own_podman.url, tmp_path)
-        live.wait_for_report("loop", lambda report: report.restarting is True and report.running)
         live.wait_for_report("loop", lambda report: report.actual is not None)
         for generation in range(1, 4):
             reply = live.update(

@@ -25,7 +25,7 @@ class Watched:
     def __init__(self, directory, monkeypatch):
         self.tree = crun_with_systemd(directory, {"cpu__max": "50000 100000", "memory__high": "max"}, {})
         self.kernel, self.notices, self.files = self.tree.reader(), queue.SimpleQueue(), []
-        self.kernel.watches.start(lambda: self.notices.put("written"))
+        self.kernel.watches.start(lambda: self.notices.put("written"), self.notices.put)
         real = cgroups.read_text
         for module in (cgroups, formats, reading, runqueue):
             monkeypatch.setattr(module, "read_text", lambda path: self.files.append(Path(path).name) or real(path))
@@ -81,6 +81,18 @@ def test_a_write_is_told_and_the_next_sample_shows_it(watched, level, file, text
     watched.notices.get(timeout=30)
     seen = watched.sample().limits
     assert (seen.cpu_limit, seen.memory_limit) == limits
+
+
+@pytest.mark.parametrize(
+    ("parent", "name"), [("machine.slice", "libpod-{}.scope"), ("libpod_parent", "libpod-{}")]
+)
+def test_a_new_container_is_told_by_its_cgroup_and_its_conmon_is_not(watched, parent, name):
+    directory = Path(watched.kernel.cgroups.root_directory("memory")) / parent
+    directory.mkdir(exist_ok=True)
+    watched.kernel.watch_starts()
+    (directory / f"libpod-conmon-{'b' * 64}.scope").mkdir()
+    (directory / name.format("c" * 64)).mkdir()
+    assert watched.notices.get(timeout=10) == "c" * 64
 
 
 def test_where_watches_run_out_limits_are_read_for_each_sample(watched, monkeypatch, caplog):

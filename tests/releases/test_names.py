@@ -32,10 +32,8 @@ PROMISED = {
     ),
 }
 """Of each release: whole modules, and single names."""
-NOT_PROMISED = re.compile(
-    r"broker.memory_broker:MemoryBroker.(attach|detach|acknowledge)"  # documented as being for MemoryBus alone
-    rf"|components.({'|'.join(PACKAGES)}):\w+[.]\w+"  # what a package exports is promised, not its inside
-)
+NOT_PROMISED = re.compile(rf"components.({'|'.join(PACKAGES)}):\w+[.]\w+")
+"""What a package exports is promised, not its inside."""
 POSITIONAL = ("POSITIONAL_ONLY", "POSITIONAL_OR_KEYWORD")
 
 

@@ -36,7 +36,7 @@ def test_it_comes_back_only_as_far_as_its_use_allows(node):
     vehicle = cured(node(policy=[{"restore_after_s": 5}]))
     vehicle.need("app", 400)
     vehicle.wait(60)
-    assert 550 <= vehicle.cpu("app") <= 560
+    assert 500 <= vehicle.cpu("app") <= 510
 
 
 def test_with_never_the_extra_stays(node):

@@ -2,7 +2,7 @@
 
 That is quicker, and is undone if Podman fails. If the agent dies in between, its intent is on disk, and the next
 agent tells Podman. More memory waits for Podman: the container might use it before Podman refuses, and undoing the
-change would then kill it.
+change would then kill it. Only a run that has just begun gets it at once: it may not live until Podman is done.
 """
 
 import logging
@@ -68,8 +68,13 @@ class PodmanRuntime(ContainerRuntime):
         self._watcher: EventWatcher | None = None
 
     def watch(self, notify: Callable[[Notice], None]) -> None:
-        """Subscribe to Podman's events, and to the kernel's about limits."""
-        self._kernel.watches.start(lambda: notify(ContainersChanged(limits_only=True, urgent=True)))
+        """Subscribe to Podman's events, and to the kernel's about limits and new cgroups."""
+
+        def begins(container_id: str) -> None:
+            self._catalog.changed(container_id)
+            notify(ContainersChanged(urgent=True))  # Podman answers about it as soon as its start is done
+
+        self._kernel.watches.start(lambda: notify(ContainersChanged(limits_only=True, urgent=True)), begins)
         self._watcher = EventWatcher(self._rest, self._catalog, self._deaths, notify)
 
     def close(self) -> None:
@@ -100,7 +105,10 @@ class PodmanRuntime(ContainerRuntime):
         shown = self._kernel.read(container).limits if stores else changes
         body = self._complete(container, resources_for(changes, own), own)
         lowered = self._kernel.lower_first(container, changes, body)
-        raised = {} if container.restarting else self._kernel.write_ahead(container, changes)
+        raised = self._kernel.write_ahead(container, changes, starts=_young(container))
+        if raised and _young(container):
+            with suppress(ContainerRuntimeError):  # a kill from now on happens under the new limits
+                self.read(container)
         try:
             self._rest.update(container.id, body)
         except RuntimeTimeoutError:
@@ -178,13 +186,17 @@ class PodmanRuntime(ContainerRuntime):
 
     def keeps_running(self, container: Container) -> bool:
         """Whether the container keeps running. A young one with a restart policy is watched for a moment."""
-        young = container.restarts and time.time() * 1000 - container.started_at < YOUNG_MS
+        young = container.restarts and _young(container)
         give_up = time.monotonic() + (SURVIVAL_S if container.restarting or young else 0.0)
         while time.monotonic() < give_up:
             if not self._kernel.cgroups.alive(container):
                 return False
             time.sleep(SURVIVAL_S / 30)
         return True
+
+    def had_memory(self, container: Container, limit: int) -> bool:
+        """Whether a reading showed the run with this limit, before any of its processes was killed."""
+        return self._deaths.spared_under(container) == limit
 
     def has_ended(self, container_id: str) -> bool:
         """Ask the kernel. This needs Podman's /proc: it must show the first process of some container."""
@@ -213,6 +225,8 @@ class PodmanRuntime(ContainerRuntime):
         """All containers, stopped ones too."""
         containers = self._catalog.listed(fresh=fresh)
         self._kernel.keep_only(containers)
+        if fresh:
+            self._kernel.watch_starts()
         return containers
 
     def cached(self) -> Sequence[Container]:
@@ -256,6 +270,10 @@ class PodmanRuntime(ContainerRuntime):
     def ended(self) -> Sequence[Container]:
         """The runs that ended since the last call."""
         return self._deaths.ended()
+
+
+def _young(container: Container) -> bool:
+    return time.time() * 1000 - container.started_at < YOUNG_MS
 
 
 def _unsupported(version: str, controllers: Sequence[str]) -> dict[str, str]:

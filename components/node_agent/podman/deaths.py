@@ -33,6 +33,8 @@ class _Run:
     limits: Limits
     kills: int = 0
     killed_at: float = -TOGETHER_S
+    spared_under: int | None = None
+    """Its memory limit at the last reading without a kill."""
     ended: bool = False
 
 
@@ -89,6 +91,13 @@ class OomDeaths:
                 self._shown += kills - run.kills
                 run.kills, run.killed_at = kills, self._clock()
             run.limits = reading.limits
+            run.spared_under = run.spared_under if kills else reading.limits.memory_limit
+
+    def spared_under(self, container: Container) -> int | None:
+        """The last memory limit that a run had before any kill; None: it had none, or was never read."""
+        with self._lock:
+            runs = self._history(container).runs
+            return next((run.spared_under for run in runs if run.container.pid == container.pid), None)
 
     def died(self, container: Container, at: float) -> None:
         """Note an end at `at` (epoch seconds). `container` holds what the event told, with the exit code."""

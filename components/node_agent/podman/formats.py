@@ -38,9 +38,15 @@ class V1:
             return None, DEFAULT_PERIOD_US
         return (int(quota) if int(quota) > 0 else None), int(read_text(f"{directory}/cpu.cfs_period_us"))
 
-    def quota_text(self, quota_us: int, period_us: int) -> str:
-        """What is written for a quota."""
-        return str(quota_us)
+    def quota_texts(self, quota_us: int, period_us: int) -> Mapping[str, str]:
+        """What is written for a quota, by file name."""
+        return {"cpu.cfs_quota_us": str(quota_us)}
+
+    def memory_texts(self, directory: str, limit: int) -> Mapping[str, str]:
+        """What is written for a higher memory limit. The limit with swap may never be lower, so it is first."""
+        swap, more = self.memory_and_swap(directory)[0], limit - (self.memory(directory) or 0)
+        with_swap = {} if swap is None else {"memory.memsw.limit_in_bytes": str(swap + more)}
+        return {**with_swap, "memory.limit_in_bytes": str(limit)}
 
     def memory(self, directory: str) -> int | None:
         """Memory limit."""
@@ -110,9 +116,13 @@ class V2:
         quota, period = text.split()
         return (None if quota == "max" else int(quota)), int(period)
 
-    def quota_text(self, quota_us: int, period_us: int) -> str:
+    def quota_texts(self, quota_us: int, period_us: int) -> Mapping[str, str]:
         """Quota and period are in one file."""
-        return f"{quota_us} {period_us}"
+        return {"cpu.max": f"{quota_us} {period_us}"}
+
+    def memory_texts(self, directory: str, limit: int) -> Mapping[str, str]:
+        """Swap has a limit of its own, which stays."""
+        return {"memory.max": str(limit)}
 
     def memory(self, directory: str) -> int | None:
         """Memory limit."""

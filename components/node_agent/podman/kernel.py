@@ -72,6 +72,12 @@ class Kernel:
             cpus &= parse_cpuset(usable)
         return Host(Amount(cpu=len(cpus) * MILLICORES_PER_CPU, memory=memory // BYTES_PER_MIB), cpus)
 
+    def watch_starts(self) -> None:
+        """Have new cgroups reported where Podman makes those of containers. Such a place may appear later."""
+        top, user = self.cgroups.root_directory("memory"), os.geteuid()
+        rootless = f"user.slice/user-{user}.slice/user@{user}.service/user.slice"
+        self.watches.add_parents(f"{top}/{parent}" for parent in ("libpod_parent", "machine.slice", rootless))
+
     def oom_kills(self) -> int | None:
         """Processes killed for lack of memory on the whole machine, since it started; None: not reported."""
         try:
@@ -218,20 +224,22 @@ class Kernel:
             text = f"{Limits(**bounds)} is the most that the new limits allow, and lowering it failed: {error}"
             raise RuntimeRefusedError(text) from error
 
-    def write_ahead(self, container: Container, changes: Limits) -> Written:
-        """Write the changes that need not wait for Podman. Returns the old values.
+    def write_ahead(self, container: Container, changes: Limits, *, starts: bool = False) -> Written:
+        """Write the changes that need not wait for Podman. `starts`: its run just began. Returns the old values.
 
         Podman starts an OCI runtime for each update, which takes most of the time until a limit is in force.
         If the kernel refuses, or the cgroups are read-only, nothing is written and Podman does it alone.
         """
-        placement, texts = self.cgroups.of(container), {}
+        placement, texts = self.cgroups.of(container), dict[str, str]()
         try:
             for name, value in changes.by_name.items():
                 kind = CGROUP_KINDS[name]
+                if kind.ahead is None or (kind.ahead_only_at_start and not starts):
+                    continue
                 # Under cgroup v1 no cgroup may have more than the one above it: the outermost first.
-                for directory, file in reversed(kind.own(placement).items()):
-                    if kind.ahead and (text := kind.ahead(self._form, directory, value)):
-                        texts[file] = text
+                for directory in reversed(kind.own(placement)):
+                    found = kind.ahead(self._form, directory, value)
+                    texts |= {f"{directory}/{file}": text for file, text in found.items()}
             return _write(texts)
         except (OSError, ValueError) as error:
             _log.debug("nothing was written ahead of Podman: %s", error)

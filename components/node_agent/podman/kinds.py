@@ -85,8 +85,10 @@ class CgroupKind:
     """Builds the OCI resources that repeat the kernel's present value without rounding; empty: no limit."""
     write: Callable[[Format, str, Any], str] = lambda _form, _directory, value: str(value)
     """Builds the text that the agent itself writes to the file, if Podman cannot set the limit."""
-    ahead: Callable[[Format, str, Any], str | None] | None = None
-    """Builds the text that the agent writes before Podman does; None: this value waits for Podman."""
+    ahead: Callable[[Format, str, Any], Mapping[str, str]] | None = None
+    """Builds the texts that the agent writes before Podman does, by file name; empty: the value waits for it."""
+    ahead_only_at_start: bool = False
+    """Whether undoing that write can harm. Then only a run that has just begun gets it: it has nothing to lose."""
     announce: Callable[[Format, str, Any], None] = lambda _form, _directory, _value: None
     """Receives the value that Podman is about to set."""
     most: Callable[[Resources], int | None] = lambda _body: None
@@ -137,11 +139,11 @@ def _quota_inside(form: Format, directory: str, wanted: int) -> str | None:
     return f"is below the {inner} of the cgroup {{}} inside the container; lower that first"
 
 
-def _higher_quota(form: Format, directory: str, wanted: int) -> str | None:
+def _higher_quota(form: Format, directory: str, wanted: int) -> Mapping[str, str]:
     """Only a raise goes ahead of Podman. A cgroup without a quota has more already."""
     present, period = form.quota(directory)
     quota = _quota_us(wanted, period)
-    return form.quota_text(quota, period) if present is not None and quota > present else None
+    return form.quota_texts(quota, period) if present is not None and quota > present else {}
 
 
 # The memory limit. It is always sent with swap: Podman refuses a limit above the stored memory+swap.
@@ -175,6 +177,11 @@ def _below_use(target: Limits, present: Enforced, margin_mib: int) -> Refusal | 
         )
         return Refusal(Reason.BELOW_USAGE, text)
     return None
+
+
+def _higher_memory(form: Format, directory: str, wanted: int) -> Mapping[str, str]:
+    present, limit = form.memory(directory), wanted * BYTES_PER_MIB
+    return form.memory_texts(directory, limit) if present is not None and limit > present else {}
 
 
 def _with_swap(mib: int, own: OwnValues) -> Resources:
@@ -249,6 +256,8 @@ CGROUP_KINDS: Final[Mapping[str, CgroupKind]] = MappingProxyType(
             refuse=lambda *asked: _above_high(*asked) or _below_use(*asked),
             oci=_with_swap,
             exact=_exact_memory,
+            ahead=_higher_memory,
+            ahead_only_at_start=True,
         ),
         "cpu_shares": CgroupKind(
             controller="cpu",

@@ -1,7 +1,11 @@
-"""Learns from inotify when a limit is written, so that limits need no reading in between."""
+"""Learns from inotify when a limit is written, so that limits need no reading in between, and when a run begins.
+
+Podman has events for the latter, but where it keeps them in a file, they come up to 250 ms late.
+"""
 
 import logging
 import os
+import re
 import select
 import threading
 from collections.abc import Callable, Iterable
@@ -15,6 +19,7 @@ PAUSE_S: Final = 0.01
 """After each report, so that somebody who writes in a loop cannot keep the agent busy."""
 _OVERFLOW: Final = -1
 """The descriptor of the event which says that events were lost."""
+_CONTAINER: Final = re.compile(r"libpod-([0-9a-f]{64})(\.scope)?")
 
 
 @dataclass(eq=False, slots=True)
@@ -43,25 +48,25 @@ class Watches:
 
     def __init__(self) -> None:
         self._inotify: Any = None
-        self._mask = 0
+        self._mask = self._created = 0
         self._stop_reading: Callable[[], None] = lambda: None
         self._watches: dict[int, set[Watch]] = {}
         """By descriptor. Containers share the files of their parents."""
         self._warned = False
         self._lock = threading.Lock()
 
-    def start(self, written: Callable[[], None]) -> None:
-        """From now on `written` is called, from a thread of its own, when somebody else wrote a limit."""
+    def start(self, written: Callable[[], None], begins: Callable[[str], None] = lambda _id: None) -> None:
+        """From now on a thread calls `written` when somebody else wrote a limit, and `begins` for a new cgroup."""
         try:
             from inotify_simple import INotify, flags  # noqa: PLC0415 - the agent works without it
 
-            self._inotify, self._mask = INotify(), flags.MODIFY
+            self._inotify, self._mask, self._created = INotify(), flags.MODIFY, flags.CREATE
         except (ImportError, OSError) as error:
             self._warn(error, "install inotify-simple, or raise fs.inotify.max_user_instances")
             return
         stop = os.eventfd(0, os.EFD_CLOEXEC)
         stopped = threading.Event()
-        arguments = (self._inotify, stop, stopped, written)
+        arguments = (self._inotify, stop, stopped, written, begins)
         thread = threading.Thread(target=self._read, args=arguments, name="limit-writes", daemon=True)
         thread.start()
 
@@ -101,6 +106,13 @@ class Watches:
                 watch.whole = True
         return watch
 
+    def add_parents(self, directories: Iterable[str]) -> None:
+        """Watch those of the directories that exist for the cgroups of containers. May be repeated."""
+        with self._lock:
+            for directory in directories if self._inotify is not None else ():
+                with suppress(OSError):  # Podman's events tell it, too
+                    self._inotify.add_watch(directory, self._created)
+
     def remove(self, watch: Watch) -> None:
         """Free a watch. The kernel does not do that when a cgroup is removed."""
         with self._lock:
@@ -112,12 +124,22 @@ class Watches:
                     with suppress(OSError):
                         self._inotify.rm_watch(descriptor)
 
-    def _read(self, inotify: Any, stop: int, stopped: threading.Event, written: Callable[[], None]) -> None:
+    def _read(
+        self,
+        inotify: Any,
+        stop: int,
+        stopped: threading.Event,
+        written: Callable[[], None],
+        begins: Callable[[str], None],
+    ) -> None:
         poller = select.poll()
         poller.register(inotify, select.POLLIN)
         poller.register(stop, select.POLLIN)
         while poller.poll() and not stopped.is_set():
-            heard = {event.wd for event in inotify.read(timeout=0) if event.mask & self._mask or event.wd < 0}
+            events = inotify.read(timeout=0)
+            for found in filter(None, (_CONTAINER.fullmatch(event.name) for event in events)):
+                begins(found[1])
+            heard = {event.wd for event in events if event.mask & self._mask or event.wd < 0}
             with self._lock:
                 descriptors = self._watches if _OVERFLOW in heard else heard
                 watches = {watch for one in descriptors for watch in self._watches.get(one, ())}
