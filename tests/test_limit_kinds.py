@@ -96,7 +96,9 @@ def step(number: int, what: str) -> Iterator[None]:
     try:
         yield
     except Exception as error:
-        raise AssertionError(f"step {number} of a new kind of limit, in components/docs/contributing.md: {what}") from error
+        raise AssertionError(
+            f"step {number} of a new kind of limit, in components/docs/contributing.md: {what}"
+        ) from error
 
 
 def test_these_tests_have_a_value_of_each_kind() -> None:

@@ -88,7 +88,9 @@ def _ended(facts: Facts, workload: Workload, action: ScalingAction, status: Scal
         return
     times = max((one.times for one in earlier), default=0)
     wait_s = min(RETRY_S[0] * 2 ** min(times, 32), RETRY_S[1])
-    if status.outcome is not ActionOutcome.REJECTED and action.cause.type is CauseType.PERF:
+    if facts.record.asks is not None:  # a newer event waits
+        wait_s = 0.0
+    elif status.outcome is not ActionOutcome.REJECTED and action.cause.type is CauseType.PERF:
         wait_s = max(wait_s, facts.policy.cooldown_s)
     refused = Refused(times + 1, work.at, work.at + wait_s, action, f"{status.reason}: {status.message}")
     workload.refusals |= dict.fromkeys(action.target.by_name, refused)

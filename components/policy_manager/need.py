@@ -45,7 +45,7 @@ class Decision(NamedTuple):
 
 def degraded(facts: Facts, event: PerfEvent, *, neighbours: str = "", raising: str | None = None) -> Decision:
     """Decide what a degradation asks for. `raising` is the open action that raises a limit, if there is one."""
-    if facts.record.asks is not None or raising is not None:
+    if facts.record.asks is not None or (raising is not None and not _outgrown(facts, event)):
         return Decision(
             _heard(facts, event), Reason.COOLDOWN, f"action {raising or 'for its last event'} has not ended yet"
         )
@@ -130,6 +130,12 @@ def _heard(facts: Facts, event: PerfEvent) -> Record:
             record = replace(record, doublings=doublings, blame_until=LONG_AGO)
     episode = replace(episode, event_id=event.event_id, heard_at=facts.now)
     return replace(record, episode=episode, needed_own_at=facts.now)
+
+
+def _outgrown(facts: Facts, event: PerfEvent) -> bool:
+    """Whether it was killed under all the memory that it asks for. No later event would tell that in time."""
+    account, then = facts.record.accounts.get(MEMORY_LIMIT), event.limits and event.limits.memory_limit
+    return bool(account and then and event.strain and event.strain.oom_kills and then >= account.need)
 
 
 def _measured_under(limits: Mapping[str, int], event: PerfEvent) -> bool:

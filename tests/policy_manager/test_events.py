@@ -14,9 +14,11 @@ from schemas.codec import BadRequest, Cleared, decode, pack
 from schemas.enums import ActionOutcome, CauseType, EventOutcome, OnShortage, Phase, Reason, TaskState
 from schemas.limits import Limits
 from schemas.message import Wire
+from schemas.metrics import Strain
 from schemas.performance import PerfOutcome
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingStatus
+from tests.fixtures.driver import of_type
 from tests.policy_manager.driver import BUSY, IDLE, LIMITS, PolicyDriver, degraded, final, recovered, state
 
 
@@ -285,3 +287,19 @@ def test_a_stale_state_does_not_make_the_extra_its_own(driver):
     driver.deliver(state(8, raised))
     driver.wait(3)
     assert driver.retained["scaling/demand/hpc-1/nav"].baseline == LIMITS
+
+
+@pytest.mark.parametrize("ends", [(ActionOutcome.COMPLETED,), (ActionOutcome.FAILED, Reason.NOT_RUNNING)])
+def test_a_kill_under_the_limit_of_an_open_raise_gets_the_next_raise_as_soon_as_that_has_ended(tmp_path, ends):
+    def killed(event_id, mib):
+        return degraded(event_id, usage=IDLE, limits=Limits(memory_limit=mib), strain=Strain(oom_kills=1))
+
+    driver = PolicyDriver(tmp_path)
+    driver.deliver(state())
+    first = driver.action(killed("first", 512))
+    assert driver.outcome(killed("same-limit", 512)).reason is Reason.COOLDOWN
+    assert driver.deliver(killed("outgrown", 1024)) == []
+    driver.deliver(state(8, LIMITS.merged(first.target) if ends[0] is ActionOutcome.COMPLETED else LIMITS))
+    driver.deliver(final(first, *ends))
+    (second,) = of_type(driver.tick(), ScalingAction)
+    assert (second.target.memory_limit, second.cause.event_id) == (2048, "outgrown")
