@@ -4,7 +4,6 @@ import errno
 import logging
 import os
 import pwd
-import select
 import shutil
 import socket
 import stat
@@ -210,17 +209,12 @@ class ManagedBroker:
         return f"port {self.port} on {self.host} does not answer after {ANSWER_S} s{self._log_tail()}"
 
     def _await_end(self, process: subprocess.Popen[bytes]) -> None:
-        try:
-            descriptor = os.pidfd_open(process.pid)
-        except ProcessLookupError:  # `stop` was quicker
-            return
-        try:
-            ended = select.poll()
-            ended.register(descriptor, select.POLLIN)
-            while not ended.poll(LOG_CHECK_S * 1000):
-                self._trim_log()
-        finally:
-            os.close(descriptor)
+        """A thread waits: `wait` with a time-out would poll, and some builds of Python have no `pidfd_open`."""
+        waiter = threading.Thread(target=process.wait, name="mosquitto-end", daemon=True)
+        waiter.start()
+        while waiter.is_alive():
+            waiter.join(LOG_CHECK_S)
+            self._trim_log()
 
     def _trim_log(self) -> None:
         """Rotate the log when it is too large. If the copy fails on a full disk, still truncate, to free space."""
