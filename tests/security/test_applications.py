@@ -38,6 +38,13 @@ def test_broker_config_takes_topics_and_metrics_from_the_configuration(tmp_path)
     assert '"metrics/a/app/nav/queue"' in shown
 
 
+def test_broker_config_runs_before_the_configuration_of_all_commands_is_written(tmp_path):
+    piriscale("certs", tmp_path / "pki", "node_agent/a")
+    done = piriscale("-c", tmp_path / "later.toml", "broker-config", tmp_path / "pki", "--show")
+    assert "user node_agent/a" in done.stdout
+    assert "later.toml does not exist yet" in done.stderr
+
+
 @pytest.mark.parametrize("topic", ["#", "+/action", "scaling/#", "$SYS/x", "a\ntopic write #"])
 def test_a_source_gives_no_rights_to_our_own_topics(topic) -> None:
     with pytest.raises(ValueError, match=r"of a \[\[source\]\]"):

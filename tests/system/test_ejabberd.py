@@ -101,8 +101,10 @@ def test_a_cluster_goes_on_without_a_member_and_takes_it_back() -> None:
         second.kill()
         with client_at(locked, first) as place.client:
             place.client.state(NODE, "victim", lambda b: b["desired"]["cpu_limit"] == 400)
+            place.client.await_message(f"metrics/{NODE}/node", timeout_s=60)  # the agent has come over, too
             back = action | {"action_id": "back", "target": {"cpu_limit": 500}}
-            assert place.final(back)["outcome"] == "COMPLETED"
+            final = place.final(back)
+            assert final["outcome"] == "COMPLETED", final
         assert place.container.quota_and_period == (50_000, 100_000)
 
 

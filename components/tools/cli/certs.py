@@ -23,7 +23,7 @@ from broker.secured import (
 )
 from components.common.settings import Settings
 from components.tools.cli.errors import CliError, UsageError
-from components.tools.cli.options import Configured
+from components.tools.cli.options import PerhapsConfigured
 from components.tools.cli.screen import console, show_table
 from schemas.topics import Role
 
@@ -123,7 +123,7 @@ def broker_config(
         list[str] | None, typer.Argument(metavar="[IDENTITY]", help="Further identities, certified elsewhere.")
     ] = None,
     *,
-    settings: Configured,
+    settings: PerhapsConfigured,
     into: Annotated[Path | None, typer.Option(help="Folder to write; default: DIRECTORY/broker.")] = None,
     port: Annotated[int, typer.Option(min=1, max=65_535, help="Port for components and people.")] = PORT,
     guests_port: Annotated[

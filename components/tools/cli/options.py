@@ -1,5 +1,6 @@
 """The options that several commands share."""
 
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -21,19 +22,26 @@ def load(context: typer.Context, path: Path | None = None) -> Settings:
         raise UsageError(str(error)) from error
 
 
-Configured = Annotated[
-    Settings,
-    typer.Option(
-        "--config",
-        "-c",
-        metavar="FILE",
-        help="Configuration (TOML).",
-        parser=Path,
-        callback=load,
-        default_factory=lambda: None,
-        show_default=False,
-    ),
-]
+def load_if_there(context: typer.Context, path: Path | None = None) -> Settings:
+    """As `load`, for a command that may run before the configuration of all commands is written."""
+    if path is None and context.obj is not None and not context.obj.exists():
+        typer.echo(f"piriscale: {context.obj} does not exist yet, so the default configuration is used", err=True)
+        return Settings()
+    return load(context, path)
+
+
+_config = partial(
+    typer.Option,
+    "--config",
+    "-c",
+    metavar="FILE",
+    help="Configuration (TOML).",
+    parser=Path,
+    default_factory=lambda: None,
+    show_default=False,
+)
+Configured = Annotated[Settings, _config(callback=load)]
+PerhapsConfigured = Annotated[Settings, _config(callback=load_if_there)]
 Json = Annotated[bool, typer.Option("--json", help="Print JSON, for scripts.")]
 Scope = Annotated[str | None, typer.Option(help="Only this one.")]
 Node = Annotated[str | None, typer.Option("--node", "-n", help="Its node. Needed only if there are several.")]
