@@ -2,7 +2,7 @@
 
 import logging
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, cast
@@ -186,7 +186,11 @@ class Journal:
     def write(self, change: Change, now: Instant) -> None:
         """Store a change."""
         with self.database.transaction() as connection:
-            run = connection.executemany
+
+            def run(statement: str, rows: Collection[Sequence[object]]) -> None:
+                if rows:
+                    connection.executemany(statement, rows)
+
             connection.execute("INSERT OR REPLACE INTO clock VALUES (1, ?, ?)", (self.clock(now), now.epoch_ms))
             run(
                 "INSERT INTO event (event_id, wire, decided_ms) VALUES (?, ?, ?)",
@@ -201,7 +205,7 @@ class Journal:
                 "UPDATE event SET effect = ? WHERE event_id = ?",
                 [(_text(it), it.event_id) for it in change.effects],
             )
-            run("DELETE FROM open_action WHERE action_id = ?", zip(change.ends))
+            run("DELETE FROM open_action WHERE action_id = ?", [*zip(change.ends)])
             run(
                 "INSERT INTO open_action (action_id, event_id, body) VALUES (?, ?, ?)",
                 [(action.action_id, action.cause.event_id, _text(action)) for action in change.begins],

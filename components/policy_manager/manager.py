@@ -104,6 +104,9 @@ class PolicyManager(Durable):
             plans = settle(self.state, node, work, informed=informed) if node else []
         if node is None or (informed and not plans):
             self._active.discard(name)
+        if event is not None and work.change.begins:  # the action does not wait until its plan is published
+            self.state.changed.add(name)
+            return work.out
         return [*work.out, *(retained(node, plans, now.epoch_ms) if node and informed else ())]
 
     def due(self, now: Instant) -> Iterator[Output]:

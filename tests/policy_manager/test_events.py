@@ -146,6 +146,7 @@ def test_the_final_status_may_overtake_the_state(driver):
     event = degraded("e-2", usage=BUSY.model_copy(update={"cpu": 1900}), limits=Limits(cpu_limit=2000))
     action = driver.action(event)
     assert (action.target, action.base_generation) == (Limits(cpu_limit=4000), 8)
+    driver.tick()
     assert driver.retained["scaling/demand/hpc-1/nav"].baseline == LIMITS
 
 

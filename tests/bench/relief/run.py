@@ -40,9 +40,11 @@ CONTROLLERS: Final[Mapping[str, Callable[[], Controller]]] = {
     OURS: lambda: leave,
     GIVES_BACK: lambda: leave,
 }
+MOST: Final = {"memory": "512Mi"}
+"""The trace `memory` needs five times its limit. The default bound, four times, would stop it as a leak."""
 SECTIONS: Final = {
     "monitoring": {"thresholds": [{"workload": f"*-{OURS}*", "latency_ms": SLO_S * 1000}, {"workload": "busy-*"}]},
-    "policy": [{"workload": f"*-{GIVES_BACK}", "restore_after_s": 2}],
+    "policy": [{"workload": f"*-{GIVES_BACK}", "restore_after_s": 2, "max": MOST}, {"workload": "*", "max": MOST}],
     "resource_manager": {"absent_hold_s": 0},
 }
 """Containers that are gone leave their room at once to the next."""
