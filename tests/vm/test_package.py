@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import pytest
 
+from broker.access import PER_NODE
 from components import __version__
 from tests.requirements import require
 from tests.vm import checkout
@@ -180,7 +181,8 @@ def test_certificates_are_renewed_while_all_runs_on(machine: Machine) -> None:
     until(machine, served, do(machine, f"openssl x509 -in {CERTS}/broker/cert.pem"))
     assert (of_units(machine, "MainPID"), connections()) == before
     for unit, pid in zip(UNITS[:-1], before[0], strict=False):
-        key = f"{CERTS}/{unit.partition('@')[2].replace('-', '_')}/key.pem"
+        role = unit.partition("@")[2].replace("-", "_")
+        key = f"{CERTS}/{role}/$HOSTNAME/key.pem" if role in PER_NODE else f"{CERTS}/{role}/key.pem"
         do(machine, f"nsenter --target {pid} --mount --setuid $(id -u piriscale) cat {key} | cmp - {key}")
 
 
