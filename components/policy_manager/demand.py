@@ -57,7 +57,7 @@ def _boosted(facts: Facts, name: str, found: Demand) -> Demand:
 
 def _bounded(facts: Facts, name: str, found: Demand) -> Demand:
     policy, (most, why) = facts.policy, ceiling(facts, name)
-    least = policy.min.number(name) or 0
+    least = min(policy.min.number(name) or 0, facts.possible.get(name, (LARGEST_QUANTITY, ""))[0])
     if policy.mode is not None and found.limit < least:
         return Demand(least, CauseType.MODE, f"the minimum in the mode {policy.mode}")
     if found.limit <= most:

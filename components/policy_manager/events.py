@@ -30,6 +30,8 @@ def on_event(state: State, event: PerfEvent, work: Work) -> None:
     if workload is not None:
         work.edit(workload, decision.record)
         workload.at_maximum = decision.reason is Reason.AT_MAXIMUM
+    if not decision.cured_by.empty:
+        state.sizing.cured(event.node, event.workload_id, decision.cured_by)
     if decision.judged is not None:
         work.change.effects.append(effect_of(event, decision.judged, work.stamp()))
     if decision.record.asks == event.event_id:
@@ -42,8 +44,6 @@ def _decide(state: State, workload: Workload | None, event: PerfEvent, at: float
     record = workload.record if workload else Record()
     if isinstance(event, PerfRecovered):
         facts = state.facts(workload, at) if workload else Facts(name=event.workload_id, now=at, limits={})
-        if facts.record.episode and facts.record.episode.steps and not facts.record.episode.given_up:
-            state.sizing.cured(event.node, event.workload_id, Limits.model_validate(facts.limits))
         return need.recovered(facts, event)
     if workload is None or (reported := workload.reported) is None:
         return need.Decision(record, Reason.NO_DATA, f"nothing is known of {event.workload_id} on {event.node}")

@@ -17,8 +17,6 @@ from schemas.scaling import LOANS_MAX, PRIORITY_DEFAULT, Loan, ScalingAction
 
 FREED_WITHIN_S: Final = 3.0
 """How long a raise waits for the falls that pay for it."""
-LEAK_AFTER: Final = 3
-"""Memory that ran short under so many limits in a row is a likely leak."""
 ATTENTION_AFTER: Final = 2
 """A first refusal is mostly a race, such as with ResourceManager's news of a mode."""
 
@@ -134,7 +132,7 @@ def demand_of(plan: Plan) -> WorkloadDemand | None:
 
 def _troubles(plan: Plan) -> Iterable[str]:
     growth, limits = plan.facts.record.growth, plan.facts.limits
-    if growth is not None and len(growth.limits) >= LEAK_AFTER and MEMORY_LIMIT in limits:
+    if growth is not None and growth.leaks and MEMORY_LIMIT in limits:
         rate = (growth.last_mib - growth.first_mib) / max(growth.last_at - growth.first_at, 0.1)
         per = f"{rate:.0f} MiB/s" if rate >= 1 else f"{rate * 60:.1f} MiB/min"
         yield (

@@ -13,8 +13,9 @@ from components.policy_manager.effect import Step, Verdict, reading_of, rounded,
 from components.policy_manager.facts import HEADROOM, Facts
 from components.policy_manager.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT, Episode, Growth, Record
 from components.policy_manager.shortage import Finding, findings, for_own, memory_ran_out
+from components.policy_manager.usage import GROWS_BY
 from schemas.enums import CauseType, Reason
-from schemas.limits import KINDS
+from schemas.limits import KINDS, Limits
 from schemas.performance import PerfEvent
 from schemas.scaling import ScalingAction
 
@@ -41,6 +42,7 @@ class Decision(NamedTuple):
     reason: Reason | None = None
     message: str = ""
     judged: Step | None = None
+    cured_by: Limits = Limits()
 
 
 def degraded(facts: Facts, event: PerfEvent, *, neighbours: str = "", raising: str | None = None) -> Decision:
@@ -109,7 +111,8 @@ def _raised(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
         if one.own and one.over
     ]
     why = "; ".join([*bad[:1], evidence, *(["this cured it last time"] if need == account.cure > stepped else [])])
-    on_trial = name == MEMORY_LIMIT and not memory_ran_out(facts, event) and not facts.high_memory_is_short
+    grows = used_by(event).memory > GROWS_BY * (account.seemed_steady_at or math.inf)
+    on_trial = name == MEMORY_LIMIT and not (memory_ran_out(facts, event) or facts.high_memory_is_short or grows)
     account = replace(
         account, own=own, need=need, why=why, urgent=for_own(event), on_trial_from=limit if on_trial else None
     )
@@ -192,13 +195,16 @@ def _holding(record: Record, limits: Mapping[str, int], but: Iterable[str] = ())
 
 
 def recovered(facts: Facts, event: PerfEvent) -> Decision:
-    """End the episode and the boost. What it has now is what cured it."""
+    """End the episode. What it has now is what cured it. Only the application's own metric ends a boost."""
     record, (episode, judged) = facts.record, _judged(facts, event, still_short=False)
     raised = {name for step in episode.steps for name in step.target} - episode.given_up
-    for name in raised & record.accounts.keys() & facts.limits.keys():
-        record = record.having(**{name: replace(record.accounts[name], cure=facts.limits[name])})
-    record = replace(_calm(facts, record) if record.episode else record, boost_until=LONG_AGO)
-    return Decision(record, None, "recovered, nothing to do", judged)
+    cures = {name: facts.limits[name] for name in raised & record.accounts.keys() & facts.limits.keys()}
+    record = record.having(**{name: replace(record.accounts[name], cure=cure) for name, cure in cures.items()})
+    record = _calm(facts, record) if record.episode else record
+    if not event.indicators or any(one.own for one in event.indicators):
+        record = replace(record, boost_until=LONG_AGO)
+    proven = {name: cure for name, cure in cures.items() if record.accounts[name].on_trial_from is None}
+    return Decision(record, None, "recovered, nothing to do", judged, Limits.model_validate(proven))
 
 
 def _calm(facts: Facts, record: Record) -> Record:
@@ -223,7 +229,7 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
             account, given=target[name], need=need, cause=cause.type, lent_to=lent_to if lends else None
         )
         record = record.having(**{name: account})
-    shrinks = target.get(MEMORY_LIMIT, 0) < before.get(MEMORY_LIMIT, 0)
+    shrinks = record.growth is not None and target.get(MEMORY_LIMIT, math.inf) < record.growth.limits[-1]
     record = replace(record, ended_at=facts.now, generation=generation, growth=None if shrinks else record.growth)
     if record.episode is not None:
         return replace(record, episode=_stepped(record.episode, action))
@@ -266,7 +272,9 @@ def aged(facts: Facts, silent_s: float) -> Record:
     if LONG_AGO < record.boost_until <= facts.now:
         return replace(record, boost_until=LONG_AGO)
     if growth is not None and facts.now - growth.last_at > GROWTH_KEPT_S + 3 * (growth.last_at - growth.first_at):
-        return replace(record, growth=None)
+        memory = record.accounts.get(MEMORY_LIMIT)
+        if growth.leaks or memory is None or memory.given <= memory.own:  # else a slow leak may be under way
+            return replace(record, growth=None)
     return _needless(facts) or (record if record.episode is not None else _stepped_back(facts))
 
 
@@ -276,11 +284,12 @@ def _needless(facts: Facts) -> Record | None:
     if account is None or account.on_trial_from is None or account.given <= account.on_trial_from:
         return None
     safe, since = facts.safe_memory(account.own), max(facts.usage.grew_at, facts.record.ended_at)
-    seen = facts.usage.memory.since(facts.now - NEEDLESS_S) is not None
-    if not seen or safe is None or safe > account.on_trial_from or facts.now - since < NEEDLESS_S:
+    used = facts.usage.memory.since(facts.now - NEEDLESS_S)
+    if used is None or safe is None or safe > account.on_trial_from or facts.now - since < NEEDLESS_S:
         return None
     account = account.needing(account.on_trial_from, "the raise was needless: its memory is steady")
-    return facts.record.having(memory_limit=replace(account, on_trial_from=None, cure=0))
+    steady = account.seemed_steady_at or used
+    return facts.record.having(memory_limit=replace(account, on_trial_from=None, seemed_steady_at=steady, cure=0))
 
 
 def _stepped_back(facts: Facts) -> Record:

@@ -51,12 +51,18 @@ def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float) -> lis
         for plan in plans:
             if (wanted := _within_reach(plan, name, now)) is None:
                 continue
-            if free is None or plan.facts.policy.observe or node.in_full_pod(plan.workload, name):
+            if free is None or node.in_full_pod(plan.workload, name):
                 _move(plan, name, wanted)  # it takes no capacity, or none that is known
             else:
                 sharing[plan] = wanted
-        if free is not None and sharing:
-            _share(node, name, free, sharing, now)
+        real = {plan: wanted for plan, wanted in sharing.items() if not plan.facts.policy.observe}
+        if free is not None and real != sharing:  # what the observed would get changes nothing for the others
+            stand_ins = {
+                replace(plan, moves={}, lacks={}) if plan in real else plan: it for plan, it in sharing.items()
+            }
+            _share(node, name, free, stand_ins, now)
+        if free is not None and real:
+            _share(node, name, free, real, now)
     return plans
 
 
@@ -94,7 +100,8 @@ def _within_reach(plan: Plan, name: str, now: float) -> int | None:
 def _share(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: float) -> None:
     """Share one resource, and turn the shares into moves."""
     limits = {plan: plan.facts.limits[name] for plan in wanted}
-    has = {plan: plan.workload.holds(name, now) if plan.workload.actions else limits[plan] for plan in wanted}
+    differs = (plan for plan in wanted if plan.workload.actions or plan.workload.stopped)
+    has = limits | {plan: plan.workload.holds(name, now) for plan in differs}
     waiting = sorted(node.waiting(name, now))
     capacity = free + sum(has.values())
     by_name = allocate(capacity, _claims(name, capacity, wanted, now), [amount for _, amount in waiting])

@@ -10,6 +10,8 @@ from schemas.enums import CauseType
 CPU_LIMIT: Final = "cpu_limit"
 MEMORY_LIMIT: Final = "memory_limit"
 WEIGHT: Final = "cpu_shares"
+LEAK_AFTER: Final = 3
+"""Memory that ran short under so many limits in a row is a likely leak."""
 LONG_AGO: Final = -1e12
 """Stands for "never". JSON has no infinity."""
 
@@ -33,6 +35,8 @@ class Account:
     """The limit that ended its last episode."""
     on_trial_from: int | None = None
     """The memory limit before a raise that no kill and no pressure has proved necessary."""
+    seemed_steady_at: int | None = None
+    """The memory in use when such a raise was first taken back. One that has grown past it gets no more trials."""
     cause: CauseType | None = None
     """The cause of the action that set `given`; None: no action has changed it yet."""
     lent_to: str | None = None
@@ -80,6 +84,11 @@ class Growth:
     last_mib: int
     limits: tuple[int, ...]
 
+    @property
+    def leaks(self) -> bool:
+        """Whether it is a likely leak."""
+        return len(self.limits) >= LEAK_AFTER
+
 
 @dataclass(frozen=True, kw_only=True)
 class Record:
@@ -116,9 +125,16 @@ class Record:
         return replace(self, accounts={**self.accounts, **accounts})
 
     def renewed(self, container: str, now: float) -> "Record":
-        """The record of a new container. It keeps the limits that ResourceManager gives back to it."""
+        """The record of a new container. It keeps the limits that ResourceManager gives back to it.
+
+        Of an unmet need it keeps only memory: the kill of a job is answered in its next run.
+        """
+        accounts = {
+            name: one if name == MEMORY_LIMIT else replace(one, need=min(one.need, max(one.given, one.own)))
+            for name, one in self.accounts.items()
+        }
         return Record(
-            accounts=self.accounts, container=container, asks=self.asks, calm_at=now, generation=self.generation
+            accounts=accounts, container=container, asks=self.asks, calm_at=now, generation=self.generation
         )
 
     def without(self, names: Collection[str]) -> Self:

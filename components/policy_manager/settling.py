@@ -74,7 +74,7 @@ def _act(state: State, plan: Plan, work: Work) -> None:
     answers, observes = record.asks if _rises(plan) else None, facts.policy.observe
     action = action_of(plan, moves, answers, work.stamp()) if moves else None
     if observes:
-        proposed = action.target.numbers if action else {}
+        proposed = action.target.numbers if action else record.proposed if record.episode else {}
         action, record = action if proposed != record.proposed else None, replace(record, proposed=proposed)
     if action is not None:
         record = record.having(**{name: facts.account(name) for name in moves})
@@ -101,7 +101,8 @@ def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work)
     """Answer an event that gets no raise now. Its need stays, and is met as soon as that is possible."""
     workload, outcome, reason = plan.workload, EventOutcome.NOT_REQUIRED, Reason.COOLDOWN
     if plan.facts.policy.observe:
-        reason, text = Reason.PAUSED, would(dry_run) if dry_run else f"{workload.name} is only observed"
+        why_not = "; ".join([f"{workload.name} is only observed", *plan.lacks.values()])
+        reason, text = Reason.PAUSED, would(dry_run) if dry_run else why_not
     elif workload.labels is not None and workload.labels.held & plan.facts.record.accounts.keys():
         reason, text = Reason.UNSUPPORTED, f"a label is unreadable: {workload.labels.unreadable}"
     elif plan.lacks:

@@ -160,6 +160,16 @@ def test_what_podman_refuses_is_taken_back_from_the_kernel(make: Make, refused: 
     assert quota(podman) == OLD
 
 
+def test_memory_that_went_ahead_is_never_taken_back(make, monkeypatch):
+    monkeypatch.setattr(adapter, "YOUNG_MS", 10**15)
+    podman, runtime = make("4.3.1")
+    podman.refuse_all = 1
+    procedure = UpdateProcedure(runtime, MemoryStore(), itertools.count(1).__next__, margin_mib=32, clock=float)
+    result = procedure.run(UpdateOrder("app", Limits(memory_limit=128), deadline=10.0))
+    assert (result.success, result.actual.memory_limit) == (True, 128)
+    assert "although: Podman refused" in result.message
+
+
 def test_podman_is_told_though_an_agent_died_after_the_kernel_had_it(make: Make) -> None:
     podman, runtime = make("5.4.2")
     intents = MemoryStore()

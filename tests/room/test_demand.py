@@ -7,6 +7,7 @@ from schemas.enums import Reason
 from schemas.limits import Limits
 from schemas.performance import PerfEffect, PerfOutcome
 from schemas.resources import ResourceState
+from schemas.scaling import ScalingAction
 from tests.room.vehicle import NODE
 
 APP = {"latency_ms": "300"}
@@ -263,3 +264,57 @@ def test_memory_does_not_return_to_a_limit_that_killed(node):
     vehicle.changed()
     vehicle.wait(30)
     assert vehicle.changes("job", "memory_limit") == [128, 64 + 32]
+
+
+def test_a_slow_leak_gets_one_trial_and_is_then_told_as_a_leak(node):
+    vehicle = node()
+    vehicle.add("app", 200, 256, needs=10, **APP)
+    began = vehicle.seconds
+    for _ in vehicle.run(420, 0.5):
+        vehicle.need("app", memory=190 + int(vehicle.seconds - began))
+    assert sum("needless" in one.cause.message for one in vehicle.all(ScalingAction)) == 1
+    assert "likely a memory leak" in vehicle.plan("app").attention
+
+
+def test_a_new_container_does_not_get_the_cpu_that_its_predecessor_waited_for(node):
+    vehicle = node()
+    vehicle.add("sleeper", 1600, needs=1)
+    vehicle.add("app", 200, needs=700, **APP)
+    vehicle.wait(5)
+    vehicle.add("app", 200, needs=5, **APP)
+    vehicle.wait(5)
+    vehicle.scale("sleeper", cpu_limit=100)
+    vehicle.wait(3)
+    assert vehicle.cpu("app") == 200
+
+
+def test_a_needless_memory_raise_ends_no_boost_and_neither_is_recommended_as_a_cure(node):
+    vehicle = node(policy=[{"startup": {"cpu": "1500m", "for_s": 30}}])
+    vehicle.add("job", 100, 100, needs=10)
+    vehicle.wait(2)
+    for _ in vehicle.run(2):
+        vehicle.need("job", memory=min(vehicle.needs["job"].memory + 2, 85))
+    vehicle.wait(15)
+    assert (vehicle.changes("job", "memory_limit"), vehicle.cpu("job")) == ([200, 100], 1500)
+    vehicle.wait(60)
+    assert "cured" not in vehicle.retained[f"scaling/recommendation/{NODE}/job"].message
+
+
+def test_a_container_held_at_its_limit_gets_at_least_although_it_once_had_more(node):
+    vehicle = node(policy_manager={"observe": True})
+    vehicle.add("app", 1000, needs=100, **APP)
+    vehicle.wait(10)
+    vehicle.add("app", 200, needs=1500, **APP)
+    vehicle.wait(60)
+    assert vehicle.retained[f"scaling/recommendation/{NODE}/app"].message.startswith("at least")
+
+
+def test_the_minimum_of_a_mode_is_no_more_than_the_cpuset_has(node):
+    vehicle = node(policy=[{"mode": "driving", "min": {"cpu": "1500m"}}])
+    vehicle.add("app", 200, needs=5, **APP)
+    vehicle.runtime.set_limits("app", Limits(cpuset_cpus="0"))
+    vehicle.changed()
+    vehicle.wait(2)
+    vehicle.enter("driving")
+    vehicle.wait(3)
+    assert vehicle.cpu("app") == 1000

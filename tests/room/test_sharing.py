@@ -188,3 +188,40 @@ def test_the_dry_run_of_an_observed_workload_takes_nothing_from_others(node):
     vehicle.wait(5)
     assert vehicle.all(ScalingAction, "camera")[0].dry_run
     assert vehicle.all(ScalingAction, "job")[-1].target.cpu_limit == 1600
+
+
+def test_room_is_made_for_an_important_job_that_was_killed_before_it_runs_again(node):
+    vehicle = node()
+    for name, priority in (("low", "0"), ("high", "100")):
+        vehicle.add(name, 100, 1000, needs=5, priority=priority, latency_ms="300")
+    vehicle.wait(2)
+    vehicle.runtime.oom_kill("low")
+    vehicle.changed()
+    vehicle.wait(1)
+    vehicle.runtime.restart("low")
+    vehicle.changed()
+    vehicle.wait(10)
+    vehicle.runtime.oom_kill("high")
+    del vehicle.needs["high"]
+    vehicle.changed()
+    vehicle.wait(3)
+    assert (vehicle.changes("high", "memory_limit"), vehicle.memory("low")) == ([2000], 1687)
+
+
+def test_an_observed_workload_on_a_full_node_is_not_told_that_it_would_be_raised(node):
+    vehicle = node(policy_manager={"observe": True})
+    vehicle.add("sleeper", 1600, needs=1)
+    vehicle.add("app", 200, needs=700, latency_ms="300")
+    vehicle.wait(3)
+    assert not vehicle.all(ScalingAction)
+    assert "node hpc-1 is full" in vehicle.all(PerfOutcome)[-1].message
+
+
+def test_a_shortage_that_comes_and_goes_in_an_episode_is_one_dry_run(node):
+    vehicle = node(policy_manager={"observe": True})
+    vehicle.latency["app"] = 900
+    vehicle.add("app", 200, needs=700, latency_ms="300")
+    for needs in (700, 20, 700):
+        vehicle.need("app", needs)
+        vehicle.wait(35)
+    assert len(vehicle.all(ScalingAction)) == 1

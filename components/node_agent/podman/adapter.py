@@ -2,7 +2,8 @@
 
 That is quicker, and is undone if Podman fails. If the agent dies in between, its intent is on disk, and the next
 agent tells Podman. More memory waits for Podman: the container might use it before Podman refuses, and undoing the
-change would then kill it. Only a run that has just begun gets it at once: it may not live until Podman is done.
+change would then kill it. Only a run that has just begun gets it at once, and keeps it: it may not live until
+Podman is done.
 """
 
 import logging
@@ -106,7 +107,7 @@ class PodmanRuntime(ContainerRuntime):
         body = self._complete(container, resources_for(changes, own), own)
         lowered = self._kernel.lower_first(container, changes, body)
         raised = self._kernel.write_ahead(container, changes, starts=_young(container))
-        if raised and _young(container):
+        if _young(container):
             with suppress(ContainerRuntimeError):  # a kill from now on happens under the new limits
                 self.read(container)
         try:

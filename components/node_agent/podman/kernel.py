@@ -225,12 +225,12 @@ class Kernel:
             raise RuntimeRefusedError(text) from error
 
     def write_ahead(self, container: Container, changes: Limits, *, starts: bool = False) -> Written:
-        """Write the changes that need not wait for Podman. `starts`: its run just began. Returns the old values.
+        """Write the changes that need not wait for Podman. `starts`: its run just began. Returns what to undo.
 
         Podman starts an OCI runtime for each update, which takes most of the time until a limit is in force.
         If the kernel refuses, or the cgroups are read-only, nothing is written and Podman does it alone.
         """
-        placement, texts = self.cgroups.of(container), dict[str, str]()
+        placement, texts, final = self.cgroups.of(container), dict[str, str](), set[str]()
         try:
             for name, value in changes.by_name.items():
                 kind = CGROUP_KINDS[name]
@@ -239,8 +239,10 @@ class Kernel:
                 # Under cgroup v1 no cgroup may have more than the one above it: the outermost first.
                 for directory in reversed(kind.own(placement)):
                     found = kind.ahead(self._form, directory, value)
-                    texts |= {f"{directory}/{file}": text for file, text in found.items()}
-            return _write(texts)
+                    files = {f"{directory}/{file}": text for file, text in found.items()}
+                    texts |= files
+                    final.update(files if kind.ahead_only_at_start else ())
+            return {file: old for file, old in _write(texts).items() if file not in final}
         except (OSError, ValueError) as error:
             _log.debug("nothing was written ahead of Podman: %s", error)
             return {}

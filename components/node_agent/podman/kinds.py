@@ -88,7 +88,7 @@ class CgroupKind:
     ahead: Callable[[Format, str, Any], Mapping[str, str]] | None = None
     """Builds the texts that the agent writes before Podman does, by file name; empty: the value waits for it."""
     ahead_only_at_start: bool = False
-    """Whether undoing that write can harm. Then only a run that has just begun gets it: it has nothing to lose."""
+    """Whether undoing that write can kill. Then it is never undone, and only a run that has just begun gets it."""
     announce: Callable[[Format, str, Any], None] = lambda _form, _directory, _value: None
     """Receives the value that Podman is about to set."""
     most: Callable[[Resources], int | None] = lambda _body: None

@@ -3,7 +3,7 @@
 import math
 from typing import Final
 
-from components.policy_manager.sizing.record import Record, Usage
+from components.policy_manager.sizing.record import BUCKET, Record, Usage
 from schemas.limits import CPU, MEMORY, Limits
 from schemas.sizing import Recommendation
 from schemas.units import LARGEST_QUANTITY
@@ -44,7 +44,7 @@ def _cpu(usage: Usage) -> tuple[int, str]:
     limit = _round_up(round(needed * CPU_MARGIN), CPU_STEP)
     if cured and cured >= needed:
         return cured, f"cured by {CPU.words(cured)}"
-    if usage.held_share > 1 - PERCENTILE and limit > usage.highest("cpu_given"):
+    if usage.held_share > 1 - PERCENTILE and needed <= usage.highest("cpu_held") * BUCKET:
         return limit, f"at least {CPU.words(limit)}: it was held at its limit {usage.held_share:.0%} of the time"
     return limit, f"needed up to {CPU.words(round(needed))} for {PERCENTILE:.0%} of the time" if needed else ""
 

@@ -9,7 +9,7 @@ from typing import Final
 
 from components.policy_manager.sizing.need import Span
 from schemas.limits import Limits
-from schemas.units import CPU_LIMIT_MIN, LARGEST_QUANTITY
+from schemas.units import CPU_LIMIT_MIN
 
 BUCKET: Final = 1.03
 """Each bucket of the histogram ends so many times higher than the one before."""
@@ -32,7 +32,8 @@ class Window:
     memory_exhausted: int = 0
     """A limit that was hit, or under which a process was killed."""
     kills: int = 0
-    cpu_given: int = 0
+    cpu_held: int = 0
+    """A need that was only estimated, because the limit held it back."""
     cpu_cured: int = 0
     memory_cured: int = 0
 
@@ -58,7 +59,7 @@ class Usage:
         self.cpu[bucket] = round(self.cpu.get(bucket, 0) + weight_s, 1)
         self.observed_s += seconds
         self.held_s += weight_s if span.held else 0
-        self.windows[-1].cpu_given = max(self.windows[-1].cpu_given, span.limit or LARGEST_QUANTITY)
+        self.windows[-1].cpu_held = max(self.windows[-1].cpu_held, math.ceil(millicores) if span.held else 0)
 
     def _age(self) -> None:
         kept = 0.5 ** (WINDOW_S / HALF_LIFE_S)
