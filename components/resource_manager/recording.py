@@ -97,6 +97,10 @@ def _why_not_recorded(
     if late is not None:
         # Recording would count the withheld limits again. They were not reserved, and others took their capacity.
         return Refusal(Reason.EXPIRED, late.message)
+    if record.actual is None and record.created_with is None and not record.managed:
+        return failed(
+            Reason.QUERY_FAILED, f"the limits of {row.workload} are not known, so nothing could be undone"
+        )
     unsupported = work.node(row.node).unsupported
     text = why_unsupported(row.node, unsupported, request.target) or why_held(record, request.target)
     return failed(Reason.UNSUPPORTED, text) if text else None
@@ -148,7 +152,8 @@ def rollback_of(work: UnitOfWork, record: WorkloadRecord, target: Limits) -> tup
     held = any(row.stage is Stage.HELD for row in work.ledger.active_rows(record.key))
     before = record.desired if held else record.synchronized
     settled = {} if record.withheld or before is None else before.by_name
-    present, desired = record.in_force.by_name, record.desired_limits.by_name
+    present = (record.actual or record.created_with or Limits()).by_name  # no run of a crash loop may be read
+    desired = record.desired_limits.by_name
     written = {n for n in record.unlimited if n in present and present[n] == desired.get(n, present[n])}
     values = {}
     unlimited = set()

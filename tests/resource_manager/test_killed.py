@@ -130,3 +130,15 @@ def test_a_kill_after_a_long_absence_takes_no_capacity_that_others_have_by_now(b
     bench.scaled("a-2", "nav", memory_limit=12_000)
     bench.snapshot(container("nav", 3000, 12_000), killed(2))
     assert bench.capacity().allocated.memory == 12_000 + 64
+
+
+def test_a_crash_loop_that_was_never_read_is_rolled_back_to_what_it_was_created_with(bench):
+    event(bench, run(1, readable=False, restarting=True))
+    assert give(bench).success
+    row = bench.component.ledger.row("a-1")
+    assert (row.rollback, row.rollback_unlimited) == (Limits(memory_limit=64), frozenset())
+
+
+def test_a_container_whose_limits_are_not_known_at_all_is_not_changed(bench):
+    event(bench, container("job", 500, 64, readable=False, restarting=True))
+    assert give(bench).reason is Reason.QUERY_FAILED
