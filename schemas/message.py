@@ -68,6 +68,14 @@ def nearest(word: str, known: Iterable[str]) -> str | None:
     return None
 
 
+def _named_in(word: str, restraints: Iterable[str]) -> str | None:
+    """The restraint that a longer name holds, as `dryRunEnabled` and `expected_generation` do."""
+    if "dryrun" in letters(word):
+        return "dry_run"
+    generation = letters(word).endswith(("generation", "basegen"))
+    return next((name for name in restraints if generation and name.endswith("generation")), None)
+
+
 class Wire(StrEnum):
     """The encoding of a message."""
 
@@ -133,8 +141,9 @@ class Order(Message):
                     raise ValueError(f"{key!r} contradicts {field}")
                 continue
             inner = list(body[key])[:STRANGE_MAX] if isinstance(body[key], dict) else []  # as in "options": {...}
-            for word in (key, *inner):
-                near = nearest(word, (*cls.restraints, *_DRY_RUN))
+            told = [body[key]] if isinstance(body[key], str) and letters(body[key]) == "dryrun" else []
+            for word in (key, *inner, *told):
+                near = nearest(word, (*cls.restraints, *_DRY_RUN)) or _named_in(word, cls.restraints)
                 field = "dry_run" if near in _DRY_RUN else near
                 if field in cls.model_fields and (word == key or field == "dry_run"):
                     raise ValueError(f"{word!r} is no field here, and nothing was done; write {field}")

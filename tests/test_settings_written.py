@@ -66,7 +66,7 @@ def test_values_are_read_with_their_units(tmp_path):
     ("text", "told"),
     [
         ("[[policy]]\nrestore_after_s = true", "restore_after_s = True: a number is needed"),
-        ("[[policy]]\npriority = false", "priority = False: a number is needed"),
+        ("[[policy]]\npriority = true", "priority = True: a number is needed"),
         ("[broker]\nport = true", "port = True: a number is needed"),
         ("[[monitoring.thresholds]]\nworkload = 'a'\nabove = {x = true}", "a number is needed"),
         ("[[policy]]\nmax = {memory = true}", "max.memory = True: this is no memory quantity"),
@@ -84,6 +84,10 @@ def test_values_are_read_with_their_units(tmp_path):
 )
 def test_what_would_be_misread_is_refused_with_the_remedy(tmp_path, text, told):
     assert told in mistake(tmp_path, text)
+
+
+def test_false_is_still_zero_as_in_both_releases(tmp_path):
+    assert load(tmp_path, "[metrics]\nport = false").metrics.port == 0
 
 
 def test_a_path_may_begin_at_home(tmp_path, monkeypatch):

@@ -40,7 +40,7 @@ class Section(BaseModel):
     """A part of the configuration: unknown keys are mistakes.
 
     A key's name and type say how it may be written: `_s` and `_ms` as "30s" or "180ms", `_percent` as "80%", a
-    path with `~`. `true` and `false` are no numbers.
+    path with `~`. `true` is no number. `false` is 0, as in `port = false`.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -51,8 +51,8 @@ class Section(BaseModel):
         name = str(info.field_name)
         types = set(types_in(cls.model_fields[name].annotation))
         values = value.values() if isinstance(value, dict) else [value]
-        if types & {int, float} and bool not in types and any(isinstance(one, bool) for one in values):
-            raise ValueError("a number is needed, not true or false")
+        if types & {int, float} and bool not in types and any(one is True for one in values):
+            raise ValueError("a number is needed, not true")
         if Path in types:
             return [_expanded(one) for one in value] if isinstance(value, list) else _expanded(value)
         unit = name.rpartition("_")[2]

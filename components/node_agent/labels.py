@@ -39,6 +39,7 @@ _BOUNDS: Final = {
 _KEY: Final = re.compile(
     r"\W*(?:(?:io|org|com)\.)?(?P<owner>[a-z]+)[^a-z](?P<name>[^:=]*)(?P<rest>.*)", re.IGNORECASE | re.DOTALL
 )
+_CAMEL: Final = re.compile(r"(?<=[a-z])(?=[A-Z])")
 _ENDPOINT: Final = re.compile(r"(?:(?:http://)?(?:localhost|127\.0\.0\.1|0\.0\.0\.0)?:)?([0-9]{1,5})(/[!-~]*)?")
 
 
@@ -83,14 +84,18 @@ def own_policy(labels: Mapping[str, str]) -> OwnPolicy | None:
 @lru_cache(KEYS_REMEMBERED)
 def _meant(key: str) -> tuple[str, bool] | None:
     """The label that a key means ("": none), and whether it surely does. None: the key is somebody else's."""
+    if letters(key) == letters(OURS):  # as in piriscale=false
+        return "enabled", False
     match = _KEY.fullmatch(key)
     if match is None or nearest(match["owner"], [OURS]) is None:
         return None
     certainly_ours = letters(match["owner"]) == letters(OURS)
     if certainly_ours and not match["rest"] and (name := _SPELLINGS.get(letters(match["name"]))):
         return name, True
-    if near := nearest(match["name"], [*_READ, *_OTHER_WORDS]):
-        return _OTHER_WORDS.get(near, near), False
+    words = _CAMEL.sub("-", match["name"])
+    for name in (words, words.rpartition(".")[2]):
+        if near := nearest(name, [*_READ, *_OTHER_WORDS]):
+            return _OTHER_WORDS.get(near, near), False
     return ("", False) if key.lower().startswith(OURS) else None
 
 

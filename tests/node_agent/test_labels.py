@@ -120,6 +120,8 @@ def test_a_label_is_read_as_people_write_it(label, text, read) -> None:
         {"pirscale.enabled": "false"},
         {"piriscale.disable": "true"},
         {"piriscale.ignore": "true"},
+        {"piriscale.scaling.enabled": "false"},
+        {"piriscale": "false"},
         {"piriscale.enabled": "true", "piriscale.Enabled": "false"},
         {"piriscale.enabled": "nope", **{f"piriscale.a{number}": "" for number in range(100)}},
     ],
@@ -140,6 +142,7 @@ def test_an_unreadable_observe_changes_nothing(label) -> None:
     [
         ("piriscale.memory-max", "128", "memory_limit"),
         ("piriscale.max-memory", "128m", "memory_limit"),
+        ("piriscale.maxMemory", "128m", "memory_limit"),
         ("piriscale.mem-max", "128m", "memory_limit"),
         ("piriscale.cpus-max", "2", "cpu_limit"),
         ("piriscale.cpu-min", "0,5", "cpu_limit"),

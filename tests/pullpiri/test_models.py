@@ -213,6 +213,19 @@ def test_a_near_miss_is_told_and_read_if_only_its_case_differs(file, caplog, rig
     assert told.endswith(f"write {right}")
 
 
+@pytest.mark.parametrize(
+    ("text", "remedy"),
+    [
+        (model("{mem: 1Gi}"), "write memory"),
+        (model("{cpu_limit: 1}"), "write cpu"),
+        (model('"2"').replace("limits:", "cpu:"), "write it under limits"),
+    ],
+)
+def test_a_limit_that_pullpiri_would_not_find_is_told(file, caplog, text, remedy):
+    assert read(file, text)["radio_tuner"].limits.empty
+    assert [told.endswith(remedy) for told in caplog.messages] == [True]
+
+
 @pytest.mark.parametrize("text", ["", "kind: Scenario", "- kind: Model", "kind: Models"])
 def test_a_named_file_without_a_model_is_told(file, caplog, text) -> None:
     assert read(file, text) == {}

@@ -40,6 +40,13 @@ def _to_log(warning: str) -> None:
     _log.warning("%s", warning)
 
 
+def _resembles(written: str, key: str) -> bool:
+    """A resource is also meant by the start of its name, or by a longer one: `mem`, `cpu_limit`."""
+    word, resource = letters(written), any(key == setting.key for setting in SETTINGS.values())
+    partly = len(word) >= len("cpu") and (key.startswith(word) or word.startswith(key) or word.endswith(key))
+    return bool(nearest(written, [key])) or (resource and partly)
+
+
 class ModelError(SettingsError):
     """A model cannot be read; the text names the file, the line, the field, and what is wrong with it."""
 
@@ -86,7 +93,7 @@ class Place:
             if len(found) > 1:
                 raise replace(self, path=path, node=found[1][1]).wrong("stands here for the second time")
             for name, _ in found or pairs:
-                if name.value != key and name.value not in _NEIGHBOURS and nearest(name.value, [key]):
+                if name.value != key and name.value not in _NEIGHBOURS and _resembles(name.value, key):
                     fate = "only piriscale reads it" if found else "it is ignored"
                     replace(self, path=path, node=name).warn(
                         f"Pullpiri knows no {name.value!r}, so {fate}; write {key}"
@@ -207,6 +214,9 @@ def _containers(model: Place) -> Iterator[Described]:
         resources = container.find("resources")
         if misplaced := container.find("limits"):
             misplaced.warn("it is ignored here; write it under resources")
+        for key, _ in SETTINGS.values():
+            if resources is not None and (misplaced := resources.find(key)):
+                misplaced.warn("it is ignored here; write it under limits")
         limits, requests = (_quantities(resources, key) for key in ("limits", "requests"))
         for limit, (key, _) in SETTINGS.items():
             least, most = requests.number(limit), limits.number(limit)
