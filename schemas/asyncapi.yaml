@@ -3718,7 +3718,7 @@ components:
           - $ref: '#/components/schemas/Limits'
         exit_code:
           type: integer
-          description: 'how its last run ended; absent: it has not, or not known'
+          description: how its last run ended; while it runs, only after a crash in the last ten minutes
         oom_killed:
           type: boolean
           description: whether the kernel ended its last run for lack of memory

@@ -117,7 +117,9 @@ class ContainerReport(Frozen):
     fence: Fence | None = None
     busy: bool = False
     created_with: RepeatedLimits | None = Field(None, description="its initial limits; absent: not known")
-    exit_code: int | None = Field(None, description="how its last run ended; absent: it has not, or not known")
+    exit_code: int | None = Field(
+        None, description="how its last run ended; while it runs, only after a crash in the last ten minutes"
+    )
     oom_killed: bool | None = Field(None, description="whether the kernel ended its last run for lack of memory")
     address: Annotated[str, Field(max_length=64)] | None = Field(
         None, description="the IP address at which its node reaches it; absent: it has none"

@@ -8,6 +8,8 @@ from components.node_agent.runtime import Container
 
 SHOWN_S: Final = 5.0
 """A container that failed and was removed stays in snapshots for this long."""
+CRASH_SHOWN_S: Final = 600.0
+"""A container that failed and restarted by itself shows that exit code for this long."""
 ORDINARY_EXITS: Final = (None, 0, 137, 143)
 """Unknown, success, and the two signals with which Podman stops a container."""
 
@@ -35,10 +37,13 @@ class Endings:
         self.shows_removed = bool(removed)
         return replace(seen, samples=(*seen.samples, *removed.values()))
 
-    def explained(self, sample: ContainerSample) -> ContainerSample:
+    def explained(self, sample: ContainerSample, at: float) -> ContainerSample:
         """The sample with the cause of its container's ending, if that is known."""
         listed = sample.container
-        ended, _ = self._last.get(listed.id, (None, 0.0))
+        ended, since = self._last.get(listed.id, (None, 0.0))
+        if ended is not None and listed.alive and listed.restarts and at < since + CRASH_SHOWN_S:
+            code = None if ended.exit_code in ORDINARY_EXITS else ended.exit_code
+            return replace(sample, container=replace(listed, exit_code=code))
         if ended is None or listed.alive or listed.exit_code not in (None, ended.exit_code):
             return sample
         known = replace(

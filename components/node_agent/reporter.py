@@ -72,7 +72,10 @@ class Reporter:
     ) -> tuple[tuple[ContainerReport, ...], bool]:
         """A report for each container, living ones first, then by name. Also returns whether all fit."""
         samples = sorted(seen.samples, key=lambda sample: (not sample.container.alive, sample.container.name))
-        reports = [self._report(self.endings.explained(sample), seen.at, began_at, epoch_ms) for sample in samples]
+        reports = [
+            self._report(self.endings.explained(sample, seen.at), seen.at, began_at, epoch_ms)
+            for sample in samples
+        ]
         fitting = self._fitting(reports, wire)
         return tuple(fitting), len(fitting) == len(reports)
 

@@ -187,3 +187,15 @@ def test_a_real_removed_job_that_aborts_tells_its_exit_code(live, box):
     job = box(None, "sh", "-c", "exit 134", options=["--rm"])
     snapshot = live.wait_for_report(job.name, lambda report: report.exit_code == 134)
     assert not any(one.oom_killed for one in snapshot.containers if one.workload_id == job.name)
+
+
+def test_a_real_container_that_aborts_and_runs_again_still_tells_its_exit_code(live, box):
+    script = "[ -e /ran ] && exec /bin/busybox sleep 99; : >/ran; exit 134"
+    again = box("aborts-once", "sh", "-c", script, options=["--restart", "always"])
+    live.wait_for_report(again.name, lambda report: report.exit_code == 134 and report.actual is not None)
+
+
+def test_a_death_by_sigkill_soon_after_an_oom_kill_is_not_said_to_have_another_cause(machine):
+    machine.kills = 8
+    assert machine.dies("a") is True
+    assert machine.dies("a") is None

@@ -47,6 +47,7 @@ RUNNING = tuple(
     ContainerReport(workload_id=name, runtime_id=name, running=True, actual=Limits())
     for name in ("camera", "indexer", "logger")
 )
+RESTARTED = (RUNNING[0].model_copy(update={"exit_code": 134}), *RUNNING[1:])
 TROUBLES = {
     "9 OOM kills": [KILLS],
     "3 OOM kills": [WorkloadHealth(oom_kills=3, **about("job-that-is-gone"))],
@@ -57,6 +58,9 @@ TROUBLES = {
     "stopped with exit code 134": ended("node", 134),
     "exit code 134; not the kernel's limit": ended("node", 134, "exit code 134; not the kernel's limit"),
     "stopped with exit code 1": [*ended("service", 1), health("service")],
+    "crashed with exit code 134, and was started again": [
+        NodeSnapshot(node=NODE, boot_id=1, seq=1, trigger=SnapshotTrigger.CONTAINER, containers=RESTARTED)
+    ],
     "metrics_adapter of hpc-1 is lost": source("camera", None)[:1],
     "piriscale.memory-max: 512M is 488 MiB": [labelled(warnings={"piriscale.memory-max": "512M is 488 MiB"})],
     "read: why; its memory limit is not changed": [labelled(unreadable={"piriscale.memory-max": "why"})],

@@ -42,6 +42,8 @@ class _Run:
 class _History:
     container: Container
     runs: deque[_Run] = field(default_factory=lambda: deque(maxlen=RUNS_KEPT))
+    killed_at: float = -TOGETHER_S
+    """In any run."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +91,8 @@ class OomDeaths:
                 limits = run.limits if raised and run.limits.memory_limit else reading.limits
                 self._kills.append(OomKills(container, kills - run.kills, limits))
                 self._shown += kills - run.kills
-                run.kills, run.killed_at = kills, self._clock()
+                run.kills = kills
+                run.killed_at = self._history(container).killed_at = self._clock()
             run.limits = reading.limits
             run.spared_under = run.spared_under if kills else reading.limits.memory_limit
 
@@ -151,15 +154,18 @@ class OomDeaths:
         unexplained = watched and bool(told.exit_code and self._spare)
         unseen = (told.exit_code == KILLED and unexplained) or (told.oom_killed and not last.kills)
         oom_killed = bool(unseen or shown or (told.oom_killed and told.exit_code))
+        # In a crash loop, the kill may have been counted for another run.
+        doubt = unexplained or (told.exit_code == KILLED and history.killed_at >= death.at - TOGETHER_S)
         container = replace(
             last.container,
             state=ContainerState.STOPPED,
             started_at=last.container.started_at or told.started_at,
             address=None,
             exit_code=told.exit_code,
-            oom_killed=oom_killed if oom_killed or (watched and not unexplained) else None,
+            oom_killed=oom_killed if oom_killed or (watched and not doubt) else None,
         )
         if unseen:
             del self._spare[:1]
+            history.killed_at = death.at
             self._kills.append(OomKills(container, 1, last.limits))
         return container

@@ -106,6 +106,9 @@ def remarks_on(overview: Overview, key: Key) -> Iterator[Remark]:
         yield Remark("kills", for_people(health.attention or kills), "OOM kills")
     elif health is not None and health.attention and not broken:  # the source's error has the better remedy
         yield Remark("samples", for_people(health.attention), "a threshold without samples")
+    if _crashed(overview, key) and not overview.measures.absence_of(key):
+        code = overview.measures.exit_code_of(key)
+        yield Remark("crash", f"it crashed with exit code {code}, and was started again: see its log", "crashed")
     if demand is not None and demand.attention:
         yield Remark("demand", for_people(demand.attention), "its demand needs attention")
     for source in broken:
@@ -124,13 +127,20 @@ def _on_labels(own: OwnPolicy) -> Iterator[Remark]:
         yield Remark(f"label {label}", f"its label {label}: {why}", "a label may be a mistake")
 
 
+def _crashed(overview: Overview, key: Key) -> bool:
+    """Whether its last run failed. An exit code that is no signal counts only for a container that is watched."""
+    state, code = overview.workloads.get(key), overview.measures.exit_code_of(key)
+    if state is None or code is None or code in ASKED_TO_END:
+        return False
+    return code > BY_SIGNAL or key in overview.health or state.policy is not None
+
+
 def _absent(overview: Overview, key: Key, absence: str) -> Condition:
     """A stopped container needs attention if it crashed, or holds capacity. A job that has finished does not."""
     state, code = overview.workloads[key], overview.measures.exit_code_of(key)
     told = for_people(state.message or "") if state.actual is None else ""
     told = told or (absence if code is None else f"{absence} with exit code {code}")
-    failed = code is not None and code not in ASKED_TO_END
-    if failed and ((code or 0) > BY_SIGNAL or key in overview.health or state.policy is not None):
+    if _crashed(overview, key):
         return Condition(absence, Level.WARN, told, "crashed", in_force=False)
     if state.desired is not None and code != 0:
         return Condition(absence, Level.WARN, told, in_force=False)

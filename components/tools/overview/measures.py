@@ -17,7 +17,7 @@ class _Node:
     runs: dict[str, bool] | None = None
     """Whether each container runs. None: the snapshot was cut."""
     exit_codes: dict[str, int] = field(default_factory=dict)
-    """How each stopped container ended."""
+    """How each container last ended."""
 
 
 class Measures:
@@ -70,7 +70,7 @@ class Measures:
         return "stopped" if key[1] in runs else "gone"
 
     def exit_code_of(self, key: Key) -> int | None:
-        """How a stopped container ended; None: it runs, or that is not known."""
+        """How a container last ended. One that runs has a code only if it lately crashed."""
         return self._nodes[key[0]].exit_codes.get(key[1]) if key[0] in self._nodes else None
 
     def _take_snapshot(self, snapshot: NodeSnapshot) -> None:
@@ -78,8 +78,7 @@ class Measures:
         if node in self._nodes or len(self._nodes) < NODES_MAX:
             known = self._nodes.get(node) or _Node()
             known.aliases.learn(snapshot)
-            stopped = (one for one in snapshot.containers if not one.running)
-            codes = {one.workload_id: one.exit_code for one in stopped if one.exit_code is not None}
+            codes = {one.workload_id: one.exit_code for one in snapshot.containers if one.exit_code is not None}
             self._nodes[node] = _Node(known.aliases, None if snapshot.truncated else runs, codes)
         for name in {*runs, *(name for on, name in self.uses if on == node and not snapshot.truncated)}:
             if not runs.get(name):  # no measure outlives its container
