@@ -1,7 +1,7 @@
 """The HTTP probe: the response time is the latency.
 
 MonitoringServer needs several bad samples. So a probe hurries for a moment when something changes: a sample
-crosses the threshold, or the container reaches its CPU limit or gets another one. Each request gives one sample.
+crosses the threshold, or the container reaches its CPU limit or gets another one.
 """
 
 import math
@@ -112,6 +112,7 @@ class Probe(Source):
         if bad != self._bad:
             self._bad = bad
             self._hurry(now)
+        sampled = sampled and self._bad_samples < OVERDUE_MAX  # an episode has begun, and needs whole times
         if not sampled and (bad or not self.error or isinstance(outcome, NoAnswerError)):
             self._note(took_s)
         return self.next_sample(now)

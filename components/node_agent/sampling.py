@@ -26,6 +26,9 @@ from schemas.metrics import ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.units import BYTES_PER_MIB
 
 CHECK_S: Final = 0.2
+ASLEEP_S: Final = 5.0
+ASLEEP_CHECK_S: Final = 0.5
+"""A container that did not run at all for ASLEEP_S is checked less often, unless its memory is half full."""
 FAST_S: Final = 0.1
 CALM_S: Final = 1.0
 """Fast sampling of a container ends after this long without a sign of shortage."""
@@ -49,6 +52,15 @@ class _Check(NamedTuple):
     at: float
     readings: Mapping[str, QuickReading]
     """By container id."""
+
+
+class _Checked(NamedTuple):
+    """The last check of one container."""
+
+    at: float
+    reading: QuickReading
+    ran_at: float
+    """When a check last found that it had run."""
 
 
 @dataclass(slots=True)
@@ -97,7 +109,7 @@ class Sampler:
         self._running: dict[str, Container] = {}
         self._limited: tuple[Container, ...] = ()
         """The containers that may reach a limit before the next regular observation."""
-        self._checked = _Check(0.0, {})
+        self._checked: dict[str, _Checked] = {}
         self._cpu_peaks: dict[str, int] = {}
         """The most millicores between two checks since the last regular sample, by id."""
         self._memory: dict[str, _Memory] = {}
@@ -157,6 +169,7 @@ class Sampler:
             one for one, kernel in read if kernel.limits.cpu_limit or one.id in self._memory or self._observed(one)
         )
         self._running = {container.id: container for container, _ in read}
+        self._checked = {key: last for key, last in self._checked.items() if key in self._running}
         self._rests = {key: until for key, until in self._rests.items() if until > now.monotonic}
         self._track(chain.from_iterable(batches), now.monotonic)
         metrics = [ContainerMetrics(node=self._node, containers=batch) for batch in batches]
@@ -172,9 +185,8 @@ class Sampler:
         if not self._between.due(now) or not (sample or check):
             return []
         self._sample_at = next_period(self._sample_at, now, FAST_S) if sample else self._sample_at
-        self._check_at = now.monotonic + CHECK_S if check else self._check_at
+        checked, fills = self._to_check(now.monotonic) if check else (), self._memory.keys()
         fast = tuple(one.container for one in self._fast.values()) if sample else ()
-        checked, fills = self._limited if check else (), self._memory.keys()
 
         def read() -> tuple[Observation | None, _Check, Sequence[OomKills]]:
             runtime = self._observer.runtime
@@ -183,6 +195,18 @@ class Sampler:
             return (self._observer.some(fast), found, runtime.oom_kills()) if fast else (None, found, ())
 
         return self._between.poll(read, lambda found, now: self._publish_some(*found, now))
+
+    def _to_check(self, at: float) -> Sequence[Container]:
+        """The containers whose check is due. It also sets the time of the next one."""
+        due, pause_s = [], ASLEEP_CHECK_S
+        for one in self._limited:
+            last = self._checked.get(one.id)
+            awake = last is None or at - last.ran_at < ASLEEP_S or one.id in self._memory or self._observed(one)
+            pause_s = CHECK_S if awake else pause_s
+            if awake or (last is not None and at - last.at > ASLEEP_CHECK_S - CHECK_S):
+                due.append(one)
+        self._check_at = at + pause_s
+        return due
 
     def _publish_some(
         self, seen: Observation | None, check: _Check, kills: Sequence[OomKills], now: Instant
@@ -200,9 +224,12 @@ class Sampler:
 
     def _compare(self, check: _Check, at: float) -> None:
         """Learn from two checks in a row who is short, and how much CPU each took."""
-        last, self._checked = self._checked, check
         for key, reading in check.readings.items():
-            before, memory = last.readings.get(key, reading), self._memory.get(key)
+            last = self._checked.get(key) or _Checked(check.at, reading, -math.inf)
+            before, memory = last.reading, self._memory.get(key)
+            self._checked[key] = _Checked(check.at, reading, last.ran_at if reading == before else check.at)
+            if reading != before:
+                self._check_at = min(self._check_at, at + CHECK_S)
             fills = memory is not None and memory.fills(before.memory_bytes, reading.memory_bytes)
             if (reading.throttled > before.throttled or fills) and key in self._running:
                 self._enter(self._running[key], Limits(), at)

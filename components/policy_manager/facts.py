@@ -27,6 +27,8 @@ class Facts:
     """The limits for which the policy's baseline does not count."""
     possible: Mapping[str, tuple[int, str]] = field(default_factory=dict)
     """The most that it could use of a limit on its node, and why."""
+    overcommitted: bool = False
+    """Whether the CPU limits on its node add up to more than the node has for containers."""
     paused: str | None = None
     """The pause that stops automatic scaling here, in words."""
     usage: Usage = field(default_factory=Usage)

@@ -201,6 +201,12 @@ class Node:
         held = sum(one.holds(name, now) for one in self.workloads.values())
         return ROOMS[name].room(self.capacity.grantable) - self.unexplained.get(name, 0) - held
 
+    @property
+    def overcommitted(self) -> bool:
+        """Whether its CPU limits add up to more than it has for containers."""
+        known = self.capacity
+        return known is not None and known.allocated.cpu > known.total.cpu - known.reserved.cpu
+
     def possible(self, workload: Workload) -> dict[str, tuple[int, str]]:
         """The most that a workload could use of each resource here, and why."""
         found = {}

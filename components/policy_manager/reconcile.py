@@ -130,10 +130,11 @@ def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) ->
     )
     # On an overcommitted node nobody lends: ResourceManager could not give it back.
     returnable = sum(own.values()) <= capacity
+    pressed = any(it.facts.account(name).urgent and wanted[it] > it.facts.limits[name] for it in wanted)
     for plan in wanted:
         report, fresh = plan.workload.report, now - plan.workload.peak_at < PEAK_FRESH_S
         peak = report.peak if report is not None and fresh and returnable else None
-        found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed)
+        found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed, pressed=pressed)
         yield (
             replace(found, used=0) if plan.workload.stopped and wanted[plan] <= plan.facts.limits[name] else found
         )

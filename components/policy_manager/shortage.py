@@ -9,7 +9,7 @@ from schemas.metrics import Strain
 from schemas.performance import PerfEvent
 
 NODE_BUSY_PERCENT: Final = 90.0
-"""At this CPU usage a node is busy: containers without a CPU limit then compete by weight."""
+"""At this CPU usage a node is busy: containers compete by weight, unless their limits are backed by capacity."""
 MEMORY_METRIC: Final = "memory_percent"
 
 
@@ -34,7 +34,8 @@ def findings(facts: Facts, event: PerfEvent, neighbours: str) -> dict[str, Findi
 
     # A job that is merely busy gets no weight: it would cancel that of the application that waits behind it.
     waits = (strain.cpu_pressure_percent or 0) >= policy.pressure_percent and not throttled and for_own(event)
-    crowded = CPU_LIMIT not in facts.limits and (event.node_cpu_percent or 0) >= NODE_BUSY_PERCENT
+    by_weight = CPU_LIMIT not in facts.limits or (short and facts.overcommitted and for_own(event))
+    crowded = by_weight and (event.node_cpu_percent or 0) >= NODE_BUSY_PERCENT
     if about_cpu and WEIGHT in facts.limits and (waits or crowded):
         text = f"its node is {event.node_cpu_percent or 0:.0f} % busy"
         if waits:

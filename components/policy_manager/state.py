@@ -183,6 +183,7 @@ class State:
             limits=workload.limits(at),
             set_by_hand=frozenset(workload.reported.desired if workload.reported else ()),
             possible=self.nodes[workload.node].possible(workload),
+            overcommitted=self.nodes[workload.node].overcommitted,
             paused=None if pause is None else str(pause),
             usage=usage,
             memory_peak=max((peak for peak in peaks if peak is not None), default=None),

@@ -61,7 +61,7 @@ def test_answers_that_take_seconds_give_three_bad_samples_before_the_first_has_c
     spaced = [values(adapter.run()), *(values(adapter.advance(0.05)) for _ in range(OPEN_MAX))]
     assert {len(one) for one in spaced} == {0, 1}, "samples that come together would pass for a backlog"
     whole = [sample for one in spaced for sample in one]
-    assert whole == [{"latency_ms": 2700}] * (OPEN_MAX - 3), "each request gives one sample"
+    assert whole == [{"latency_ms": 2700}] * OPEN_MAX, "raises are judged by whole times"
     assert values(adapter.advance(2)) == [], "from now on the whole time counts, so that relief shows"
 
 

@@ -152,9 +152,10 @@ def test_what_a_sign_is() -> None:
     assert shows_shortage(use(memory_limit_hits=1))
 
 
-def test_an_idle_agent_needs_a_tick_only_for_each_check_and_sample():
+@pytest.mark.parametrize(("cpu", "checks"), [(0, 20), (10, 50)])
+def test_an_idle_agent_needs_a_tick_only_for_each_check_and_sample(cpu, checks):
     driver = AgentDriver()
-    driver.runtime.add("app", Limits(cpu_limit=500))
+    driver.runtime.add("app", Limits(cpu_limit=500), usage=Amount(cpu=cpu))
     driver.start().advance(2, run=True)
     end, ticks = driver.clock.seconds + 10, 0
     while driver.clock.seconds < end:
@@ -162,6 +163,6 @@ def test_an_idle_agent_needs_a_tick_only_for_each_check_and_sample():
         driver.tick()
         assert driver.calls, "something was due"
         driver.run()
-    assert 50 <= ticks <= 62
+    assert checks <= ticks <= checks + 12
     driver.handle(driver.request(cpu_limit=600))
     assert driver.agent.due_at is None

@@ -35,7 +35,7 @@ def test_the_important_application_gets_cpu_that_a_job_uses_and_the_job_gets_it_
     assert "Held by camera 800m" in plan.message
 
     vehicle.need("camera", 50)
-    assert vehicle.until(lambda: vehicle.cpu("job") > 1450, 10) > 4
+    assert vehicle.until(lambda: vehicle.cpu("job") > 1450, 35) > 28
     vehicle.wait(130)
     assert vehicle.plan("camera") is None
 
@@ -225,3 +225,25 @@ def test_a_shortage_that_comes_and_goes_in_an_episode_is_one_dry_run(node):
         vehicle.need("app", needs)
         vehicle.wait(35)
     assert len(vehicle.all(ScalingAction)) == 1
+
+
+def test_unused_extra_goes_to_another_application_within_seconds(node):
+    vehicle = node()
+    vehicle.add("camera", 200, needs=1500, priority="100", **APP)
+    vehicle.add("maps", 200, needs=50, **APP)
+    vehicle.until(lambda: not vehicle.slow("camera"), 10)
+    vehicle.wait(40)
+    vehicle.need("camera", 50)
+    vehicle.need("maps", 700)
+    assert vehicle.until(lambda: not vehicle.slow("maps"), 12) > 4
+
+
+@pytest.mark.parametrize(("sleeper", "weighted"), [(1000, False), (2000, True)])
+def test_on_an_overcommitted_busy_node_the_weight_rises_with_the_limit(node, sleeper, weighted):
+    vehicle = node(resource_manager={"overcommit": {"cpu": 2.0}})
+    vehicle.add("neighbour", sleeper, needs=sleeper)
+    vehicle.add("camera", 200, needs=50, **APP)
+    vehicle.wait(3)
+    vehicle.need("camera", 300)
+    vehicle.until(lambda: vehicle.cpu("camera") == 400, 5)
+    assert bool(vehicle.changes("camera", "cpu_shares")) == weighted

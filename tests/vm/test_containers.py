@@ -43,6 +43,9 @@ cpu_percent = "off"  # it is always busy
 [[policy]]
 workload = "navigation"
 max = { cpu = "100m" }
+undo = false  # it stays slow, and an emulated machine takes minutes
+restore_after_s = "never"
+reclaim = false
 """
 BUSY: Final = (
     f"podman run -d --name navigation --network none --cpus 0.05 --memory 64m {IMAGE} "

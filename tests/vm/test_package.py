@@ -32,6 +32,9 @@ cpu_percent = "off"  # it is always busy
 [[policy]]
 workload = "navigation"
 max = { cpu = "100m" }
+undo = false  # it stays slow, and an emulated machine takes minutes
+restore_after_s = "never"
+reclaim = false
 """
 BEGIN: Final = f"""
 tar -C / -c ./bin/busybox | podman import - localhost/busybox

@@ -249,7 +249,7 @@ class Shell:
     def _until_due(self, usual_s: float) -> float:
         """A component that knows when its next work is due is ticked then, and not before."""
         ahead_s = (self.component.due_at or 0.0) - time.monotonic()
-        return min(ahead_s, IDLE_TICK_S) if ahead_s > 0 else usual_s
+        return min(ahead_s, 2 * IDLE_TICK_S) if ahead_s > 0 else usual_s
 
     def _tick_within(self, pause_s: float) -> None:
         at = time.monotonic() + pause_s
