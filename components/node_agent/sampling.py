@@ -225,7 +225,7 @@ class Sampler:
     def _compare(self, check: _Check, at: float) -> None:
         """Learn from two checks in a row who is short, and how much CPU each took."""
         for key, reading in check.readings.items():
-            last = self._checked.get(key) or _Checked(check.at, reading, -math.inf)
+            last = self._checked.get(key) or _Checked(check.at, reading, check.at)
             before, memory = last.reading, self._memory.get(key)
             self._checked[key] = _Checked(check.at, reading, last.ran_at if reading == before else check.at)
             if reading != before:

@@ -156,7 +156,7 @@ def test_what_a_sign_is() -> None:
 def test_an_idle_agent_needs_a_tick_only_for_each_check_and_sample(cpu, checks):
     driver = AgentDriver()
     driver.runtime.add("app", Limits(cpu_limit=500), usage=Amount(cpu=cpu))
-    driver.start().advance(2, run=True)
+    driver.start().advance(7, run=True)
     end, ticks = driver.clock.seconds + 10, 0
     while driver.clock.seconds < end:
         driver.clock.seconds, ticks = driver.agent.due_at, ticks + 1

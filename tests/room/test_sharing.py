@@ -238,10 +238,10 @@ def test_unused_extra_goes_to_another_application_within_seconds(node):
     assert vehicle.until(lambda: not vehicle.slow("maps"), 12) > 4
 
 
-@pytest.mark.parametrize(("sleeper", "weighted"), [(1000, False), (2000, True)])
-def test_on_an_overcommitted_busy_node_the_weight_rises_with_the_limit(node, sleeper, weighted):
+@pytest.mark.parametrize(("others", "weighted"), [(1000, False), (1900, True)])
+def test_on_an_overcommitted_busy_node_the_weight_rises_with_the_limit(node, others, weighted):
     vehicle = node(resource_manager={"overcommit": {"cpu": 2.0}})
-    vehicle.add("neighbour", sleeper, needs=sleeper)
+    vehicle.add("neighbour", others, needs=others)
     vehicle.add("camera", 200, needs=50, **APP)
     vehicle.wait(3)
     vehicle.need("camera", 300)

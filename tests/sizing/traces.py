@@ -28,8 +28,8 @@ from tests.fixtures.plain import PlainClient
 from tests.system.fleet import NODE
 
 OBSERVED_UNDER = {"generous": 0.5, "tight": FIRST_CPUS}
-LOWER = (0.91, 0.8, 0.65)
-"""Shares of the recommendation that are tried, too."""
+LOWER = (0.95, 0.9, 0.85, 0.8)
+"""Shares of the recommendation that are tried, too. The goal holds if the second one is late."""
 ON_TIME = 0.02
 """A limit is not late if answers are late for at most this share of the trace."""
 SECTIONS = {

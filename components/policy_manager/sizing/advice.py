@@ -9,7 +9,8 @@ from schemas.sizing import Recommendation
 from schemas.units import LARGEST_QUANTITY
 
 PERCENTILE: Final = 0.99
-CPU_MARGIN: Final = 1.05
+ESTIMATE_MARGIN: Final = 1.05
+"""For a need that the limit hid. One that was seen is only rounded up."""
 CPU_STEP: Final = 10
 """Millicores. systemd rounds quotas up to whole percents of a CPU anyway."""
 MEMORY_MARGIN: Final = 1.3
@@ -41,11 +42,12 @@ def advise(node: str, workload: str, record: Record) -> Recommendation:
 
 def _cpu(usage: Usage) -> tuple[int, str]:
     needed, cured = usage.cpu_percentile(PERCENTILE), usage.highest("cpu_cured")
-    limit = _round_up(round(needed * CPU_MARGIN), CPU_STEP)
     if cured and cured >= needed:
         return cured, f"cured by {CPU.words(cured)}"
     if usage.held_share > 1 - PERCENTILE and needed <= usage.highest("cpu_held") * BUCKET:
+        limit = _round_up(round(needed * ESTIMATE_MARGIN), CPU_STEP)
         return limit, f"at least {CPU.words(limit)}: it was held at its limit {usage.held_share:.0%} of the time"
+    limit = _round_up(round(needed), CPU_STEP)
     return limit, f"needed up to {CPU.words(round(needed))} for {PERCENTILE:.0%} of the time" if needed else ""
 
 
