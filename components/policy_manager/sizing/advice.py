@@ -47,7 +47,7 @@ def _cpu(usage: Usage) -> tuple[int, str]:
     if usage.held_share > 1 - PERCENTILE and needed <= usage.highest("cpu_held") * BUCKET:
         limit = _round_up(round(needed * ESTIMATE_MARGIN), CPU_STEP)
         return limit, f"at least {CPU.words(limit)}: it was held at its limit {usage.held_share:.0%} of the time"
-    limit = _round_up(round(needed), CPU_STEP)
+    limit = _round_up(needed, CPU_STEP)
     return limit, f"needed up to {CPU.words(round(needed))} for {PERCENTILE:.0%} of the time" if needed else ""
 
 
