@@ -70,7 +70,7 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
     for workload, report in found:
         named, record = by_container.get(report.runtime_id, (workload, workload.record))
         if named is not workload:  # ResourceManager moves its limits to the new name, so its baseline must follow
-            work.edit(workload, replace(record, asks=workload.record.asks))
+            work.edit(workload, replace(_with_open_actions(record, named, report), asks=workload.record.asks))
             work.edit(named, Record(asks=record.asks) if named.record is record else named.record)
         elif report.runtime_id and workload.record.container not in ("", report.runtime_id):
             work.edit(workload, workload.record.renewed(report.runtime_id, work.at))
@@ -79,6 +79,16 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
         if young and startup is not None and run != workload.record.boosted_run:
             record = workload.valid_record(work.at)
             work.edit(workload, replace(record, boosted_run=run, boost_until=work.at + startup.for_s))
+
+
+def _with_open_actions(record: Record, named: Workload, report: ContainerReport) -> Record:
+    """The record with what open actions have brought into force. Their end will be told under the old name."""
+    for action in named.actions.values():
+        for name, limit in action.target.numbers.items():
+            if name in record.accounts and report.actual is not None and report.actual.number(name) == limit:
+                given = replace(record.accounts[name], given=limit, cause=action.cause.type)
+                record = record.having(**{name: given})
+    return record
 
 
 def on_agent_reply(state: State, reply: StatusReply, work: Work) -> None:
