@@ -96,11 +96,15 @@ class TestRealPodman:
         box = Box(own_podman, "app", own_podman.run("app", memory_mib=64))
         update, seen = Updater(own_podman.url), []
         monkeypatch.setattr(adapter, "YOUNG_MS", young_ms)
-        send = update.runtime._rest.update
-        monkeypatch.setattr(update.runtime._rest, "update", lambda *sent: (seen.append(box.memory), send(*sent)))
+        runtime, send = update.runtime, update.runtime._rest.update
+
+        def asks_podman(*sent):
+            seen.append((box.memory // 2**20, runtime.had_memory(runtime.resolve("app"), mib)))
+            send(*sent)
+
+        monkeypatch.setattr(runtime._rest, "update", asks_podman)
         assert update(box, memory_limit=128).success
-        assert (seen, box.memory) == ([mib * 2**20], 128 * 2**20)
-        assert update.runtime.had_memory(update.runtime.resolve("app"), 128)
+        assert (seen, box.memory) == ([(mib, True)], 128 * 2**20)
 
     def test_an_unlimited_container_keeps_all_it_has_until_podman_limits_it(
         self, box: MakeBox, update: Updater
