@@ -2,6 +2,7 @@
 
 from pydantic import Field
 
+from schemas.diagnosis import Diagnoses
 from schemas.limits import Amount, Limits
 from schemas.message import Count, Message, Name, Text
 
@@ -19,3 +20,7 @@ class WorkloadDemand(Message):
     observe: bool = Field(False, description="decisions about it are only sent as dry runs")
     message: Text = Field("", description="why it has this demand, and why it gets less if it does")
     attention: Text | None = Field(None, description="what a person should do about it; absent: nothing")
+    need: Limits | None = Field(None, description="the limits at which it is just not held back, as measured")
+    diagnoses: Diagnoses | None = Field(
+        None, description="what holds it back now, the decisive one first; absent: it is in time"
+    )

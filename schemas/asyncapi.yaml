@@ -3501,6 +3501,23 @@ components:
       type: object
       required:
       - value
+    Bottleneck:
+      description: What keeps a workload from meeting its threshold.
+      enum:
+      - CPU_LIMIT
+      - MEMORY_LIMIT
+      - PAGE_CACHE
+      - NEIGHBOURS
+      - OUTSIDE_LOAD
+      - PARENT_LIMIT
+      - NODE_FULL
+      - MAXIMUM
+      - THREADS
+      - DEPENDENCY
+      - PAUSED
+      - OBSERVING
+      - NONE
+      type: string
     Capability:
       description: Whether a limit can be changed on this node, and if not, why.
       properties:
@@ -3767,6 +3784,11 @@ components:
           minimum: 0
           type: integer
           description: how often it reached its memory limit with no page cache left to free
+        memory_refaults:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: pages of files that it had to read from disk again
         oom_kills:
           maximum: 9007199254740992
           minimum: 0
@@ -3801,6 +3823,16 @@ components:
           minimum: 0
           type: integer
           description: CPU use in the busiest 0.2 s since the last sample, millicores
+        span_ms:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the time that usage.cpu is the mean of, ms
+        busy_threads:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: threads that ran or waited for CPU much of the time
         memory_peak:
           maximum: 9007199254740992
           minimum: 0
@@ -3999,6 +4031,33 @@ components:
       - node
       - workload_id
       - operation
+    Diagnosis:
+      description: One bottleneck with its evidence.
+      properties:
+        bottleneck:
+          description: what holds the workload back
+          allOf:
+          - $ref: '#/components/schemas/Bottleneck'
+        evidence:
+          default: ''
+          description: the measurements that show it, in words
+          maxLength: 4096
+          type: string
+        limit:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the limit that it is about, such as cpu_limit
+        workloads:
+          default: []
+          description: the other workloads that it is about
+          items:
+            pattern: ^[A-Za-z0-9._-]{1,128}$
+            type: string
+          maxItems: 8
+          type: array
+      required:
+      - bottleneck
+      type: object
     EventOutcome:
       description: How a performance event ended.
       enum:
@@ -4561,6 +4620,23 @@ components:
           maxLength: 4096
           type: string
           description: the metric to read at the Prometheus endpoint
+        name:
+          maxLength: 4096
+          type: string
+          description: the workload's name across deployments
+        container:
+          maxLength: 4096
+          type: string
+          description: the member of its pod or model that the labels mean
+        depends_on:
+          items:
+            maxLength: 4096
+            type: string
+          type: array
+          description: the workloads that it calls, or patterns
+        scale_unit:
+          type: boolean
+          description: 'true: the limits of its systemd unit are scaled too'
         unreadable:
           additionalProperties:
             maxLength: 4096
@@ -4794,6 +4870,12 @@ components:
           maxLength: 4096
           type: string
           description: an explanation for people, with numbers and units
+        diagnoses:
+          items:
+            $ref: '#/components/schemas/Diagnosis'
+          maxItems: 16
+          type: array
+          description: what held the workload back, the decisive one first
       type: object
       required:
       - event_id
@@ -5751,6 +5833,11 @@ components:
           minimum: 0
           type: integer
           description: how often it reached its memory limit with no page cache left to free
+        memory_refaults:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: pages of files that it had to read from disk again
         oom_kills:
           maximum: 9007199254740992
           minimum: 0
@@ -6286,6 +6373,16 @@ components:
           maxLength: 4096
           type: string
           description: 'what a person should do about it; absent: nothing'
+        need:
+          description: the limits at which it is just not held back, as measured
+          allOf:
+          - $ref: '#/components/schemas/Limits'
+        diagnoses:
+          items:
+            $ref: '#/components/schemas/Diagnosis'
+          maxItems: 16
+          type: array
+          description: 'what holds it back now, the decisive one first; absent: it is in time'
       type: object
       required:
       - priority

@@ -39,6 +39,10 @@ class OwnPolicy(Frozen):
     probe: Text | None = Field(None, description=":PORT/PATH; its response time is the latency")
     prometheus: Text | None = Field(None, description=":PORT/PATH of its Prometheus endpoint")
     metric: Text | None = Field(None, description="the metric to read at the Prometheus endpoint")
+    name: Text | None = Field(None, description="the workload's name across deployments")
+    container: Text | None = Field(None, description="the member of its pod or model that the labels mean")
+    depends_on: tuple[Text, ...] | None = Field(None, description="the workloads that it calls, or patterns")
+    scale_unit: bool | None = Field(None, description="true: the limits of its systemd unit are scaled too")
     unreadable: dict[str, Text] | None = Field(None, description="labels that cannot be read, and why")
     warnings: dict[str, Text] | None = Field(
         None, description="labels that are read, but probably mean something else than their writer meant"

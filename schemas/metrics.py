@@ -44,6 +44,7 @@ class Strain(Frozen):
     memory_limit_hits: Count | None = Field(
         None, description="how often it reached its memory limit with no page cache left to free"
     )
+    memory_refaults: Count | None = Field(None, description="pages of files that it had to read from disk again")
     oom_kills: Count | None = Field(None, description="processes that were killed for lack of memory")
 
 
@@ -57,6 +58,8 @@ class ContainerUse(Strain):
     cpu_peak: Count | None = Field(
         None, description="CPU use in the busiest 0.2 s since the last sample, millicores"
     )
+    span_ms: Count | None = Field(None, description="the time that usage.cpu is the mean of, ms")
+    busy_threads: Count | None = Field(None, description="threads that ran or waited for CPU much of the time")
     memory_peak: Count | None = Field(None, description="recent peak of usage.memory if it was higher, MiB")
 
 

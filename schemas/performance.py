@@ -4,6 +4,7 @@ from typing import Annotated, ClassVar, Final, Literal
 
 from pydantic import Field
 
+from schemas.diagnosis import Diagnoses
 from schemas.enums import EventOutcome, PerfStatus, Reason
 from schemas.limits import Amount, Limits
 from schemas.message import Count, Frozen, Id, Message, Name, Text
@@ -143,3 +144,4 @@ class PerfOutcome(Message):
     outcome: EventOutcome
     reason: Reason | None = None
     message: Text = ""
+    diagnoses: Diagnoses | None = Field(None, description="what held the workload back, the decisive one first")

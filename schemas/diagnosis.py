@@ -1,0 +1,50 @@
+"""What held a workload back, as PolicyManager recorded it with a decision."""
+
+from enum import StrEnum
+from typing import Annotated, Final
+
+from pydantic import Field
+
+from schemas.message import Frozen, Name, Text
+
+NAMED_MAX: Final = 8
+"""The most workloads that one diagnosis names."""
+
+
+class Bottleneck(StrEnum):
+    """What keeps a workload from meeting its threshold."""
+
+    CPU_LIMIT = "CPU_LIMIT"
+    MEMORY_LIMIT = "MEMORY_LIMIT"
+    PAGE_CACHE = "PAGE_CACHE"
+    """Its memory limit is too low for the files that it reads again and again."""
+    NEIGHBOURS = "NEIGHBOURS"
+    """It waits for a processor behind the named containers."""
+    OUTSIDE_LOAD = "OUTSIDE_LOAD"
+    """It waits for a processor behind processes outside all containers."""
+    PARENT_LIMIT = "PARENT_LIMIT"
+    NODE_FULL = "NODE_FULL"
+    """The named workloads hold the capacity that it needs."""
+    MAXIMUM = "MAXIMUM"
+    THREADS = "THREADS"
+    """All of its threads are busy, so it cannot use more CPU."""
+    DEPENDENCY = "DEPENDENCY"
+    """The named workloads, which it depends on, are short."""
+    PAUSED = "PAUSED"
+    OBSERVING = "OBSERVING"
+    NONE = "NONE"
+    """Nothing of its own is short. The named containers were throttled at the same time."""
+
+
+class Diagnosis(Frozen):
+    """One bottleneck with its evidence."""
+
+    bottleneck: Bottleneck = Field(description="what holds the workload back")
+    evidence: Text = Field("", description="the measurements that show it, in words")
+    limit: Name | None = Field(None, description="the limit that it is about, such as cpu_limit")
+    workloads: Annotated[tuple[Name, ...], Field(max_length=NAMED_MAX)] = Field(
+        (), description="the other workloads that it is about"
+    )
+
+
+Diagnoses = Annotated[tuple[Diagnosis, ...], Field(max_length=16)]
