@@ -26,8 +26,10 @@ _PAUSES: Final = "SELECT paused, node, workload FROM pause ORDER BY number"
 _HERE: Final = ("127.0.0.1", "localhost", "::1")
 
 
-def as_kept(settings: Settings) -> Settings:
-    """The settings, with the places where the components on this machine keep their journals now."""
+def as_kept(settings: Settings, data: Path | None = None) -> Settings:
+    """The settings, with the journals in the folder `data`, else where this machine's components keep them now."""
+    if data is not None:
+        return settings.kept_in(data)
     for folder in Path(gettempdir()).glob(f"{temporary_name(settings)}*-*") if settings.broker.url is None else ():
         process = folder.name.split("-")[2]
         if process.isdigit() and pid_exists(int(process)) and _is_ours(folder):

@@ -47,3 +47,13 @@ Scope = Annotated[str | None, typer.Option(help="Only this one.")]
 Node = Annotated[str | None, typer.Option("--node", "-n", help="Its node. Needed only if there are several.")]
 Needs = Annotated[bool, typer.Option("--needs", help="Only what needs attention.")]
 Workload = Annotated[str, typer.Argument(help="Exact name of the container, or its full id.")]
+Data = Annotated[
+    Path | None,
+    typer.Option(
+        "--data",
+        metavar="FOLDER",
+        exists=True,
+        file_okay=False,
+        help="Read only this data folder, such as a copy from a vehicle. It is not changed.",
+    ),
+]
