@@ -21,7 +21,7 @@ packages=(
 [ "$suite" != trixie ] || packages+=(
     python3-cryptography python3-msgpack python3-paho-mqtt python3-podman python3-prometheus-client python3-psutil
     python3-pydantic python3-rich python3-starlette python3-textual python3-typer python3-uvicorn python3-yaml
-    podman-compose
+    python3-jeepney podman-compose
 )
 readonly packages
 
