@@ -3706,6 +3706,9 @@ components:
         restarting:
           type: boolean
           description: it is between two runs, and restarts by itself
+        paused:
+          type: boolean
+          description: its processes are frozen, as by `podman pause`
         actual:
           description: 'limits that the kernel enforces; absent: not known'
           allOf:
@@ -3752,6 +3755,10 @@ components:
           description: 'the scaling settings in its labels; absent: none'
           allOf:
           - $ref: '#/components/schemas/OwnPolicy'
+        group:
+          maxLength: 256
+          type: string
+          description: 'equal for the members of one pod or one Pullpiri model; absent: it stands alone'
         parents:
           items:
             $ref: '#/components/schemas/Parent'

@@ -109,6 +109,7 @@ class ContainerReport(Frozen):
     started_at: Count = Field(0, description="UTC epoch ms; 0: never started")
     running: bool = True
     restarting: bool | None = Field(None, description="it is between two runs, and restarts by itself")
+    paused: bool | None = Field(None, description="its processes are frozen, as by `podman pause`")
     actual: RepeatedLimits | None = None
     usage: Amount = Amount()
     peak: Amount | None = Field(
@@ -126,6 +127,9 @@ class ContainerReport(Frozen):
     )
     labels: dict[str, str] | None = None
     policy: OwnPolicy | None = None
+    group: Annotated[str, Field(max_length=256)] | None = Field(
+        None, description="equal for the members of one pod or one Pullpiri model; absent: it stands alone"
+    )
     parents: tuple[Parent, ...] | None = Field(
         None, description="slices and pod whose limits it shares, the outermost first; absent: none"
     )
@@ -134,6 +138,17 @@ class ContainerReport(Frozen):
     def model(self) -> str:
         """The Pullpiri model that the container belongs to. Empty if there is none."""
         return (self.labels or {}).get(MODEL_LABEL, "")
+
+    @property
+    def stable_name(self) -> str:
+        """The workload's name across deployments. Members of a group may share it. Empty if there is none."""
+        return (self.policy.name if self.policy else None) or self.model
+
+    @property
+    def history_name(self) -> str:
+        """The name under which to keep what is learned: the stable name, unless its whole group shares that."""
+        shared = (self.group or self.model) and not (self.policy and self.policy.container)
+        return self.workload_id if shared else self.stable_name or self.workload_id
 
 
 class StatusReply(Reply):

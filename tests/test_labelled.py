@@ -53,3 +53,20 @@ def test_a_latency_joins_what_the_configuration_watches() -> None:
 def test_labels_that_say_nothing_of_it_change_nothing(own: OwnPolicy | None) -> None:
     assert policy_for(configured(), "cam", own) == configured().policy_of("cam")
     assert thresholds_for(configured(), "cam", own) is None
+
+
+def test_the_first_entry_counts_that_names_the_container_or_its_stable_name() -> None:
+    settings = configured(
+        policy=[{"workload": "nav", "priority": 70}, {"workload": "c1", "priority": 10}],
+        monitoring={"thresholds": [{"workload": "n*", "latency_ms": 40}]},
+    )
+    assert policy_for(settings, "c1", OwnPolicy(name="nav")).priority == 70
+    assert policy_for(settings, "c1", OwnPolicy(name="radio")).priority == 10
+    assert thresholds_for(settings, "c1", OwnPolicy(name="nav")).latency_ms == 40
+
+
+def test_dependencies_and_the_unit_come_from_labels_unless_configured() -> None:
+    own = OwnPolicy(depends_on=("tiles",), scale_unit=True)
+    assert policy_for(configured(), "cam", own).depends_on == ("tiles",)
+    policy = policy_for(configured(policy=[{"depends_on": ["db"]}]), "cam", own)
+    assert (policy.depends_on, policy.scale_unit) == (("db",), True)

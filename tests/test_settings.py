@@ -73,6 +73,8 @@ cooldown_s = 20
 patience = 3
 max_shares = 4096
 lend = true
+depends_on = ["tiles"]
+scale_unit = true
 startup = { cpu = "2", for_s = 20 }
 undo = false
 priority = 70

@@ -1,21 +1,29 @@
 """Policies and thresholds: the configuration comes first, and container labels fill its gaps. Pure."""
 
-from fnmatch import fnmatchcase
+from typing import Final
 
 from components.common.settings import PolicySettings, Settings, StartupSettings, ThresholdSettings
+from components.common.settings_lookup import first_match
 from schemas.labels import OwnPolicy
 from schemas.limits import SETTINGS, Limits
 from schemas.performance import USE_METRICS
 
+_POLICY_LABELS: Final = {"factor", "priority", "lend", "reclaim", "observe", "depends_on", "scale_unit"}
+
+
+def stable_name(own: OwnPolicy | None) -> str | None:
+    """The name across deployments of a workload with the labels `own`; None: it has only its container's."""
+    return own.name if own else None
+
 
 def policy_for(settings: Settings, workload: str, own: OwnPolicy | None) -> PolicySettings:
     """The policy of a workload with the labels `own`."""
-    found = settings.policy_of(workload)
+    found = settings.policy_of(workload, stable_name(own))
     if own is None:
         return found
     most = _bounds(own, "max").merged(found.max)
     least = _bounds(own, "min").merged(found.min).at_most(most)
-    labels = own.model_dump(include={"factor", "priority", "lend", "reclaim", "observe"}, exclude_none=True)
+    labels = own.model_dump(include=_POLICY_LABELS, exclude_none=True)
     if own.startup_cpu is not None:
         lasts = {} if own.startup_s is None else {"for_s": own.startup_s}
         labels["startup"] = StartupSettings(cpu=own.startup_cpu, **lasts)
@@ -33,29 +41,28 @@ def thresholds_for(settings: Settings, workload: str, own: OwnPolicy | None) -> 
 
     A threshold in a label works like one in the configuration: the use of CPU and memory is watched, too.
     """
-    found = settings.thresholds_of(workload)
+    found = settings.thresholds_of(workload, stable_name(own))
     labels = own.model_dump(include={"latency_ms", "fps_min", "throughput_min"}, exclude_none=True) if own else {}
     gaps = {name: value for name, value in labels.items() if getattr(found, name, None) is None}
     if not gaps:
         return found
-    policy = settings.policy_of(workload)
+    policy = settings.policy_of(workload, stable_name(own))
     watched = found or ThresholdSettings(
         workload=workload, cpu_percent=policy.cpu_percent, memory_percent=policy.memory_percent
     )
     return watched.model_copy(update=gaps)
 
 
-def named_uses(settings: Settings, workload: str) -> frozenset[str]:
+def named_uses(settings: Settings, workload: str, own: OwnPolicy | None = None) -> frozenset[str]:
     """The thresholds on use that the configuration names. A policy can name only `memory_percent` for this."""
-    entries = (
-        one for one in settings.present(settings.monitoring.thresholds) if fnmatchcase(workload, one.workload)
-    )
-    found = next(entries, None)
+    found = first_match(settings.monitoring.thresholds, settings.mode, workload, stable_name(own))
     named = {name for name in USE_METRICS if getattr(found, name, None) is not None}
-    return frozenset(named | settings.policy_of(workload).model_fields_set & {"memory_percent"})
+    return frozenset(named | settings.policy_of(workload, stable_name(own)).model_fields_set & {"memory_percent"})
 
 
 def thresholds_of_lender(settings: Settings, workload: str, own: OwnPolicy | None) -> ThresholdSettings:
     """The thresholds of a lender. Its usage is always watched, with its policy's percentages."""
     found = thresholds_for(settings, workload, own) or ThresholdSettings(workload=workload)
-    return found.model_copy(update=settings.policy_of(workload).model_dump(include=set(USE_METRICS)))
+    return found.model_copy(
+        update=settings.policy_of(workload, stable_name(own)).model_dump(include=set(USE_METRICS))
+    )

@@ -62,6 +62,10 @@ class PolicySettings(Section):
     startup: StartupSettings | None = None
     lend: bool = False
     """Whether the workload lends its unused capacity to others on its node."""
+    depends_on: tuple[Pattern, ...] = ()
+    """The workloads on its node that it calls, by name, stable name or glob."""
+    scale_unit: bool = False
+    """Whether the limits of its systemd unit are its own, and are scaled. Otherwise they are a ceiling."""
 
     @property
     def ceiling(self) -> Limits:

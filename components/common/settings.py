@@ -185,16 +185,16 @@ class Settings(Section):
         """The entries that apply in the current mode. Entries that name the mode come first."""
         return in_force(entries, self.mode)
 
-    def policy_of(self, workload: str) -> PolicySettings:
+    def policy_of(self, workload: str, stable_name: str | None = None) -> PolicySettings:
         """The first policy that matches, else the default one."""
-        return first_match(self.policy, self.mode, workload) or _DEFAULT_POLICY
+        return first_match(self.policy, self.mode, workload, stable_name) or _DEFAULT_POLICY
 
-    def thresholds_of(self, workload: str) -> ThresholdSettings | None:
+    def thresholds_of(self, workload: str, stable_name: str | None = None) -> ThresholdSettings | None:
         """The first thresholds that match; their percentages default to the policy's."""
-        found = first_match(self.monitoring.thresholds, self.mode, workload)
+        found = first_match(self.monitoring.thresholds, self.mode, workload, stable_name)
         if found is None:
             return None
-        policy = self.policy_of(workload)
+        policy = self.policy_of(workload, stable_name)
         return found.model_copy(
             update={
                 "cpu_percent": found.cpu_percent or policy.cpu_percent,

@@ -21,9 +21,18 @@ def in_force(entries: Iterable[Entry], mode: str | None) -> list[Entry]:
     return sorted((one for one in entries if one.mode in (None, mode)), key=lambda one: one.mode is None)
 
 
-def first_match(entries: tuple[Entry, ...], mode: str | None, workload: str) -> Entry | None:
-    """The first entry in force whose name or glob matches."""
-    found: Entry | None = _index(_Same(entries), mode).first(workload) if entries else None
+def names_workload(pattern: str, workload: str, stable_name: str | None = None) -> bool:
+    """Whether a name or glob means the workload, by its container's name or by its stable name."""
+    return any(
+        name == pattern or fnmatchcase(name, pattern) for name in (workload, stable_name) if name is not None
+    )
+
+
+def first_match(
+    entries: tuple[Entry, ...], mode: str | None, workload: str, stable_name: str | None = None
+) -> Entry | None:
+    """The first entry in force that names the workload."""
+    found: Entry | None = _index(_Same(entries), mode).first(workload, stable_name) if entries else None
     return found
 
 
@@ -52,10 +61,11 @@ class _Index:
             self._ranks.setdefault(_WILDCARD.split(entry.workload, 1)[0], []).append(rank)
         self.first = lru_cache(NAMES_REMEMBERED)(self._search)
 
-    def _search(self, name: str) -> Any:
-        ranks = sorted(rank for end in range(len(name) + 1) for rank in self._ranks.get(name[:end], ()))
+    def _search(self, name: str, stable_name: str | None) -> Any:
+        prefixes = {one[:end] for one in (name, stable_name or "") for end in range(len(one) + 1)}
+        ranks = sorted(rank for prefix in prefixes for rank in self._ranks.get(prefix, ()))
         entries = (self._entries[rank] for rank in ranks)
-        return next((one for one in entries if one.workload == name or fnmatchcase(name, one.workload)), None)
+        return next((one for one in entries if names_workload(one.workload, name, stable_name)), None)
 
 
 @lru_cache(INDEXES_REMEMBERED)

@@ -47,7 +47,7 @@ def rules_of(settings: Settings, workload: str, own: OwnPolicy | None, *, lends:
     return Rules(
         settings.monitoring.model_copy(update={"needed": 1}) if lends else settings.monitoring,
         tuple(thresholds_of(found)) if found else (),
-        USE_METRICS if lends else named_uses(settings, workload),
+        USE_METRICS if lends else named_uses(settings, workload, own),
         Signs.of(policy),
         confirms,
         policy.startup is not None,

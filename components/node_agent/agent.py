@@ -10,7 +10,7 @@ from components.common.labelled import policy_for
 from components.common.policy_settings import PolicySettings
 from components.common.settings import Settings
 from components.node_agent.commands import Commands
-from components.node_agent.labels import own_policy
+from components.node_agent.identity import labelled_policy
 from components.node_agent.observe import Observation, Observer
 from components.node_agent.reporter import Reporter
 from components.node_agent.runtime import Container, ContainerRuntime, ContainersChanged, RuntimeFound, RuntimeLost
@@ -165,7 +165,7 @@ class NodeAgent(Component):
     def _policy(self, container: Container) -> PolicySettings:
         key = (container.id, container.name)
         if key not in self._policies:
-            self._policies[key] = policy_for(self._settings, container.name, own_policy(container.labels))
+            self._policies[key] = policy_for(self._settings, container.name, labelled_policy(container))
         return self._policies[key]
 
     def _observed(self, container: Container) -> bool:

@@ -11,7 +11,7 @@ from typing import Final
 
 from schemas.labels import OwnPolicy
 from schemas.limits import CPU, KINDS, SETTINGS
-from schemas.message import letters, nearest
+from schemas.message import NAME_LENGTH_MAX, is_name, letters, nearest
 from schemas.units import parse_duration, read_cpu
 
 PULLPIRI: Final = "io.pullpiri."
@@ -27,7 +27,7 @@ _SWITCHES: Final = {
     **dict.fromkeys(("true", "yes", "y", "on", "1"), True),
     **dict.fromkeys(("false", "no", "n", "off", "0"), False),
 }
-_CAUTIOUS: Final = {"enabled": False, "observe": True, "reclaim": False}
+_CAUTIOUS: Final = {"enabled": False, "observe": True, "reclaim": False, "scale-unit": False}
 """What an unreadable switch counts as: the value that changes least. For a bound, see `OwnPolicy.held`."""
 _BOUNDS: Final = {
     f"{setting.key}-{end}": name
@@ -40,6 +40,7 @@ _KEY: Final = re.compile(
     r"\W*(?:(?:io|org|com)\.)?(?P<owner>[a-z]+)[^a-z](?P<name>[^:=]*)(?P<rest>.*)", re.IGNORECASE | re.DOTALL
 )
 _CAMEL: Final = re.compile(r"(?<=[a-z])(?=[A-Z])")
+_PATTERN: Final = re.compile(rf"(?:[\w.*?-]|\[!?[\w.-]+\]){{1,{NAME_LENGTH_MAX}}}", re.ASCII)
 _ENDPOINT: Final = re.compile(r"(?:(?:http://)?(?:localhost|127\.0\.0\.1|0\.0\.0\.0)?:)?([0-9]{1,5})(/[!-~]*)?")
 
 
@@ -142,6 +143,19 @@ def _metric(text: str) -> str:
     return text
 
 
+def _name(text: str) -> str:
+    if not is_name(text):
+        raise ValueError(f"{text!r} is not a name of up to {NAME_LENGTH_MAX} letters, digits, '.', '_' and '-'")
+    return text
+
+
+def _patterns(text: str) -> tuple[str, ...]:
+    patterns = tuple(dict.fromkeys(filter(None, map(str.strip, text.split(",")))))
+    if not patterns or not all(_PATTERN.fullmatch(pattern) for pattern in patterns):
+        raise ValueError(f"{text!r} is not a list of names or patterns with commas between, such as tiles,db-*")
+    return patterns
+
+
 _READ: Final[Mapping[str, Callable[[str], object]]] = {
     "enabled": _switch,
     "observe": _switch,
@@ -158,6 +172,10 @@ _READ: Final[Mapping[str, Callable[[str], object]]] = {
     "probe": _endpoint,
     "prometheus": _endpoint,
     "metric": _metric,
+    "name": _name,
+    "container": _name,
+    "depends-on": _patterns,
+    "scale-unit": _switch,
 }
 """Each label without its prefix, with the function that reads its value."""
 _WARNINGS: Final = {label: KINDS[name].warning for label, name in _BOUNDS.items()} | {"startup-cpu": CPU.warning}

@@ -5,10 +5,11 @@ from dataclasses import replace
 from typing import Final, TypeVar
 
 from components.node_agent.endings import Endings
-from components.node_agent.labels import own_policy, pullpiris
+from components.node_agent.identity import group_of, labelled_policy
+from components.node_agent.labels import pullpiris
 from components.node_agent.meters import StrainMeter, UsageMeter
 from components.node_agent.observe import ContainerSample, Observation
-from components.node_agent.runtime import Container, Enforced, OomKills
+from components.node_agent.runtime import Container, ContainerState, Enforced, OomKills
 from schemas.codec import MESSAGE_BYTES_MAX, pack
 from schemas.limits import Amount
 from schemas.message import Wire
@@ -88,6 +89,7 @@ class Reporter:
             started_at=container.started_at,
             running=container.alive or container.restarting,
             restarting=container.restarting or None,
+            paused=container.state is ContainerState.PAUSED or None,
             fence=self._fence_of(container.name),
             busy=self._was_busy(container.name, container.id, began_at),
             created_with=container.created_with,
@@ -95,7 +97,8 @@ class Reporter:
             oom_killed=container.oom_killed,
             address=container.address,
             labels=pullpiris(container.labels),
-            policy=own_policy(container.labels),
+            policy=labelled_policy(container),
+            group=group_of(container),
         )
         if reading is None:
             return report

@@ -62,6 +62,8 @@ def test_without_a_label_of_ours_nothing_is_said() -> None:
         ("piriscale.priority", "101", "not a whole number from 0 to 100"),
         ("piriscale.priority", "-1", "not a whole number from 0 to 100"),
         ("piriscale.priority", "1.5", "not a whole number from 0 to 100"),
+        ("piriscale.name", "my nav", "not a name"),
+        *(("piriscale.depends-on", text, "with commas between") for text in ("", "a b", "a;b", "[a, b]")),
         ("piriscale.colour", "2", "no such label; after piriscale. there are enabled, "),
     ],
 )
@@ -96,6 +98,9 @@ def test_no_number_in_a_label_stops_the_agent_or_a_policy(labels: dict[str, str]
         ("piriscale.latency-ms", "180ms", {"latency_ms": 180}),
         ("piriscale.latency-ms", "0.2s", {"latency_ms": 200}),
         ("piriscale.startup-s", "2m", {"startup_s": 120}),
+        ("piriscale.depends_on", "tiles, db-[12]*,tiles,", {"depends_on": ("tiles", "db-[12]*")}),
+        ("piriscale.scale-unit", "yes", {"scale_unit": True}),
+        ("piriscale.name", "nav", {"name": "nav"}),
         ("piriscale.fps-min", "25", {"fps_min": 25}),
         ("piriscale.throughput-min", "1e3", {"throughput_min": 1000}),
         ("piriscale.reclaim", "False", {"reclaim": False}),

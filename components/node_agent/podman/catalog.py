@@ -58,7 +58,7 @@ def from_list(row: Mapping[str, Any]) -> Container:
         started_at=max(0, int(row.get("StartedAt") or 0)) * 1000,
         pid=int(row.get("Pid") or 0),
         infra=bool(row.get("IsInfra")),
-        pod=str(row.get("PodName") or row.get("Pod") or ""),
+        pod=str(row.get("Pod") or ""),
         labels=row.get("Labels") or {},
         exit_code=int(row.get("ExitCode") or 0) if row.get("State") in _ENDED else None,
     )

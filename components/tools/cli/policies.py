@@ -5,7 +5,7 @@ from typing import Any, Final
 from pydantic import BaseModel
 from rich.console import Console
 
-from components.common.labelled import policy_for, thresholds_for
+from components.common.labelled import policy_for, stable_name, thresholds_for
 from components.common.pullpiri.models import ModelError
 from components.common.pullpiri.policies import with_models
 from components.common.settings import PolicySettings, Settings
@@ -33,9 +33,9 @@ def show_policies(states: dict[Key, ResourceState], settings: Settings, screen: 
         if own is not None and own.untouchable:
             rows.append((node, name, "–", "nobody: piriscale.enabled=false (label)"))
             continue
-        watched = first_match(settings.monitoring.thresholds, settings.mode, name)
+        watched = first_match(settings.monitoring.thresholds, settings.mode, name, stable_name(own))
         thresholds = _with_sources(thresholds_for(settings, name, own), watched, own)
-        policy = _with_sources(policy_for(settings, name, own), settings.policy_of(name), own)
+        policy = _with_sources(policy_for(settings, name, own), settings.policy_of(name, stable_name(own)), own)
         if watched or thresholds or policy:
             rows.append((node, name, thresholds or ("default" if watched else "–"), policy or "default"))
     if rows:
@@ -64,6 +64,8 @@ def _values(section: BaseModel | None, **options: Any) -> dict[str, str]:
                 words[f"{kind.option}_{key}"] = kind.show(part)
             elif kind := _BY_OPTION.get(name):  # as in `startup = {cpu = "2"}`
                 words[f"{key}_{name}"] = kind.show(part)
+            elif isinstance(part, tuple):
+                words[key] = " and ".join(part) or "none"
             else:
                 words[f"{key}_{name}".strip("_")] = f"{part:g}" if isinstance(part, float) else str(part).lower()
     return words

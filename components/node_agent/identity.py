@@ -1,0 +1,38 @@
+"""What a container is to the platform that deployed it: its stable name, its pod or model, its settings. Pure."""
+
+import re
+
+from components.node_agent.labels import own_policy
+from components.node_agent.runtime import Container
+from schemas.labels import OwnPolicy
+from schemas.message import is_name
+from schemas.node import MODEL_LABEL
+
+
+def labelled_policy(container: Container) -> OwnPolicy | None:
+    """All that the container's labels say, with its stable name; None: they say nothing."""
+    own = own_policy(container.labels)
+    if (own is None or own.name is None) and (name := _platform_name(container)):
+        return (own or OwnPolicy()).model_copy(update={"name": name})
+    return own
+
+
+def group_of(container: Container) -> str | None:
+    """A text that is equal for the members of one Pullpiri model or one pod; None: it is a member of neither."""
+    if container.infra:
+        return None
+    if is_name(model := container.labels.get(MODEL_LABEL, "")):
+        return f"model/{model}"
+    return f"pod/{container.pod[:12]}" if container.pod else None
+
+
+def _platform_name(container: Container) -> str | None:
+    """Pullpiri's model, or the WORKLOAD of Ankaios' instance name WORKLOAD.HASH.AGENT."""
+    labels = container.labels
+    names = [labels.get(MODEL_LABEL, "")]
+    if is_name(agent := labels.get("agent", "")):
+        instance = re.compile(rf"([^.]+)\.[0-9a-f]{{7,64}}\.{re.escape(agent)}")
+        names += [
+            found[1] for text in (labels.get("name", ""), container.name) if (found := instance.fullmatch(text))
+        ]
+    return next(filter(is_name, names), None)
