@@ -1,9 +1,15 @@
 """For all tests."""
 
+import os
 import signal
+import sys
 
 import pytest
 from hypothesis import HealthCheck, settings
+
+# Many CI images set this. Each of the hundreds of processes that tests start would compile piriscale anew.
+os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+sys.dont_write_bytecode = False
 
 # Tests run side by side, so how long an example takes says nothing.
 settings.register_profile(

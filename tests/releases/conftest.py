@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.releases.release import FIRST, SECOND, install
+from tests.releases.release import FIRST, SECOND, THIRD, install
 
 
 @pytest.fixture(scope="session")
@@ -15,6 +15,17 @@ def second(tmp_path_factory):
     return install(SECOND, tmp_path_factory.mktemp(SECOND))
 
 
-@pytest.fixture(scope="session", params=["first", "second"])
+@pytest.fixture(scope="session")
+def third(tmp_path_factory):
+    return install(THIRD, tmp_path_factory.mktemp(THIRD))
+
+
+@pytest.fixture(scope="session", params=["second", "third"])
+def mixable(request):
+    """A release whose components work beside ours in any mix."""
+    return request.getfixturevalue(request.param)
+
+
+@pytest.fixture(scope="session", params=["first", "second", "third"])
 def release(request):
     return request.getfixturevalue(request.param)

@@ -6,14 +6,14 @@ import os
 import subprocess
 import sys
 import tarfile
-import tomllib
 from dataclasses import dataclass
 from pathlib import Path
 
 from tests.requirements import require
 
 ROOT = Path(__file__).parents[2]
-FIRST, SECOND = "5c7cd41", "03a27da"
+FIRST, SECOND, THIRD = "5c7cd41", "03a27da", "d1b184d"
+VERSIONS = {FIRST: "0.1.0", SECOND: "0.1.0", THIRD: "0.2.0"}
 
 
 @dataclass
@@ -37,7 +37,7 @@ class Release:
 
     def run(self, *words):
         return subprocess.run(
-            self.command(*words), env=self.environment, capture_output=True, text=True, timeout=90, check=False
+            self.command(*words), env=self.environment, capture_output=True, text=True, timeout=60, check=False
         )
 
     def probe(self, question, argument=None):
@@ -45,7 +45,7 @@ class Release:
         command = [sys.executable, "-P", str(Path(__file__).with_name("probe.py")), question]
         given = json.dumps([str(self.folder), self.entry, argument])
         done = subprocess.run(
-            command, env=self.environment, input=given, capture_output=True, text=True, check=False
+            command, env=self.environment, input=given, capture_output=True, text=True, timeout=60, check=False
         )
         assert done.returncode == 0, done.stderr
         return json.loads(done.stdout)
@@ -56,7 +56,7 @@ OURS = Release("ours", ROOT)
 
 def install(commit, folder):
     """Unpack what the release's wheel holds, with the metadata by which it tells its version."""
-    archive = ["git", "-C", str(ROOT), "archive", commit, "schemas", "broker", "components", "pyproject.toml"]
+    archive = ["git", "-C", str(ROOT), "archive", commit, "schemas", "broker", "components"]
     try:
         packed = subprocess.run(archive, capture_output=True, check=False).stdout
     except FileNotFoundError:
@@ -66,7 +66,7 @@ def install(commit, folder):
         for member in filter(tarfile.TarInfo.isfile, files):
             (folder / member.name).parent.mkdir(parents=True, exist_ok=True)
             (folder / member.name).write_bytes(files.extractfile(member).read())
-    version = tomllib.loads((folder / "pyproject.toml").read_text())["project"]["version"]
+    version = VERSIONS[commit]
     metadata = folder / f"piriscale-{version}.dist-info"
     metadata.mkdir()
     (metadata / "METADATA").write_text(f"Metadata-Version: 2.1\nName: piriscale\nVersion: {version}\n")

@@ -1,11 +1,10 @@
 """A release's configuration and labels mean what they meant, and a changed default is on the upgrade page."""
 
 import re
-import subprocess
 
 import pytest
 
-from tests.releases.release import OURS, ROOT
+from tests.releases.release import OURS, ROOT, SECOND, THIRD
 
 pytestmark = pytest.mark.slow
 
@@ -22,6 +21,15 @@ LABELS = {
     "startup-cpu": "1.5",
     "startup-s": "20",
 }
+LABELS_OF_THIRD = {
+    "reclaim": "false",
+    "observe": "true",
+    "fps-min": "25",
+    "throughput-min": "20",
+    "probe": ":8080/health",
+    "prometheus": ":9100/metrics",
+    "metric": "request_seconds",
+}
 
 
 def differences(before, now, path=""):
@@ -33,13 +41,13 @@ def differences(before, now, path=""):
     return [] if before == now else [path]
 
 
-def test_the_example_with_every_key_means_the_same(second, tmp_path):
-    show = ["git", "-C", ROOT, "show", f"{second.name}:components/configuration.md"]
-    example = subprocess.check_output(show, text=True).split("```toml")[1].split("```")[0]
+def test_the_example_with_every_key_means_the_same(mixable, tmp_path):
+    (page,) = mixable.folder.rglob("configuration.md")
+    example = page.read_text().split("```toml")[1].split("```")[0]
     optional = r"(?m)^# (?=(mode|data_dir|podman_url|state_dir|node|database|restore_after_s|max_factor|names) = )"
     (file := tmp_path / "piriscale.toml").write_text(re.sub(optional, "", example))
-    before = second.probe("settings", [str(file)])
-    assert before["policy"][0]["restore_after_s"] == 600
+    before = mixable.probe("settings", [str(file)])
+    assert before["policy"][0]["restore_after_s"] == {SECOND: 600, THIRD: 60}[mixable.name]
     assert differences(before, OURS.probe("settings", [str(file), before])) == []
 
 
@@ -48,12 +56,14 @@ def test_each_changed_default_is_on_the_upgrade_page(release, tmp_path):
     before = release.probe("settings", [str(file)])
     changed = differences(before, OURS.probe("settings", [str(file), before]))
     page = (ROOT / "components/docs/upgrading.md").read_text()
-    assert ".policy.restore_after_s" in changed
+    assert release.name == THIRD or ".policy.restore_after_s" in changed
     assert [key for key in changed if f"{key.rpartition('.')[2]} = " not in page] == []
 
 
-def test_labels_mean_the_same(second):
-    labels = {f"piriscale.{name}": value for name, value in LABELS.items()}
-    before = second.probe("labels", labels)
+def test_labels_mean_the_same(mixable):
+    known = LABELS if mixable.name == SECOND else LABELS | LABELS_OF_THIRD
+    labels = {f"piriscale.{name}": value for name, value in known.items()}
+    before = mixable.probe("labels", labels)
+    before.pop("warnings", None)
     assert len(before) == len(labels)
     assert differences(before, OURS.probe("labels", labels)) == []

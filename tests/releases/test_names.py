@@ -4,13 +4,18 @@ import re
 
 import pytest
 
-from tests.releases.release import FIRST, OURS, SECOND
+from tests.releases.release import FIRST, OURS, SECOND, THIRD
 
 pytestmark = pytest.mark.slow
 
 COMPONENTS = ("monitoring_server", "policy_manager", "action_controller", "resource_manager", "node_agent")
 PACKAGES = (*COMPONENTS, "tools.dashboard", "tools.debug_tap")
 INSIDE_THE_CLIENT = ("packets", "connection", "window", "thinning", "takeover")
+MODULES = [
+    *("schemas.*", "components.common.*", "broker.*"),
+    *(f"!broker.{module}" for module in INSIDE_THE_CLIENT),
+    *(f"components.{name}" for name in PACKAGES),
+]
 PROMISED = {
     FIRST: (
         [
@@ -22,17 +27,11 @@ PROMISED = {
         ],
         ["schemas.units:format_cpu", "schemas.units:format_memory", "components.cli.main:main"],
     ),
-    SECOND: (
-        [
-            *("schemas.*", "components.common.*", "broker.*"),
-            *(f"!broker.{module}" for module in INSIDE_THE_CLIENT),
-            *(f"components.{name}" for name in PACKAGES),
-        ],
-        ["components.tools.cli.main:main"],
-    ),
+    SECOND: (MODULES, ["components.tools.cli.main:main"]),
+    THIRD: ([*MODULES, "components.metrics_adapter"], ["components.tools.cli.main:main"]),
 }
 """Of each release: whole modules, and single names."""
-NOT_PROMISED = re.compile(rf"components.({'|'.join(PACKAGES)}):\w+[.]\w+")
+NOT_PROMISED = re.compile(rf"components.({'|'.join(PACKAGES)}|metrics_adapter):\w+[.]\w+")
 """What a package exports is promised, not its inside."""
 POSITIONAL = ("POSITIONAL_ONLY", "POSITIONAL_OR_KEYWORD")
 

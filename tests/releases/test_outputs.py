@@ -3,7 +3,6 @@
 import json
 import re
 import shutil
-import sqlite3
 import time
 from contextlib import closing
 from dataclasses import dataclass
@@ -15,12 +14,13 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from components.action_controller.journal import read_endings
 from components.resource_manager import Ledger
-from tests.releases.release import OURS
-from tests.releases.vehicle import NODE, WITHIN_S, Vehicle, running_vehicle
+from tests.releases.release import FIRST, OURS, SECOND
+from tests.releases.vehicle import NODE, WITHIN_S, Vehicle, rows, running_vehicle
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 BY_HAND = "by-hand"
+RECOMMENDATIONS = "scaling/recommendation/"
 AN_ID = re.compile(r"[0-9a-f]{16}|^act-|^[0-9]+$")
 NOW_TEXT = "./api/events.put.workloads.*.desired.*"
 """The second release made text of this map of the first. Both cannot be kept; the upgrade page says so."""
@@ -43,6 +43,9 @@ def play(vehicle, release):
 def outputs(vehicle, release):
     """What the commands, the page's routes and /metrics give now."""
     got = {"status": vehicle.ask(release, "status"), "history": vehicle.ask(release, "history")}
+    if release.name not in (FIRST, SECOND):
+        vehicle.until("observed use", lambda: any(one["observed_s"] for one in vehicle.published(RECOMMENDATIONS)))
+        got["recommend"] = vehicle.ask(release, "recommend")
     with vehicle.open(vehicle.page, "/api/events") as stream:
         got["/api/events"] = json.loads(next(line for line in stream if line.startswith(b"data:"))[5:])
     with vehicle.open(vehicle.page, f"/api/series?node={NODE}&workload=sim-2") as answer:
@@ -99,13 +102,22 @@ def test_no_key_of_a_command_or_route_and_no_metric_or_label_is_lost(theirs, our
     assert not lost, "\n".join(sorted(lost))
 
 
-def rows(path, statement):
-    with closing(sqlite3.connect(path)) as connection:
-        return connection.execute(statement).fetchall()
+def assert_recommendations_survive(vehicle):
+    """Start our PolicyManager without an agent, so that all it recommends comes from the release's file."""
+    before = {one["workload_id"]: one for one in vehicle.published(RECOMMENDATIONS)}
+    assert len(before) == 9
+    since = len(vehicle.messages)
+    vehicle.start(OURS, "policy_manager")
+    for name, old in before.items():
+        new = vehicle.until(name, lambda n=name: vehicle.published(RECOMMENDATIONS, since, workload_id=n))[0]
+        assert new["observed_s"] >= old["observed_s"]
+        assert new["recommended"].keys() >= old["recommended"].keys()
+    vehicle.stop()
 
 
-def test_what_a_release_stored_opens_whole(theirs, tmp_path):
+def test_what_a_release_stored_opens_whole(release, theirs, tmp_path):
     vehicle = theirs.vehicle
+    released = vehicle.schemas()
     ended = {one.final.action_id for one in read_endings(vehicle.database("action_controller"), 100)}
     assert len(ended) >= 5
     history = vehicle.ask(OURS, "history")  # before any of our components has migrated a file
@@ -121,6 +133,9 @@ def test_what_a_release_stored_opens_whole(theirs, tmp_path):
     }
     assert opened["sim-1"].desired.by_name == {"cpu_limit": 750, "memory_limit": 300}
 
+    if release.name not in (FIRST, SECOND):
+        assert_recommendations_survive(vehicle)
+
     (final,) = vehicle.published("scaling/status", action_id=BY_HAND, phase="done")
     since = len(vehicle.messages)
     vehicle.start(OURS)
@@ -131,5 +146,8 @@ def test_what_a_release_stored_opens_whole(theirs, tmp_path):
     vehicle.degrade("sim-4", reason="PAUSED")
     vehicle.relieve("sim-5")
     vehicle.stop()
+    migrated = vehicle.schemas()
+    for name, (version, tables) in released.items():
+        assert migrated[name] == (version, tables) or migrated[name][0] > version, f"{name} needs a new version"
     assert list(vehicle.folder.glob("*set-aside*")) == []
     assert vehicle.published("deadletter/") == []

@@ -83,8 +83,8 @@ def test_ours_has_every_topic_field_and_value_of_a_release_and_reads_all_that_it
     assert not faults, "\n".join(faults)
 
 
-def test_the_second_release_reads_all_that_ours_can_publish(second, ours):
-    theirs = second.probe("topics")
+def test_a_mixable_release_reads_all_that_ours_can_publish(mixable, ours):
+    theirs = mixable.probe("topics")
     faults = [fault for one in theirs for fault in refused(ours[one]["schema"], theirs[one]["schema"], one)]
     assert not faults, "\n".join(faults)
 

@@ -2,11 +2,12 @@
 
 import json
 import signal
+import sqlite3
 import subprocess
 import time
 import urllib.request
 import uuid
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 from schemas.codec import unpack
 from tests.fixtures.broker import free_port, running_broker
@@ -53,6 +54,14 @@ class Vehicle:
 
     def database(self, component):
         return self.folder / f"{component}.sqlite3"
+
+    def schemas(self):
+        """Each database's version and table definitions, by file name."""
+        tables = "SELECT sql FROM sqlite_master ORDER BY name"
+        return {
+            file.name: (rows(file, "PRAGMA user_version")[0][0], rows(file, tables))
+            for file in self.folder.glob("*.sqlite3")
+        }
 
     def _received(self, topic, payload, _retained):
         if payload and not topic.startswith("debug/"):
@@ -175,7 +184,12 @@ class Vehicle:
 
 DATABASES = ("resource_manager", "action_controller", "policy_manager")
 COMPONENTS = (*DATABASES, "monitoring_server", "node_agent", "dashboard", "debug_tap")
-"""Those of both releases."""
+"""Those that every release has."""
+
+
+def rows(path, statement):
+    with closing(sqlite3.connect(path)) as connection:
+        return connection.execute(statement).fetchall()
 
 
 @contextmanager
