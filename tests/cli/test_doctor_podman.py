@@ -7,7 +7,7 @@ import socket
 import subprocess
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from socketserver import ThreadingMixIn, UnixStreamServer
@@ -21,6 +21,7 @@ from components.tools.cli.doctor.checks import Level
 from components.tools.cli.doctor.podman import Cgroups, check_podman, judge_host, read_cgroups
 from tests.cli.findings import HYBRID, V1, V2, all_ok, only_wrong
 from tests.fixtures.podman import FaultyPodman
+from tests.node_agent.updater import Updater
 from tests.requirements import require
 
 
@@ -102,7 +103,7 @@ def test_the_podman_of_this_machine_is_fine(private_podman: FaultyPodman) -> Non
 
 
 def test_the_podman_of_this_machine_with_crun_where_cgroups_are_mixed(own_podman: FaultyPodman) -> None:
-    """It would start no container, and say so only then."""
+    """It would start no container, and say so only then. One that was started with runc can be scaled."""
     require(read_cgroups().hybrid, "a machine that mixes cgroup v1 and v2")
     require(shutil.which("crun") is not None, "crun (apt-get install crun)")
     own_podman.kill_service()
@@ -114,6 +115,14 @@ def test_the_podman_of_this_machine_with_crun_where_cgroups_are_mixed(own_podman
 
     assert "crun cannot create containers" in found.text
     assert 'runtime = "runc"' in found.remedy
+
+    own_podman.run("app", cpus=0.2, options=["--runtime", "runc"])
+    findings = check_podman(NodeAgentSettings(podman_url=own_podman.url), read_cgroups())
+    assert [one.level for one in findings if "crun" in one.text] == [Level.NOTE]
+    assert Level.WRONG not in {one.level for one in findings}
+    update = Updater(own_podman.url)
+    with closing(update.runtime):
+        assert update("app", cpu_limit=300).success
 
 
 def test_a_podman_that_is_too_old(tmp_path: Path) -> None:

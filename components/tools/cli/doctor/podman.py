@@ -62,7 +62,7 @@ def check_podman(settings: NodeAgentSettings, cgroups: Cgroups) -> list[Finding]
         rest.close()
     except (ContainerRuntimeError, ValueError) as error:
         return [wrong(str(error), f"restart it: {start_command(url)}")]
-    found = [*_judge_version(version), *judge_host(host, cgroups), *judge_sight(running)]
+    found = [*_judge_version(version), *judge_host(host, cgroups, running=bool(running)), *judge_sight(running)]
     works = ok(f"Podman {version} on cgroup v{cgroups.version} can change limits")
     return [*(found or [works]), *judge_ulimits(version)]
 
@@ -89,14 +89,18 @@ def _judge_version(version: str) -> Iterator[Finding]:
         yield wrong(f"Podman {version} cannot change limits", f"upgrade to Podman {oldest} or later")
 
 
-def judge_host(host: dict[str, Any], cgroups: Cgroups) -> Iterator[Finding]:
-    """Judge Podman's report of its host: the runtime, and whether a user may set limits at all."""
+def judge_host(host: dict[str, Any], cgroups: Cgroups, *, running: bool = False) -> Iterator[Finding]:
+    """Judge Podman's report of its host: the runtime, and whether a user may set limits at all.
+
+    `running`: containers run. Podman updates each with the runtime that created it, whatever the default is.
+    """
     rootless = bool((host.get("security") or {}).get("rootless"))
     if not keeps_events(host):
         yield wrong(NO_EVENTS, NO_EVENTS_REMEDY)
     if cgroups.hybrid and (host.get("ociRuntime") or {}).get("name") == "crun":
         remedy = 'apt-get install runc; set runtime = "runc" under [engine] of /etc/containers/containers.conf'
-        yield wrong("crun cannot create containers where cgroup v1 and v2 are mixed", remedy)
+        text = "crun cannot create containers where cgroup v1 and v2 are mixed"
+        yield note(f"{text}; those that run are not affected", remedy) if running else wrong(text, remedy)
     if cgroups.version == 0:
         remedy = "mount /sys/fs/cgroup (mount -t cgroup2 none /sys/fs/cgroup)"
         yield wrong("no cgroup hierarchy with CPU and memory is mounted", remedy)
