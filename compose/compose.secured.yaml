@@ -23,30 +23,30 @@ services:
       - 127.0.0.1:${PIRISCALE_SECURED_PORT:-8883}:8883
       - 127.0.0.1:${PIRISCALE_GUESTS_PORT:-8884}:8884
     volumes:
-      - ${PIRISCALE_BROKER:-/etc/piriscale/broker}:${PIRISCALE_BROKER:-/etc/piriscale/broker}
+      - ${PIRISCALE_BROKER:-/etc/piriscale/broker}:${PIRISCALE_BROKER:-/etc/piriscale/broker}:z
   resource-manager:
     volumes:
-      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/resource_manager:/etc/piriscale/certs/resource_manager:ro
+      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/resource_manager:/etc/piriscale/certs/resource_manager:ro,z
   action-controller:
     volumes:
-      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/action_controller:/etc/piriscale/certs/action_controller:ro
+      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/action_controller:/etc/piriscale/certs/action_controller:ro,z
   policy-manager:
     volumes:
-      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/policy_manager:/etc/piriscale/certs/policy_manager:ro
+      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/policy_manager:/etc/piriscale/certs/policy_manager:ro,z
   monitoring-server:
     volumes:
-      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/monitoring_server:/etc/piriscale/certs/monitoring_server:ro
+      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/monitoring_server:/etc/piriscale/certs/monitoring_server:ro,z
   debug-tap:
     volumes:
-      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/debug_tap:/etc/piriscale/certs/debug_tap:ro
+      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/debug_tap:/etc/piriscale/certs/debug_tap:ro,z
   dashboard:
     volumes:
-      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/dashboard:/etc/piriscale/certs/dashboard:ro
+      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/dashboard:/etc/piriscale/certs/dashboard:ro,z
   node-agent:
     volumes:
-      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/node_agent/node-1:/etc/piriscale/certs/node_agent/node-1:ro
+      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/node_agent/node-1:/etc/piriscale/certs/node_agent/node-1:ro,z
   metrics-adapter:
     environment:
       PIRISCALE_BROKER_URL: mqtts://localhost:${PIRISCALE_SECURED_PORT:-8883}
     volumes:
-      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/metrics_adapter/node-1:/etc/piriscale/certs/metrics_adapter/node-1:ro
+      - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/metrics_adapter/node-1:/etc/piriscale/certs/metrics_adapter/node-1:ro,z

@@ -37,8 +37,8 @@ services:
     networks: [piriscale]
     ports: ["127.0.0.1:${PIRISCALE_BROKER_PORT:-1883}:1883"]
     volumes:
-      - ./mosquitto/mosquitto.conf:/etc/mosquitto/mosquitto.conf:ro
-      - ./mosquitto/open:/etc/mosquitto/conf.d:ro
+      - ./mosquitto/mosquitto.conf:/etc/mosquitto/mosquitto.conf:ro,z
+      - ./mosquitto/open:/etc/mosquitto/conf.d:ro,z
       - broker:/var/lib/mosquitto
       - socket:/run/mosquitto             # for a container without a network: -v piriscale-socket:/run/mqtt:ro
 
@@ -50,34 +50,34 @@ services:
       target: piriscale
     command: [run, resource_manager, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]
     volumes:
-      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro
+      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
       - resource-manager:/var/lib/piriscale
 
   action-controller:
     <<: *piriscale
     command: [run, action_controller, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]
     volumes:
-      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro
+      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
       - action-controller:/var/lib/piriscale
 
   policy-manager:
     <<: *piriscale
     command: [run, policy_manager, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]
     volumes:
-      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro
+      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
       - policy-manager:/var/lib/piriscale
 
   monitoring-server:
     <<: *piriscale
     command: [run, monitoring_server, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]
     volumes:
-      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro
+      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
 
   debug-tap:
     <<: *piriscale
     command: [run, debug_tap, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]
     volumes:
-      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro
+      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
 
   # The web page. It has no login, so through this one nobody scales; see [dashboard] in the manual.
   dashboard:
@@ -85,7 +85,7 @@ services:
     command: [run, dashboard, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]
     ports: ["127.0.0.1:${PIRISCALE_DASHBOARD_PORT:-9465}:9465"]
     volumes:
-      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro
+      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
 
   # Root, for Podman's socket is root's, but without any capability; and in the host's namespaces of processes and
   # cgroups, where the limits in force are to be read.
@@ -94,9 +94,11 @@ services:
     user: "0:0"
     pid: host
     cgroup: host
+    # SELinux would keep it from Podman's socket and the cgroups. These are the host's, and must never get `z`.
+    security_opt: ["no-new-privileges", "label=disable"]
     command: [run, node_agent, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]
     volumes:
-      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro
+      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
       - ${PIRISCALE_PODMAN_SOCKET:-/run/podman/podman.sock}:/run/podman/podman.sock
       - /sys/fs/cgroup:/sys/fs/cgroup
       - /etc/machine-id:/etc/machine-id:ro   # tells this machine from another one of the same node name
@@ -114,7 +116,7 @@ services:
       PIRISCALE_BROKER_URL: mqtt://127.0.0.1:${PIRISCALE_BROKER_PORT:-1883}
       METRICS_PORT: ${PIRISCALE_ADAPTER_PORT:-9478}
     volumes:
-      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro
+      - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
 
   prometheus:
     image: docker.io/prom/prometheus:v3.5.0
@@ -126,8 +128,8 @@ services:
     networks: [piriscale]
     ports: ["127.0.0.1:9090:9090"]
     volumes:
-      - ./prometheus/prometheus.yml:/etc/prometheus/prometheus.yml:ro
-      - ./prometheus/rules.yml:/etc/prometheus/rules.yml:ro
+      - ./prometheus/prometheus.yml:/etc/prometheus/prometheus.yml:ro,z
+      - ./prometheus/rules.yml:/etc/prometheus/rules.yml:ro,z
       - prometheus:/prometheus
 
   grafana:
@@ -147,8 +149,8 @@ services:
       GF_ANALYTICS_REPORTING_ENABLED: "false"
       GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
     volumes:
-      - ./grafana/provisioning:/etc/grafana/provisioning:ro
-      - ./grafana/dashboards:/var/lib/grafana-dashboards:ro
+      - ./grafana/provisioning:/etc/grafana/provisioning:ro,z
+      - ./grafana/dashboards:/var/lib/grafana-dashboards:ro,z
       - grafana:/var/lib/grafana
 
 networks:

@@ -105,6 +105,13 @@ def test_files_that_are_mounted_exist(plain: dict[str, dict[str, Any]]) -> None:
     assert [path for path in local if not (COMPOSE / path).exists()] == []
 
 
+def test_selinux_relabels_our_files_and_never_those_of_the_host(locked):
+    mounts = [str(volume) for service in locked.values() for volume in service["volumes"]]
+    kept = {one.split(":")[0] for one in mounts if one[0] in "./" and not one.endswith((":z", ",z"))}
+    assert kept == {"/run/podman/podman.sock", "/sys/fs/cgroup", "/etc/machine-id"}
+    assert [name for name, one in locked.items() if "label=disable" in one["security_opt"]] == ["node-agent"]
+
+
 def test_locked_each_service_has_its_own_certificate_and_no_other(locked: dict[str, dict[str, Any]]) -> None:
     for name, service in ours(locked).items():
         component = role_of(component_of(service))

@@ -73,7 +73,7 @@ def test_locked_each_has_its_own_certificate_and_no_other(locked: dict[str, str]
 def test_locked_the_broker_listens_with_tls_only(locked: dict[str, str]) -> None:
     command = containers(locked)["piriscale-broker.service"]
     assert re.findall(r"--publish (\S+)", command) == ["127.0.0.1:8883:8883", "127.0.0.1:8884:8884"]
-    assert "-v /etc/piriscale/broker:/etc/piriscale/broker " in command
+    assert "-v /etc/piriscale/broker:/etc/piriscale/broker:z " in command
     assert re.findall(r"BROKER_URL=(\S+)", containers(locked)["piriscale-adapter.service"]) == [
         "mqtts://localhost:8883"
     ]
