@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from components.common.component import Refusal
-from components.node_agent.labels import own_policy
+from components.node_agent.identity import labelled_policy
 from components.node_agent.podman.kinds import CGROUP_KINDS
 from components.node_agent.runtime import (
     Container,
@@ -302,7 +302,7 @@ def refuse_container(container: Container, runtime_id: str | None) -> Refusal | 
     if container.infra:
         text = f"{container.name} is the infra container of pod {container.pod[:12]}; scale the containers in it"
         return Refusal(Reason.UNSUPPORTED, text)
-    own = own_policy(container.labels)
+    own = labelled_policy(container)
     if own is not None and own.untouchable:
         return Refusal(Reason.UNSUPPORTED, own.refusal(container.name))
     if not (container.alive or container.restarting):
@@ -313,7 +313,7 @@ def refuse_container(container: Container, runtime_id: str | None) -> Refusal | 
 
 def _refuse_held(container: Container, changes: Limits) -> Refusal | None:
     """Refuse to change a limit whose bound cannot be read from the container's labels."""
-    own = own_policy(container.labels)
+    own = labelled_policy(container)
     if held := sorted(own.held & changes.by_name.keys() if own else ()):
         text = f"{held[0]} of {container.name} stays as it is: a label with its bound is unreadable; correct it"
         return Refusal(Reason.UNSUPPORTED, text)
