@@ -109,6 +109,11 @@ deadline_ms = 5000
 host = "0.0.0.0"
 port = 9999
 
+[history]
+keep = "3d"
+max_size = "16Mi"
+database = "/data/history.sqlite3"
+
 [dashboard]
 port = 9998
 host = "192.0.2.7"
@@ -230,6 +235,8 @@ def test_every_key_can_be_set_and_arrives(tmp_path: Path) -> None:
         ("[action_controller]\nretries = -1", "action_controller.retries = -1"),
         ("[metrics]\nport = 65536", "metrics.port = 65536"),
         ("[metrics]\nhost = ''", "metrics.host = '': String should have at least 1 character"),
+        ("[history]\nkeep = 7", "history.keep = 7: write a time with its unit"),
+        ("[history]\nmax_size = '64'", "less than 1 MiB"),
         ("[dashboard]\nhost = ''\nscale_form = false", "dashboard.host = ''"),
         ("[dashboard]\nhost = '0.0.0.0'", "anyone could scale, so this needs scale_form = false"),
         (

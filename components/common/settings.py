@@ -10,6 +10,7 @@ from typing import Annotated, Final, Literal, TypeVar
 from pydantic import Field, ValidationError, model_validator
 
 from components.common.broker_settings import BrokerSettings
+from components.common.history_settings import HistorySettings
 from components.common.http_settings import DashboardSettings, FormUse, MetricsSettings
 from components.common.monitoring_settings import MonitoringSettings as MonitoringSettings
 from components.common.monitoring_settings import ThresholdSettings as ThresholdSettings
@@ -125,6 +126,7 @@ class Settings(Section):
     action_controller: ActionControllerSettings = ActionControllerSettings()
     metrics: MetricsSettings = MetricsSettings()
     dashboard: DashboardSettings = DashboardSettings()
+    history: HistorySettings = HistorySettings()
     pullpiri: PullpiriSettings = PullpiriSettings()
     mode: Mode | None = None
     """The mode of the vehicle, until `control/mode` says another."""
@@ -151,11 +153,18 @@ class Settings(Section):
         scales = configured if configured is not None else self.broker.tls is None
         return FormUse.SCALE if scales else FormUse.ASK
 
+    @property
+    def history_file(self) -> Path:
+        """Where episodes are kept: by default beside PolicyManager's journal, one file for each journal."""
+        journal = self.policy_manager.database or state_directory() / Role.POLICY_MANAGER
+        prefix = "" if journal.stem == Role.POLICY_MANAGER else f"{journal.stem}-"
+        return self.history.database or journal.parent / f"{prefix}history.sqlite3"
+
     def kept_in(self, folder: Path) -> "Settings":
         """A copy that keeps all durable state in this folder."""
         databases = {
             str(name): getattr(self, name).model_copy(update={"database": folder / f"{name}.sqlite3"})
-            for name in (Role.RESOURCE_MANAGER, Role.ACTION_CONTROLLER, Role.POLICY_MANAGER)
+            for name in (Role.RESOURCE_MANAGER, Role.ACTION_CONTROLLER, Role.POLICY_MANAGER, "history")
         }
         broker = self.broker.model_copy(update={"data_dir": folder / "broker"})
         agent = self.node_agent.model_copy(update={"state_dir": folder / "agent"})
