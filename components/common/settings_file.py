@@ -17,6 +17,15 @@ FILE_BYTES_MAX: Final = 16 * 2**20
 NO_BREAK_SPACE: Final = "\N{NO-BREAK SPACE}"
 """Text copied from a web page has it, and it looks like any space."""
 MISTAKES_MAX: Final = 50
+KEY_PARTS_MAX: Final = 16
+"""tomllib's memory grows with the square of the parts of a dotted key."""
+_KEY_PART: Final = r"""(?:[\w-]++|"(?:[^"\\\n]++|\\.)*+"?+|'[^'\n]*+'?+)"""
+_TOKEN: Final = re.compile(
+    r'#.*+|"{3}(?:[^"\\]++|\\[\s\S]|"(?!""))*"*+'
+    r"|'{3}(?:[^']++|'(?!''))*'*+"
+    rf"|{_KEY_PART}(?P<too_deep>(?:[ \t]*+\.[ \t]*+{_KEY_PART}){{{KEY_PARTS_MAX}}})?"
+)
+"""A comment, a string or a word of TOML. Dots inside the first two belong to no key."""
 _UNQUOTED: Final = re.compile(r"=\s*([0-9.]+ ?[A-Za-z%]+|\.[0-9]+)")
 _WITH_PASSWORD: Final = re.compile(r"(://).*@")
 """Finds a password in a URL. Such a URL is refused, and the error text must not repeat the password."""
@@ -52,6 +61,9 @@ def read_text(path: Path, bytes_max: int) -> str:
 def read_toml(path: Path) -> dict[str, Any]:
     """The tables of a TOML file. Raises OSError or ValueError, with one line for people."""
     text = read_text(path, FILE_BYTES_MAX)
+    if key := next((token for token in _TOKEN.finditer(text) if token["too_deep"]), None):
+        line = text.count("\n", 0, key.start()) + 1
+        raise ValueError(f"line {line}: a key has more than the limit of {KEY_PARTS_MAX} dotted parts; shorten it")
     try:
         return tomllib.loads(text)
     except RecursionError:
