@@ -2,17 +2,18 @@
 
 import re
 from enum import StrEnum
+from pathlib import Path
 from typing import Annotated, Final, Self
 from urllib.parse import urlsplit
 
-from pydantic import AfterValidator, ConfigDict, Field, model_validator
+from pydantic import AfterValidator, BeforeValidator, ConfigDict, Field, model_validator
 
-from components.common.quantities import Section
-from schemas.message import Name
+from components.common.quantities import Pattern, Section
+from schemas.message import Name, is_name
 from schemas.topics import lookup
 
 METRIC_PATTERN: Final = r"[A-Za-z_:][A-Za-z0-9_:]*"
-"""The name of a Prometheus metric."""
+"""The name of a Prometheus metric that needs no quotes."""
 _FILTER: Final = re.compile(r"(([^+#/\0]*|\+)/)*([^+#/\0]*|\+|#)")
 
 
@@ -26,9 +27,9 @@ class SourceKind(StrEnum):
 
 
 _KEYS: Final = {
-    SourceKind.PROMETHEUS: {"metric", "labels", "quantile", "per"},
+    SourceKind.PROMETHEUS: {"metric", "labels", "exclude", "quantile", "per"},
     SourceKind.PROBE: set(),
-    SourceKind.TOPIC: {"path", "labels"},
+    SourceKind.TOPIC: {"path", "labels", "exclude"},
     SourceKind.PULLPIRI: {"process"},
 }
 """The keys that only some kinds have."""
@@ -63,9 +64,15 @@ def _check_filter(topic: str) -> str:
 
 
 def _check_metric(name: str) -> str:
-    if not re.fullmatch(METRIC_PATTERN, name):
+    if re.search(r'[{}()"\\]', name) or name != name.strip() or not name.isprintable():
         raise ValueError('only the name of a metric is allowed; choose series with labels = { code = "200" }')
     return name
+
+
+def _check_workload(workload: str) -> str:
+    if not is_name(re.sub(r"[*?]|\[[^]]+]", "_", workload)):
+        raise ValueError('a name of letters, digits, ".", "_" and "-" is needed, or a pattern such as "nav-*"')
+    return workload
 
 
 def _check_quantile(share: float) -> float:
@@ -77,6 +84,9 @@ def _check_quantile(share: float) -> float:
 Word = Annotated[str, Field(min_length=1, max_length=512)]
 Url = Annotated[Word, AfterValidator(check_url)]
 MetricName = Annotated[Word, AfterValidator(_check_metric)]
+OneOrMore = Annotated[
+    tuple[str, ...], BeforeValidator(lambda one: one if isinstance(one, list | tuple) else [one])
+]
 
 
 class SourceSettings(Section):
@@ -84,19 +94,24 @@ class SourceSettings(Section):
 
     model_config = ConfigDict(coerce_numbers_to_str=True)
 
-    workload: Name
+    workload: Annotated[Pattern, AfterValidator(_check_workload)]
+    """A name, or a glob for all running containers that match."""
     node: Name | None = None
     """None: the node on which the workload runs."""
     as_: Name | None = Field(None, alias="as")
     """The name under which the value is published. None: `latency_ms` for a duration, else its own name."""
     scale: Annotated[float, Field(gt=0, allow_inf_nan=False)] | None = None
-    """A factor. None: 1000 from a name that ends in `_seconds` to `latency_ms`, else 1."""
+    """A factor. None: from the value's unit to `latency_ms`, else 1."""
     interval_s: Annotated[float, Field(ge=0.1, le=86_400)] = 1.0
+    ca_file: Path | None = None
+    """The certificates that an https URL is checked against. None: those of the system."""
     prometheus: Url | None = None
     metric: MetricName | None = None
-    """None: the endpoint's only duration of requests."""
+    """None: the endpoint's well-known request metric."""
     labels: dict[str, str] = Field(default_factory=dict)
     """Only series with these labels count; for a topic, only lines with these tags."""
+    exclude: dict[str, OneOrMore] = Field(default_factory=dict)
+    """A series with any of these labels or tags is left out."""
     quantile: Annotated[float, AfterValidator(_check_quantile)] = 0.95
     per: MetricName | None = None
     """A second counter. The increase of `metric` is divided by its increase."""
@@ -117,6 +132,11 @@ class SourceSettings(Section):
         """Its URL or topic."""
         return str(getattr(self, self.kind))
 
+    @property
+    def is_pattern(self) -> bool:
+        """Whether `workload` has a wildcard."""
+        return not is_name(self.workload)
+
     @model_validator(mode="after")
     def _is_one_kind(self) -> Self:
         if sum(getattr(self, kind) is not None for kind in SourceKind) != 1:
@@ -124,6 +144,8 @@ class SourceSettings(Section):
         for key in sorted(self.model_fields_set - _KEYS[self.kind]):
             if kinds := [kind for kind, keys in _KEYS.items() if key in keys]:
                 raise ValueError(f"{key} belongs to {' or '.join(kinds)}, not to {self.kind}")
+        if self.ca_file and not self.address.lower().startswith("https://"):
+            raise ValueError("ca_file belongs to a URL that begins with https://")
         if self.per and not self.metric:
             raise ValueError("per needs metric, the counter that is divided by it")
         if self.pullpiri and not self.process:
