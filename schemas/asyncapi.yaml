@@ -4644,6 +4644,9 @@ components:
         scale_unit:
           type: boolean
           description: 'true: the limits of its systemd unit are scaled too'
+        from_model:
+          type: boolean
+          description: 'true: the labels of its Pullpiri model are included'
         unreadable:
           additionalProperties:
             maxLength: 4096

@@ -43,6 +43,7 @@ class OwnPolicy(Frozen):
     container: Text | None = Field(None, description="the member of its pod or model that the labels mean")
     depends_on: tuple[Text, ...] | None = Field(None, description="the workloads that it calls, or patterns")
     scale_unit: bool | None = Field(None, description="true: the limits of its systemd unit are scaled too")
+    from_model: bool | None = Field(None, description="true: the labels of its Pullpiri model are included")
     unreadable: dict[str, Text] | None = Field(None, description="labels that cannot be read, and why")
     warnings: dict[str, Text] | None = Field(
         None, description="labels that are read, but probably mean something else than their writer meant"

@@ -1,4 +1,4 @@
-"""Aliases of a node's containers: the full id, or the Pullpiri model if it has just one container there."""
+"""Aliases of a node's containers: the full id, and a stable name or model that just one running container has."""
 
 from collections import defaultdict
 
@@ -10,20 +10,21 @@ class Aliases:
 
     def __init__(self) -> None:
         self.known: dict[str, str] = {}
-        """Names by full container id, and by model. Each snapshot replaces the ids."""
-        self._models: dict[str, str] = {}
+        """Names by full container id, stable name and model. Each snapshot replaces the ids."""
+        self._stable: dict[str, str] = {}
 
     def learn(self, snapshot: NodeSnapshot) -> None:
-        """Learn the ids, and the models of running containers. A container's own name never becomes an alias."""
+        """Learn the aliases in a snapshot. A container's own name never becomes one."""
         names = {container.workload_id for container in snapshot.containers}
         members: defaultdict[str, list[str]] = defaultdict(list)
         for container in snapshot.containers:
-            if container.running and container.model not in ("", *names):
-                members[container.model].append(container.workload_id)
-        found = {model: of_model[0] for model, of_model in members.items() if len(of_model) == 1}
-        self._models = {**self._models, **found} if snapshot.truncated else found
+            for alias in {container.stable_name, container.model}:
+                if container.running and alias and alias not in names:
+                    members[alias].append(container.workload_id)
+        found = {alias: named[0] for alias, named in members.items() if len(named) == 1}
+        self._stable = {**self._stable, **found} if snapshot.truncated else found
         ids = {c.runtime_id: c.workload_id for c in snapshot.containers if c.runtime_id not in ("", *names)}
-        self.known = {**ids, **self._models}
+        self.known = {**ids, **self._stable}
 
     def forget(self, alias: str, name: str) -> None:
         """Forget an alias, unless it means another name by now: containers can be renamed."""

@@ -83,6 +83,12 @@ def _expanded(path: Any) -> Any:
 _KIND_OF: Final = {key: KINDS[name] for name, setting in SETTINGS.items() for key in (name, setting.key)}
 
 
+def minutes_warning(written: object) -> str | None:
+    """A warning for milliseconds that are written as "60m", which is minutes; None: they are not."""
+    found = re.fullmatch(r"\s*([0-9.]+)\s*m\s*", str(written))
+    return f"{found[1]}m is {found[1]} minutes; for milliseconds write {found[1]}ms" if found else None
+
+
 def warnings_in(body: Any, place: str = "") -> Iterator[str]:
     """The quantities in a valid configuration that probably mean something else than their writer meant."""
     if not isinstance(body, dict | list):
@@ -92,6 +98,8 @@ def warnings_in(body: Any, place: str = "") -> Iterator[str]:
         if key in _KIND_OF and place.endswith((".min.", ".max.", ".baseline.", ".startup.", ".reserved.")):
             if value and (warning := _KIND_OF[key].warning(value)):
                 yield f"{place}{key}: {warning}"
+        elif key == "latency_ms" and (minutes := minutes_warning(value)):
+            yield f"{place}{key}: {minutes}"
         else:
             yield from warnings_in(value, f"{place}{key}.")
 

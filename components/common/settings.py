@@ -3,11 +3,11 @@
 import os
 import re
 import socket
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Annotated, Final, Literal, TypeVar
 
-from pydantic import Field, ValidationError, model_validator
+from pydantic import Field, PrivateAttr, ValidationError, model_validator
 
 from components.common.broker_settings import BrokerSettings
 from components.common.history_settings import HistorySettings
@@ -28,6 +28,7 @@ from components.common.settings_file import keys_of as keys_of
 from components.common.settings_fingerprint import fingerprint
 from components.common.settings_lookup import first_match, in_force
 from components.common.source_settings import SourceSettings
+from schemas.labels import OwnPolicy
 from schemas.message import NAME_PATTERN
 from schemas.topics import RESERVED, Role, reserved_text
 
@@ -131,6 +132,7 @@ class Settings(Section):
     mode: Mode | None = None
     """The mode of the vehicle, until `control/mode` says another."""
     _warnings: tuple[str, ...] = ()
+    _model_labels: Mapping[str, OwnPolicy] = PrivateAttr(default_factory=dict)
 
     @model_validator(mode="after")
     def _page_is_no_way_around_certificates(self) -> "Settings":
@@ -184,6 +186,17 @@ class Settings(Section):
         """A copy with these warnings added."""
         copy = self.model_copy()
         copy._warnings = (*self._warnings, *warnings)  # noqa: SLF001 - same class
+        return copy
+
+    @property
+    def model_labels(self) -> Mapping[str, OwnPolicy]:
+        """The labels in Pullpiri's models, by container name. Empty until the models are read."""
+        return self._model_labels
+
+    def labelled(self, model_labels: Mapping[str, OwnPolicy]) -> "Settings":
+        """A copy with these labels of models."""
+        copy = self.model_copy()
+        copy._model_labels = model_labels  # noqa: SLF001 - same class
         return copy
 
     def in_mode(self, mode: str | None) -> "Settings":

@@ -10,9 +10,11 @@ from pydantic import ValidationError
 from components.common.aliases import Aliases
 from components.common.labelled import thresholds_for
 from components.common.settings import Settings
+from components.common.settings_lookup import names_workload
 from components.common.source_settings import SourceKind, SourceSettings
 from components.metrics_adapter.source import FPS, LATENCY, THROUGHPUT, Spec, Threshold, ms_per_unit
 from schemas.labels import OwnPolicy
+from schemas.message import is_name
 from schemas.node import ContainerReport
 from schemas.sources import SourceStatus
 
@@ -25,24 +27,37 @@ def discover(
 ) -> Iterator[Spec | SourceStatus]:
     """The sources of this node with these running containers. A label that gives none yields its error.
 
-    The configuration comes first: a label adds no second source of a metric.
+    The configuration comes first: a label adds no second source of a metric. A paused container has no source.
     """
     taken = set()
     for entry in settings.source:
-        name = aliases.name_of(entry.workload)
-        container = containers.get(name)
-        if entry.node == settings.node_agent.node or (entry.node is None and container):
+        for name in workloads_of(entry, settings.node_agent.node, containers, aliases):
+            container = containers.get(name)
+            if container is not None and container.paused:
+                continue
             thresholds = _thresholds(settings, name, container.policy if container else None)
             started_at = container.started_at if container else 0
             yield Spec(entry.model_copy(update={"workload": name}), thresholds, started_at)
             taken.add((name, entry.as_ or (LATENCY if _gives_latency(entry) else "")))
     for name, container in containers.items():
         for kind in _DEFAULT_PATHS:
-            if (own := container.policy) and getattr(own, kind):
+            if (own := container.policy) and getattr(own, kind) and not container.paused:
                 thresholds = _thresholds(settings, name, own)
                 metric = LATENCY if kind is SourceKind.PROBE else _purpose(own, thresholds)
                 if (name, metric) not in taken:
                     yield _labelled(container, own, kind, metric, thresholds)
+
+
+def workloads_of(
+    entry: SourceSettings, node: str, containers: Mapping[str, ContainerReport], aliases: Aliases
+) -> list[str]:
+    """The workloads of a node that a `[[source]]` is for. One that names its node needs no container."""
+    if entry.node not in (None, node):
+        return []
+    if not is_name(entry.workload):
+        return [name for name, one in containers.items() if names_workload(entry.workload, name, one.stable_name)]
+    name = aliases.name_of(entry.workload)
+    return [name] if entry.node or name in containers else []
 
 
 def _gives_latency(entry: SourceSettings) -> bool:

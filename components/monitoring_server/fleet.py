@@ -6,6 +6,7 @@ from typing import Final
 
 from components.common.aliases import Aliases
 from components.common.metrics import counter
+from components.common.pullpiri.labels import labels_of
 from components.common.settings import Settings
 from components.monitoring_server.pace import NEVER
 from components.monitoring_server.rules import Rules, rules_of
@@ -148,7 +149,10 @@ class Fleet:
 
     def relabelled(self, node: Node, snapshot: NodeSnapshot, now: float) -> Changes:
         """Apply the current labels."""
-        before, there = node.policies, {one.workload_id: one.policy for one in snapshot.containers}
+        before, there = (
+            node.policies,
+            {one.workload_id: labels_of(self._settings, one) for one in snapshot.containers},
+        )
         absent = [name for name in before if name not in there][:WORKLOADS_OF_NODE_MAX]
         node.departed = {name: now if snapshot.truncated else node.departed.get(name, now) for name in absent}
         node.policies = {name: before[name] for name, at in node.departed.items() if now - at <= KILL_PENDING_S}

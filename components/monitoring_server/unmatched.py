@@ -5,15 +5,18 @@ Otherwise a mistyped name would go unnoticed.
 
 import logging
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from difflib import get_close_matches
-from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
+from components.common.labelled import stable_name, thresholds_for
 from components.common.metrics import counter
+from components.common.pullpiri.labels import labels_of
 from components.common.settings import Settings
+from components.common.settings_lookup import names_workload
 from components.monitoring_server.workload import Workload
 from schemas.codec import Malformed
+from schemas.labels import OwnPolicy
 from schemas.metrics import MEASURES, AppMetrics
 from schemas.node import NodeSnapshot
 
@@ -54,6 +57,10 @@ class Unmatched:
         self._unused = [("monitoring.thresholds", one.workload) for one in settings.monitoring.thresholds]
         self._unused += [("policy", one.workload) for one in settings.policy]
         self._unused_logged = False
+        self._settings = settings
+        self._in_modes = [
+            settings.in_mode(mode) for mode in {None, *(one.mode for one in settings.monitoring.thresholds)}
+        ]
 
     def check(self, message: AppMetrics, now: float, agents: Collection[str] | None, below: str = "") -> None:
         """Check a message. `agents` lists all nodes; None: not known yet. `below` is the rest of its topic."""
@@ -92,19 +99,38 @@ class Unmatched:
     def compare(self, snapshot: NodeSnapshot, measured: Mapping[str, Workload]) -> None:
         """Compare the names of a node's containers, stopped ones too, with the names measured there."""
         containers = {container.workload_id for container in snapshot.containers}
-        if self._unused and (new := containers - self._compared.get(snapshot.node, set())):
-            self._unused = [one for one in self._unused if not any(fnmatchcase(name, one[1]) for name in new)]
-            self._compared[snapshot.node] = containers
-        unknown = [name for name, one in measured.items() if one.app and name not in containers]
+        labels = {one.workload_id: labels_of(self._settings, one) for one in snapshot.containers}
+        names = containers.union(filter(None, map(stable_name, labels.values())))
+        if self._unused and (new := names - self._compared.get(snapshot.node, set())):
+            self._unused = [one for one in self._unused if not any(names_workload(one[1], name) for name in new)]
+            self._compared[snapshot.node] = names
+        unknown = [name for name, one in measured.items() if one.app and name not in names]
         silent = [name for name in containers if name not in measured or not measured[name].app]
         texts = [
             f"metrics/{snapshot.node}/app/{name} matches no container: is it {near[0]}?"
             for name in (unknown[:COMPARED_MAX] if not snapshot.truncated else [])
             if (near := get_close_matches(name, silent[:COMPARED_MAX], 1, 0.8))
         ]
+        texts += self._probes_without_threshold(snapshot, labels)
         for text in set(texts).difference(self._misnamed.get(snapshot.node, ())):
             _log.warning("%s", text)
         self._misnamed[snapshot.node] = texts
+
+    def _probes_without_threshold(
+        self, snapshot: NodeSnapshot, labels: Mapping[str, OwnPolicy | None]
+    ) -> Iterator[str]:
+        """Describe the probes whose latency is judged in no mode of the vehicle."""
+        probes = [one for one in self._settings.source if one.probe and one.as_ in (None, "latency_ms")]
+        patterns = [one.workload for one in probes if one.node in (None, snapshot.node)]
+        for name in (one.workload_id for one in snapshot.containers if one.running):
+            own = labels[name]
+            probed = (own and own.probe) or any(names_workload(one, name, stable_name(own)) for one in patterns)
+            found = (thresholds_for(settings, name, own) for settings in self._in_modes)
+            if probed and not any(metric == "latency_ms" for one in found if one for metric, *_ in one.own):
+                yield (
+                    f"the probe of {name} on {snapshot.node} has no threshold, so it scales nothing: "
+                    "add the label piriscale.latency-ms"
+                )
 
     def forget(self, node: str) -> None:
         """Forget a node that went away."""

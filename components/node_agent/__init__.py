@@ -1,21 +1,23 @@
 """NodeAgent: owner of the actual state. Writes limits through the runtime, reads the truth from the kernel.
 
 `agent` is the component. An update passes `commands`, `turns` and `update`; `store` keeps its intent on disk.
-`observe` reads containers, `meters`, `labels` and `endings` interpret them, and `reporter` makes the messages that
-`snapshots` and `sampling` publish. `telemetry` is about the whole node. `work` runs what blocks.
+`observe` reads containers, `meters`, `identity`, `members` and `endings` interpret them, and `reporter` makes the
+messages that `snapshots` and `sampling` publish. `telemetry` is about the whole node. `work` runs what blocks.
 `runtime` is the protocol that `podman` and `simulated` implement.
 """
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 
 from components.common.component import Component
+from components.common.pullpiri.labels import with_model_labels
 from components.common.settings import NodeAgentSettings, Settings, state_directory
 from components.node_agent.agent import NodeAgent
 from components.node_agent.runtime import ContainerRuntime
 from components.node_agent.store import FileStore, machine_id
 from components.node_agent.telemetry import MachineUse
+from schemas.labels import OwnPolicy
 from schemas.metrics import NodeMetrics
 
 
@@ -27,7 +29,7 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     """
     mine = settings.node_agent
     store = FileStore(mine.state_dir or state_directory() / f"agent-{mine.node}")
-    runtime, node_use = _runtime(mine)
+    runtime, node_use = _runtime(mine, with_model_labels(settings).model_labels)
 
     def release() -> None:
         runtime.close()
@@ -47,7 +49,9 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     )
 
 
-def _runtime(mine: NodeAgentSettings) -> tuple[ContainerRuntime, Callable[[str], NodeMetrics]]:
+def _runtime(
+    mine: NodeAgentSettings, model_labels: Mapping[str, OwnPolicy]
+) -> tuple[ContainerRuntime, Callable[[str], NodeMetrics]]:
     """Loads only the runtime that is used: Podman's library takes megabytes."""
     if mine.runtime == "simulated":
         from components.node_agent.simulated import populated
@@ -57,4 +61,6 @@ def _runtime(mine: NodeAgentSettings) -> tuple[ContainerRuntime, Callable[[str],
     from components.node_agent.podman.adapter import PodmanRuntime
     from components.node_agent.podman.rest import default_url
 
-    return PodmanRuntime(mine.podman_url or default_url(), mine.call_timeout_s), MachineUse()
+    return PodmanRuntime(
+        mine.podman_url or default_url(), mine.call_timeout_s, model_labels=model_labels
+    ), MachineUse()

@@ -1,17 +1,30 @@
 """What a container is to the platform that deployed it: its stable name, its pod or model, its settings. Pure."""
 
 import re
+from collections.abc import Mapping
+from typing import Final
 
-from components.node_agent.labels import own_policy
+from components.common.label_scope import combine
+from components.common.labels import LABELS_MAX, LENGTH_MAX, own_policy
 from components.node_agent.runtime import Container
 from schemas.labels import OwnPolicy
 from schemas.message import is_name
 from schemas.node import MODEL_LABEL
 
+PULLPIRI: Final = "io.pullpiri."
+
+
+def pullpiris(labels: Mapping[str, str]) -> dict[str, str] | None:
+    """Pullpiri's labels, bounded in number and length; None when there are none."""
+    chosen = sorted(key for key in labels if key.startswith(PULLPIRI) and len(key) <= LENGTH_MAX)
+    return {key: str(labels[key])[:LENGTH_MAX] for key in chosen[:LABELS_MAX]} or None
+
 
 def labelled_policy(container: Container) -> OwnPolicy | None:
-    """All that the container's labels say, with its stable name; None: they say nothing."""
-    own = own_policy(container.labels)
+    """All that counts as the container's labels, with its stable name; None: nothing does."""
+    if container.infra:  # its labels are the pod's, and count for the members
+        return None
+    own = combine(own_policy(container.labels), container.further_labels)
     if (own is None or own.name is None) and (name := _platform_name(container)):
         return (own or OwnPolicy()).model_copy(update={"name": name})
     return own

@@ -1,9 +1,10 @@
 """Observes containers: lists them, and reads each one from the kernel. All of it blocks."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
+from components.node_agent.members import Members
 from components.node_agent.runtime import (
     Container,
     ContainerRuntime,
@@ -14,6 +15,7 @@ from components.node_agent.runtime import (
     OomKills,
     QueryFailedError,
 )
+from schemas.labels import OwnPolicy
 from schemas.limits import Amount
 
 
@@ -42,6 +44,8 @@ class Observation:
     ended: Sequence[Container] = ()
     kills: Sequence[OomKills] = ()
     """Only for a snapshot: what ended or was killed since the runtime was last asked."""
+    member_labels: Mapping[str, OwnPolicy] = field(default_factory=dict)
+    """The labels that count for the members of pods and models, by container id."""
 
     @property
     def containers(self) -> Sequence[Container]:
@@ -49,7 +53,7 @@ class Observation:
         return [sample.container for sample in self.samples]
 
 
-@dataclass(frozen=True)
+@dataclass
 class Observer:
     """Reads containers. Thread-safe. Its methods raise ContainerRuntimeError if nothing can be observed."""
 
@@ -58,14 +62,22 @@ class Observer:
     """Numbers observations. It is called right before the kernel is read, and always increases."""
     clock: Callable[[], float]
 
+    def __post_init__(self) -> None:
+        self._members = Members(self.runtime.listening_ports)
+
+    def _listed(self, *, fresh: bool) -> Sequence[Container]:
+        containers = self.runtime.containers(fresh=fresh)
+        self._members.learn(containers, fresh=fresh)
+        return containers
+
     def all(self, *, fresh: bool) -> Observation:
         """Every container. With `fresh`, nothing that is remembered counts: the net for changes without a notice.
 
         If the runtime cannot be asked, the containers that were seen last are still read from the kernel.
         """
         try:
-            observation, stale = self._read(self.runtime.containers(fresh=fresh), exact=fresh)
-            return self.some(self.runtime.containers(fresh=True)) if stale and not fresh else observation
+            observation, stale = self._read(self._listed(fresh=fresh), exact=fresh)
+            return self.some(self._listed(fresh=True)) if stale and not fresh else observation
         except ContainerRuntimeError as error:
             problem = f"cannot tell which containers there are: {error}"
         with suppress(ContainerRuntimeError):
@@ -105,4 +117,6 @@ class Observer:
             except ContainerRuntimeError as error:
                 problem, sample = str(error), ContainerSample(container)
             samples.append(sample)
-        return Observation(seq, at, tuple(samples), self.runtime.host().total, problem), stale
+        return Observation(
+            seq, at, tuple(samples), self.runtime.host().total, problem, member_labels=self._members.policies
+        ), stale

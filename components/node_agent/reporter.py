@@ -5,8 +5,7 @@ from dataclasses import replace
 from typing import Final, TypeVar
 
 from components.node_agent.endings import Endings
-from components.node_agent.identity import group_of, labelled_policy
-from components.node_agent.labels import pullpiris
+from components.node_agent.identity import group_of, labelled_policy, pullpiris
 from components.node_agent.meters import StrainMeter, UsageMeter
 from components.node_agent.observe import ContainerSample, Observation
 from components.node_agent.runtime import Container, ContainerState, Enforced, OomKills
@@ -74,13 +73,14 @@ class Reporter:
         """A report for each container, living ones first, then by name. Also returns whether all fit."""
         samples = sorted(seen.samples, key=lambda sample: (not sample.container.alive, sample.container.name))
         reports = [
-            self._report(self.endings.explained(sample, seen.at), seen.at, began_at, epoch_ms)
-            for sample in samples
+            self._report(self.endings.explained(sample, seen.at), seen, began_at, epoch_ms) for sample in samples
         ]
         fitting = self._fitting(reports, wire)
         return tuple(fitting), len(fitting) == len(reports)
 
-    def _report(self, sample: ContainerSample, at: float, began_at: float, epoch_ms: int) -> ContainerReport:
+    def _report(
+        self, sample: ContainerSample, seen: Observation, began_at: float, epoch_ms: int
+    ) -> ContainerReport:
         container, reading = sample.container, sample.reading
         report = ContainerReport(
             workload_id=container.name,
@@ -97,12 +97,12 @@ class Reporter:
             oom_killed=container.oom_killed,
             address=container.address,
             labels=pullpiris(container.labels),
-            policy=labelled_policy(container),
+            policy=seen.member_labels.get(container.id) or labelled_policy(container),
             group=group_of(container),
         )
         if reading is None:
             return report
-        usage, most = self._usage.usage(container, reading, at, epoch_ms), self._most_cpu(container)
+        usage, most = self._usage.usage(container, reading, seen.at, epoch_ms), self._most_cpu(container)
         peak = None if most is None else Amount(cpu=most, memory=reading.memory_needed)
         read = {"actual": reading.limits, "usage": usage, "peak": peak, "parents": reading.groups or None}
         return report.model_copy(update=read)

@@ -11,6 +11,7 @@ from typing import ClassVar, Final, NamedTuple, Protocol
 
 from components.common.component import Refusal
 from schemas.enums import Reason
+from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits, ranges, rooms
 from schemas.message import is_name
 from schemas.node import Parent
@@ -70,6 +71,8 @@ class Container:
     oom_killed: bool | None = None
     """Whether the kernel ended that run for lack of memory; None: not known."""
     labels: Mapping[str, str] = field(default_factory=lambda: _NOTHING)
+    further_labels: OwnPolicy | None = None
+    """What its annotations, its pod and its Pullpiri model say; None: nothing, or it is not inspected yet."""
 
     @property
     def alive(self) -> bool:
@@ -295,6 +298,10 @@ class ContainerRuntime(Protocol):
     def read_quickly(self, container: Container, *, memory: bool = False) -> QuickReading:
         """The earliest signs that a limit is too low. Much cheaper than `read`. `memory`: read memory too."""
         return QuickReading()
+
+    def listening_ports(self, container: Container) -> frozenset[int] | None:
+        """The TCP ports on which the container's processes listen; None: they cannot be seen."""
+        return None
 
     def oom_kills(self) -> Sequence[OomKills]:
         """The kills that `read` and `ended` have found since the last call."""

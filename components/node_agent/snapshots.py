@@ -97,6 +97,9 @@ class Snapshots:
         living = {sample.container.id for sample in seen.samples if sample.reading is not None}
         if whole and living != {key for key, actual in reported.items() if actual is not None}:
             return self.want(SnapshotTrigger.CONTAINER, now, after_s=DEBOUNCE_S, fresh=False)
+        labels = seen.member_labels
+        if any(labels[one.runtime_id] != one.policy for one in self.last.containers if one.runtime_id in labels):
+            return self.want(SnapshotTrigger.UPDATE, now, fresh=False)
         for sample in seen.samples:
             limits = None if sample.reading is None else sample.reading.limits
             if sample.container.id in reported and reported[sample.container.id] != limits:

@@ -133,7 +133,7 @@ def find(work: UnitOfWork, node_name: str, workload_id: str, wanted: Limits) -> 
         silent = "is connected, but does not report its limits. Read its log, then restart it"
         text = f"the agent of {node_name} {silent if agent.silent else away}"
         return Refusal(Reason.NODE_UNAVAILABLE, text)
-    record = work.ledger.workloads.get((node_name, workload_id)) or _by_id_or_model(work, node_name, workload_id)
+    record = work.ledger.workloads.get((node_name, workload_id)) or _by_alias(work, node_name, workload_id)
     if isinstance(record, Refusal):
         return record
     if record is None or (record.dormant and record.managed):
@@ -144,16 +144,17 @@ def find(work: UnitOfWork, node_name: str, workload_id: str, wanted: Limits) -> 
     return record
 
 
-def _by_id_or_model(work: UnitOfWork, node: str, wanted: str) -> WorkloadRecord | Refusal | None:
-    """The workload of a container's full id, else the only running one of Pullpiri's model."""
+def _by_alias(work: UnitOfWork, node: str, wanted: str) -> WorkloadRecord | Refusal | None:
+    """The workload of a container's full id, else the only running one with this stable name or model."""
     here = work.ledger.workloads_of(node)
     same_id = next((record for record in here if record.runtime_id == wanted), None)
-    of_model = [record for record in here if record.model == wanted and record.running]
-    if same_id is None and len(of_model) > 1:
-        names = ", ".join(record.name for record in of_model)
-        text = f"the model {wanted} has several containers on {node}; name one: {names}"
+    named = [record for record in here if wanted in (record.stable_name, record.model) and record.running]
+    if same_id is None and len(named) > 1:
+        names = ", ".join(record.name for record in named)
+        what = "model" if named[0].model == wanted else "workload"
+        text = f"the {what} {wanted} has several containers on {node}; name one: {names}"
         return Refusal(Reason.UNKNOWN_WORKLOAD, text)
-    return same_id or next(iter(of_model), None)
+    return same_id or next(iter(named), None)
 
 
 def _refusal(work: UnitOfWork, request: ValidateRequest, record: WorkloadRecord, wanted: Limits) -> Refusal | None:

@@ -2,11 +2,12 @@
 
 from typing import Final
 
+from components.common.pullpiri.labels import labels_of
 from components.resource_manager import presence
 from components.resource_manager.admission import why_held
 from components.resource_manager.drift import consider
 from components.resource_manager.ending import container_gone, lease_answered, release, release_limits
-from components.resource_manager.live import Query
+from components.resource_manager.live import Live, Query
 from components.resource_manager.records import (
     ABSENT,
     ActionRow,
@@ -21,6 +22,7 @@ from components.resource_manager.retained import take_over
 from components.resource_manager.unit_of_work import UnitOfWork
 from schemas.enums import Reason, ReconcileCause, SnapshotTrigger, SyncState, Verdict
 from schemas.limits import Limits
+from schemas.message import is_name
 from schemas.node import ContainerReport, NodeSnapshot, StatusReply
 from schemas.resources import credible
 
@@ -30,6 +32,7 @@ CAUSE_OF: Final = {
     SnapshotTrigger.UPDATE: ReconcileCause.UPDATE,
     SnapshotTrigger.CONTAINER: ReconcileCause.CONTAINER_START,
 }
+MODELS_NAMED: Final = 5
 WAITS_FOR_A_START: Final = "restarts by itself; the desired limits are applied when it keeps running"
 
 
@@ -46,6 +49,27 @@ def snapshot(work: UnitOfWork, report: NodeSnapshot) -> None:
             consider(work, presence.admit_again(work, record), cause)
     if not report.truncated:
         presence.missed(work, report)
+    here = work.ledger.workloads_of(report.node)
+    unread = {
+        one.model
+        for one in here
+        if one.running and is_name(one.model) and not (one.policy and one.policy.from_model)
+    }
+    work.live.unread_models.pop(report.node, None)
+    if unread:
+        work.live.unread_models[report.node] = frozenset(unread)
+
+
+def unread_models(live: Live) -> str | None:
+    """A warning of Pullpiri's containers whose models nobody has read; None: there are none."""
+    names = sorted({name for of_node in live.unread_models.values() for name in of_node})
+    if not names:
+        return None
+    more = f" and {len(names) - MODELS_NAMED} more" if len(names) > MODELS_NAMED else ""
+    return (
+        f"Pullpiri runs {', '.join(names[:MODELS_NAMED])}{more}, which no configured model describes. Pullpiri "
+        "drops a model's labels, so even piriscale.enabled=false does nothing: list its file in [pullpiri] models"
+    )
 
 
 def status(work: UnitOfWork, report: StatusReply) -> None:
@@ -193,7 +217,7 @@ def _observed(
         runtime_id=container.runtime_id or record.runtime_id,
         image_id=container.image_id or record.image_id,
         model=container.model,
-        policy=container.policy,
+        policy=labels_of(work.settings, container),
         started_at=container.started_at,
         fence=work.credible(container.fence),
         usage=container.usage if read else record.usage,

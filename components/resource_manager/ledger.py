@@ -37,6 +37,8 @@ _MIGRATIONS: Final = (
     """,
     # Records have more keys, among them further kinds of limit. All have defaults, so the bodies stay as they are.
     "CREATE TABLE notice (at_ms INTEGER NOT NULL, node TEXT, workload TEXT, message TEXT NOT NULL)",
+    # Labels have more keys, such as the stable name. All have defaults.
+    "SELECT 1",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
 """How long a closed row goes on answering."""

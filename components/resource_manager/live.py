@@ -177,6 +177,8 @@ class Live:
     policies: Table[Key, FoundPolicy] = field(default_factory=Table)
     claims: Table[Key, ResourceState] = field(default_factory=Table)
     """Newer states than ours that came soon after the start: a fence may yet prove them."""
+    unread_models: Table[str, frozenset[str]] = field(default_factory=Table)
+    """Pullpiri's models that run and are not configured, by node."""
 
     def __post_init__(self) -> None:
         text = "Times that limits in force were found to differ from those desired"
@@ -189,6 +191,7 @@ class Live:
         """Forget a node, and end its series."""
         self.agents.pop(node, None)
         self.capacities.pop(node, None)
+        self.unread_models.pop(node, None)
         self.requests.answered((Query.ALL, node))
         for counted, labels in ((self.overwrites, [node]), *((self.drifts, [node, one]) for one in DRIFT_CAUSES)):
             counted.labels(*labels)  # only a series that exists can be removed

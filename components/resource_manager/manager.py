@@ -104,8 +104,10 @@ class ResourceManager(Durable):
         self.handlers[kind] = handle
 
     def misread(self, now: Instant) -> str | None:
-        """A notice of nodes whose name another machine has taken; None: there are none."""
-        return presence.moved(self.live, now)
+        """A notice of nodes whose name another machine has taken, and of missing models; None: there are none."""
+        return (
+            "; ".join(filter(None, (presence.moved(self.live, now), containers.unread_models(self.live)))) or None
+        )
 
     def samples(self) -> Iterable[Metric]:
         """States, limits, capacity and drift, for Prometheus."""

@@ -203,6 +203,11 @@ class WorkloadRecord:
         return (self.node, self.name)
 
     @property
+    def stable_name(self) -> str:
+        """The workload's name across deployments; empty: it has none."""
+        return (self.policy.name if self.policy else None) or self.model
+
+    @property
     def start(self) -> tuple[str, int]:
         """Which start of which container this is."""
         return (self.runtime_id, self.started_at)

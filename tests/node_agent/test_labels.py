@@ -5,8 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from components.common.labelled import policy_for, thresholds_for
-from components.common.settings import Settings
-from components.node_agent.labels import _READ, LABELS_MAX, own_policy
+from components.common.labels import _READ, LABELS_MAX, own_policy
+from components.common.settings import Settings, load_settings
 from schemas.enums import Reason
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits
@@ -50,6 +50,10 @@ def test_without_a_label_of_ours_nothing_is_said() -> None:
         ("piriscale.probe", ":70000/", "not :PORT/PATH"),
         ("piriscale.prometheus", ":80@example.invalid/", "not :PORT/PATH"),
         ("piriscale.probe", ":80/" + "x" * 300, "longer than 256"),
+        *(
+            ("piriscale.probe", text, "not :PORT/PATH")
+            for text in ("", "/health", "127.0.0.180/", "https://localhost/")
+        ),
         ("piriscale.metric", "", "not the name of a metric"),
         ("piriscale.latency-ms", "soon", "not a number above 0"),
         ("piriscale.latency-ms", "nan", "not a number above 0"),
@@ -107,6 +111,10 @@ def test_no_number_in_a_label_stops_the_agent_or_a_policy(labels: dict[str, str]
         ("piriscale.observe", "True", {"observe": True}),
         ("piriscale.probe", ":8080/health?deep=1", {"probe": ":8080/health?deep=1"}),
         ("piriscale.probe", "http://localhost:8080/health", {"probe": ":8080/health"}),
+        *(
+            ("piriscale.probe", f"{host}/health", {"probe": ":80/health"})
+            for host in ("http://localhost", "127.0.0.1", "HTTP://[::1]")
+        ),
         ("piriscale.prometheus", "9100/metrics", {"prometheus": ":9100/metrics"}),
         ("piriscale.metric", "http_request_duration_seconds", {"metric": "http_request_duration_seconds"}),
     ],
@@ -164,6 +172,16 @@ def test_labels_of_other_programs_are_not_mistaken_for_ours() -> None:
 def test_a_decimal_unit_keeps_its_meaning_and_is_told() -> None:
     warnings = {"piriscale.memory-max": "512M is 488 MiB; Podman's 512M is 512Mi"}
     assert own_policy({"piriscale.memory-max": "512M"}) == OwnPolicy(memory_max=488, warnings=warnings)
+
+
+def test_minutes_in_place_of_milliseconds_keep_their_meaning_and_are_told(tmp_path) -> None:
+    warning = "60m is 60 minutes; for milliseconds write 60ms"
+    told = own_policy({"piriscale.latency-ms": "60m"})
+    assert told == OwnPolicy(latency_ms=3_600_000, warnings={"piriscale.latency-ms": warning})
+    (file := tmp_path / "piriscale.toml").write_text(
+        '[[monitoring.thresholds]]\nworkload = "a"\nlatency_ms = "60m"'
+    )
+    assert load_settings(file).warnings == (f"monitoring.thresholds.0.latency_ms: {warning}",)
 
 
 def test_a_least_above_the_most_is_ignored() -> None:

@@ -189,7 +189,18 @@ def test_merge_keys_are_read_with_their_precedence(file, caplog) -> None:
         "radio_whole": (1000, 64),
         "radio_circle": (3000, None),
     }
-    assert not caplog.messages
+    assert (
+        "containers[0].resources.limits: Pullpiri does not apply merge keys (<<), so it drops the whole"
+        in caplog.text
+    )
+    assert "containers[3]: Pullpiri does not apply merge keys (<<), so it does not see resources" in caplog.text
+
+
+@pytest.mark.parametrize("written", ["cpu: 1", "cpu: 0.5", "memory: 268435456", "nvidia.com/gpu: 1"])
+def test_a_number_without_quotes_is_told_with_what_pullpiri_does(file, caplog, written) -> None:
+    read(file, model(f"{{{written}}}"))
+    [told] = caplog.messages
+    assert told.endswith(f'Pullpiri drops the whole model; write "{written.split()[1]}"')
 
 
 @pytest.mark.parametrize(
@@ -217,7 +228,7 @@ def test_a_near_miss_is_told_and_read_if_only_its_case_differs(file, caplog, rig
     ("text", "remedy"),
     [
         (model("{mem: 1Gi}"), "write memory"),
-        (model("{cpu_limit: 1}"), "write cpu"),
+        (model("{cpu_limit: '1'}"), "write cpu"),
         (model('"2"').replace("limits:", "cpu:"), "write it under limits"),
     ],
 )

@@ -1,4 +1,4 @@
-"""Beside Eclipse Pullpiri: `models` reads its models, and `policies` makes policies of their limits.
+"""Beside Eclipse Pullpiri: `models` reads its models, `policies` takes their limits, `labels` their labels.
 
 Pullpiri's file formats and names belong here. `schemas/` reads what Pullpiri sends over the bus.
 
@@ -7,6 +7,8 @@ What Pullpiri does was read in eclipse-pullpiri/pullpiri at a831c66c, and its sc
 - `src/agent/nodeagent/src/runtime/podman/container.rs`: containers are created one by one, without a pod, and
   named `{pod}_{container}`. The pod's annotations become their labels. Only `resources.limits` are applied.
 - `src/common/src/spec/k8s/pod.rs`: a Model has the spec of a pod. Limits are a map of text to text.
+  The pod is made without the Model's labels and annotations.
+- `src/server/apiserver/src/artifact/mod.rs`: a Model with a value of another type is dropped. `<<` is not applied.
 - `src/server/monitoringserver/src/grpc/receiver.rs`: the stress metric. No unit of its `latency` is named.
 - `src/agent/nodeagent/src/runtime/podman/resource.rs`: its scaler sends one update, and reads nothing back.
 

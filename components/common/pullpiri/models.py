@@ -1,4 +1,4 @@
-"""Pullpiri's models: which containers they make, and what limits these begin with."""
+"""Pullpiri's models: which containers they make, what limits these begin with, and their labels."""
 
 import logging
 import re
@@ -9,9 +9,12 @@ from typing import Final
 
 import yaml
 
+from components.common.label_scope import combine, scope_to_member
+from components.common.labels import own_policy
 from components.common.settings import SettingsError
 from components.common.settings_file import NO_BREAK_SPACE, read_text
 from schemas.kinds import Setting
+from schemas.labels import OwnPolicy
 from schemas.limits import SETTINGS, Limits
 from schemas.message import NAME_LENGTH_MAX, is_name, letters, nearest
 from schemas.wording import shown
@@ -29,6 +32,9 @@ FILE_BYTES_MAX: Final = 64 * 1024
 """A model has a few hundred bytes. Parsing a megabyte of YAML takes seconds, and would delay the start."""
 _NULL: Final = "tag:yaml.org,2002:null"
 _MERGE: Final = "tag:yaml.org,2002:merge"
+_NO_TEXT: Final = re.compile(r"true|True|TRUE|false|False|FALSE|[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?")
+"""Without quotes these are switches and numbers to Pullpiri. It reads YAML 1.2, where `no` and `off` are texts."""
+_NO_LABELS: Final = OwnPolicy(from_model=True)
 _NEIGHBOURS: Final = frozenset({"namespace", "initContainers", "gpu"})
 """Keys that resemble one of ours, and are right."""
 
@@ -80,6 +86,21 @@ class Place:
         """Whether the value is null or empty."""
         return isinstance(self.node, yaml.ScalarNode) and (self.node.tag == _NULL or not self.node.value)
 
+    def warn_if_unquoted(self) -> None:
+        """Tell of a number or switch where Pullpiri takes only a text."""
+        node = self.node
+        if isinstance(node, yaml.ScalarNode) and not node.style and _NO_TEXT.fullmatch(node.value):
+            self.warn(f'without quotes this is no text, so Pullpiri drops the whole model; write "{node.value}"')
+
+    def entries(self) -> Iterator[tuple[str, "Place"]]:
+        """The keys and values of a map; a key that stands twice comes twice. Raises ModelError if it is no map."""
+        overridden: set[str] = set()
+        for pairs in self._maps():
+            for name, inner in pairs:
+                if name.value not in overridden:
+                    yield name.value, replace(self, path=f"{self.path}.{name.value}", node=inner)
+            overridden |= {name.value for name, _ in pairs}
+
     def find(self, key: str) -> "Place | None":
         """The value of a key; None: it is absent. A near miss is told, and read if only its case differs.
 
@@ -88,7 +109,7 @@ class Place:
         if self.empty:
             return None
         path = f"{self.path}.{key}" if self.path else key
-        for pairs in self._maps():
+        for merges, pairs in enumerate(self._maps()):
             found = [(name, inner) for name, inner in pairs if letters(name.value) == key]
             if len(found) > 1:
                 raise replace(self, path=path, node=found[1][1]).wrong("stands here for the second time")
@@ -99,9 +120,18 @@ class Place:
                         f"Pullpiri knows no {name.value!r}, so {fate}; write {key}"
                     )
             if found:
+                if merges:
+                    self._warn_of_merge(key)
                 place = replace(self, path=path, node=found[0][1])
                 return None if place.empty else place
         return None
+
+    def _warn_of_merge(self, key: str) -> None:
+        if self.path.endswith(("limits", "requests")):
+            return  # `_check_texts` tells of these
+        required = key in ("kind", "metadata", "name", "spec", "containers")
+        fate = "drops the whole model" if required else f"does not see {key}"
+        self.warn(f"Pullpiri does not apply merge keys (<<), so it {fate}; write {key} here")
 
     def _maps(self) -> Iterator[list[tuple[yaml.Node, yaml.Node]]]:
         """The keys and values of this map, then those of each map that `<<` merges in, by falling precedence."""
@@ -165,6 +195,9 @@ class Described:
     """What the container needs at least."""
     place: str
     """File and line."""
+    model: str = ""
+    labels: OwnPolicy = _NO_LABELS
+    """What the model's labels and annotations say about it."""
 
 
 def read_models(paths: Iterable[Path], tell: Tell = _to_log) -> dict[str, Described]:
@@ -177,9 +210,9 @@ def read_models(paths: Iterable[Path], tell: Tell = _to_log) -> dict[str, Descri
         models = [one for file in _files(path) for one in documents(file, tell) if _is_model(one)]
         if not models:
             tell(f"{path}: there is no document of kind {' or '.join(KINDS)} in it, so it sets no limits")
-        for one in (container for model in models for container in _containers(model)):
+        for one in (container for model in models for container in _labelled(model)):
             before = found.setdefault(one.workload, one)
-            if (before.limits, before.requests) != (one.limits, one.requests):
+            if (before.limits, before.requests, before.labels) != (one.limits, one.requests, one.labels):
                 raise ModelError(f"{one.place}: {one.workload} is described differently at {before.place}")
     return found
 
@@ -203,8 +236,39 @@ def _is_model(document: Place) -> bool:
     return read
 
 
-def _containers(model: Place) -> Iterator[Described]:
-    name = model.need("metadata").need("name").text
+def _labelled(model: Place) -> list[Described]:
+    """The containers of a model, each with the labels that mean it."""
+    metadata = model.need("metadata")
+    containers = list(_containers(model, metadata.need("name").text))
+    labels = combine(*_labels(metadata, "labels"), *_labels(metadata, "annotations"), _NO_LABELS) or _NO_LABELS
+    scoped = scope_to_member({one.workload: labels for one in containers})
+    return [replace(one, labels=scoped[one.workload]) for one in containers]
+
+
+def _labels(metadata: Place, key: str) -> list[OwnPolicy | None]:
+    """What `labels` or `annotations` say. A label that stands twice is a conflict, as between two places."""
+    part = metadata.find(key)
+    if part is None:
+        return []
+    if not isinstance(part.node, yaml.MappingNode):
+        part.warn("this is no map, so Pullpiri drops the whole model; write KEY: VALUE on each line")
+        return []
+    _check_texts(part)
+    texts = [
+        (name, one.node.value if isinstance(one.node, yaml.ScalarNode) else "") for name, one in part.entries()
+    ]
+    return [own_policy(dict(reversed(texts))), own_policy(dict(texts))]
+
+
+def _check_texts(part: Place) -> None:
+    """Tell what Pullpiri cannot read as a map of text to text."""
+    for _, value in part.entries():
+        value.warn_if_unquoted()
+    if any(name.tag == _MERGE for name, _ in part.node.value):
+        part.warn("Pullpiri does not apply merge keys (<<), so it drops the whole model; write the values here")
+
+
+def _containers(model: Place, name: str) -> Iterator[Described]:
     for container in model.need("spec").need("containers").each():
         own = container.need("name")
         workload = f"{name}_{own.text}"
@@ -224,7 +288,7 @@ def _containers(model: Place) -> Iterator[Described]:
                 text = f"requests.{key} {shown(limit, requests)} is above limits.{key} {shown(limit, limits)}"
                 raise resources.wrong(text)
         line = container.node.start_mark.line + 1
-        yield Described(workload, limits, requests, f"{container.file}:{line}")
+        yield Described(workload, limits, requests, f"{container.file}:{line}", name)
 
 
 def _quantities(resources: Place | None, key: str) -> Limits:
@@ -232,6 +296,7 @@ def _quantities(resources: Place | None, key: str) -> Limits:
     part = resources.find(key) if resources is not None else None
     if part is None:
         return Limits()
+    _check_texts(part)
     return Limits(**{name: _quantity(part, setting) for name, setting in SETTINGS.items()})
 
 

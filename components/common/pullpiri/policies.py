@@ -5,7 +5,7 @@ import math
 
 from components.common.pullpiri.models import Described, read_models
 from components.common.settings import PolicySettings, Settings
-from schemas.limits import Limits
+from schemas.limits import SETTINGS, Limits
 
 _log = logging.getLogger(__name__)
 
@@ -30,19 +30,27 @@ def with_models(settings: Settings) -> Settings:
         _filled(given, one, settings.pullpiri.max_factor)
         for in_mode in (settings.model_copy(update={"mode": mode}) for mode in modes)
         for one in found.values()
-        if (given := in_mode.policy_of(one.workload)).mode == in_mode.mode
+        if (given := in_mode.policy_of(one.workload, one.labels.name or one.model)).mode == in_mode.mode
     ]
-    return settings.model_copy(update={"policy": (*own, *settings.policy)}).warned(warnings)
+    labels = {name: one.labels for name, one in found.items()}
+    return settings.model_copy(update={"policy": (*own, *settings.policy)}).warned(warnings).labelled(labels)
 
 
 def _filled(given: PolicySettings, one: Described, factor: float | None) -> PolicySettings:
     grown = {name: math.floor(value * factor) for name, value in one.limits.numbers.items()} if factor else {}
-    most = Limits(**grown).merged(given.max)
+    most = _unlabelled(Limits(**grown), one, "max").merged(given.max)
     return given.model_copy(
         update={
             "workload": one.workload,
             "baseline": one.limits.merged(given.baseline),
-            "min": one.requests.merged(given.min).at_most(most),
+            "min": _unlabelled(one.requests, one, "min").merged(given.min).at_most(most),
             "max": most,
         }
+    )
+
+
+def _unlabelled(bounds: Limits, one: Described, end: str) -> Limits:
+    """The bounds for which the model has no label such as `cpu-max`. In a policy they would override it."""
+    return bounds.only(
+        {name for name, (key, _) in SETTINGS.items() if getattr(one.labels, f"{key}_{end}", None) is None}
     )

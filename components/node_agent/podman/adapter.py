@@ -9,7 +9,7 @@ Podman is done.
 import logging
 import platform
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -24,6 +24,7 @@ from components.node_agent.podman.kinds import CGROUP_KINDS, OwnValues, Resource
 from components.node_agent.podman.orphans import Orphans
 from components.node_agent.podman.reading import no_file
 from components.node_agent.podman.rest import PodmanRest, before, full_set, resources_for, version_in
+from components.node_agent.podman.sockets import listening_ports
 from components.node_agent.runtime import (
     Container,
     ContainerRuntime,
@@ -40,6 +41,7 @@ from components.node_agent.runtime import (
     RuntimeTimeoutError,
     UnknownContainerError,
 )
+from schemas.labels import OwnPolicy
 from schemas.limits import Limits, mismatches
 
 _log = logging.getLogger(__name__)
@@ -58,14 +60,21 @@ YOUNG_MS: Final = 2_000
 class PodmanRuntime(ContainerRuntime):
     """Podman on this machine."""
 
-    def __init__(self, url: str, timeout_s: float, root: Path = Path("/")) -> None:
+    def __init__(
+        self,
+        url: str,
+        timeout_s: float,
+        root: Path = Path("/"),
+        model_labels: Mapping[str, OwnPolicy] | None = None,
+    ) -> None:
         """Raises ValueError for an unusable URL, QueryFailedError when no cgroups are mounted below `root`."""
         self._rest = PodmanRest(url, timeout_s)
         self._orphans = Orphans(url)
         self.origin = self._orphans.origin
         self._kernel = Kernel(root)
         self._deaths = OomDeaths(self._kernel.oom_kills)
-        self._catalog = Catalog(self._rest)
+        self._catalog = Catalog(self._rest, model_labels)
+        self._proc = root / "proc"
         self._watcher: EventWatcher | None = None
 
     def watch(self, notify: Callable[[Notice], None]) -> None:
@@ -237,7 +246,7 @@ class PodmanRuntime(ContainerRuntime):
     def resolve(self, workload: str) -> Container:
         """The container with this exact name, else full id. Podman is not asked if it is known and runs."""
         known = self._catalog.find(workload)
-        if known is not None and self._kernel.cgroups.alive(known):
+        if known is not None and self._catalog.inspected(known) and self._kernel.cgroups.alive(known):
             return known
         found = self._catalog.inspect(workload) if workload.strip(".") else None  # "." would be another address
         # Podman also takes the beginning of an id.
@@ -263,6 +272,13 @@ class PodmanRuntime(ContainerRuntime):
     def read_quickly(self, container: Container, *, memory: bool = False) -> QuickReading:
         """The earliest signs that the container is short of CPU or memory."""
         return self._kernel.read_quickly(container, memory=memory)
+
+    def listening_ports(self, container: Container) -> frozenset[int] | None:
+        """The TCP ports on which the container's processes listen; None: they cannot be seen."""
+        try:
+            return listening_ports(self._proc, container.pid, self._kernel.cgroups.of(container))
+        except ContainerRuntimeError as error:
+            return frozenset() if isinstance(error, NotRunningError) else None
 
     def oom_kills(self) -> Sequence[OomKills]:
         """The kills since the last call."""

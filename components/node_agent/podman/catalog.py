@@ -11,6 +11,8 @@ from typing import Any, Final
 
 from pydantic import ValidationError
 
+from components.common.label_scope import combine
+from components.common.labels import own_policy
 from components.node_agent.podman.kinds import CGROUP_KINDS
 from components.node_agent.podman.rest import PodmanRest
 from components.node_agent.runtime import (
@@ -21,6 +23,7 @@ from components.node_agent.runtime import (
     UnknownContainerError,
     workload_name,
 )
+from schemas.labels import OwnPolicy
 from schemas.limits import Limits
 
 _log = logging.getLogger(__name__)
@@ -89,6 +92,7 @@ def from_inspect(body: Mapping[str, Any]) -> Container:
         exit_code=int(state.get("ExitCode") or 0) if ended else None,
         oom_killed=(ended and bool(state.get("OOMKilled"))) or None,  # false proves nothing: many versions miss it
         labels=(body.get("Config") or {}).get("Labels") or {},
+        further_labels=own_policy((body.get("Config") or {}).get("Annotations") or {}),
     )
 
 
@@ -140,7 +144,9 @@ def epoch_ms(text: str) -> int:
 class Catalog:
     """Asks Podman for its containers, and remembers them. Thread-safe."""
 
-    def __init__(self, rest: PodmanRest) -> None:
+    def __init__(self, rest: PodmanRest, model_labels: Mapping[str, OwnPolicy] | None = None) -> None:
+        """`model_labels` has the labels in Pullpiri's models, by container name."""
+        self._model_labels = model_labels or {}
         self._rest = rest
         self._failure, self._retry_at = "", 0.0
         self._changes = 0
@@ -193,7 +199,8 @@ class Catalog:
         exact = []
         for container in containers:
             known = self._precise_start(container)
-            if (known is None and container.alive and inspections_left > 0) or container.restarting:
+            needed = container.alive or (container.pod and not self.inspected(container))
+            if (known is None and needed and inspections_left > 0) or container.restarting:
                 inspections_left -= 1
                 try:
                     known = self.inspect(container.id)
@@ -202,7 +209,9 @@ class Catalog:
                 except ContainerRuntimeError as error:
                     _log.warning("cannot inspect %s: %s", container.name, error)
                     inspections_left = 0
-            exact.append(known or container)
+            earlier = self._starts.get(container.id)  # labels do not change between runs
+            further = earlier.further_labels if earlier else self._model_labels.get(container.name)
+            exact.append(known or replace(container, further_labels=further))
         return exact
 
     def inspect(self, workload: str) -> Container:
@@ -213,6 +222,8 @@ class Catalog:
         if kind == "container" and container.address is None:  # a pod's members use its infra container's network
             with suppress(UnknownContainerError):
                 container = replace(container, address=_address(self._rest.inspect(owner)))
+        further = combine(container.further_labels, self._pod_labels(body), self._model_labels.get(container.name))
+        container = replace(container, further_labels=further)
         with self._lock:
             if first := self._starts.get(container.id):
                 container = replace(container, created_with=first.created_with)
@@ -220,6 +231,19 @@ class Catalog:
             self._containers = others | {container.id: container}
             self._starts[container.id] = container
         return container
+
+    def _pod_labels(self, body: Mapping[str, Any]) -> OwnPolicy | None:
+        """`podman pod create` gives its labels only to the infra container, on which the members depend."""
+        for key in (body.get("Dependencies") or ()) if body.get("Pod") else ():
+            with suppress(UnknownContainerError):
+                other = self._starts.get(key) or from_inspect(self._rest.inspect(key))
+                if other.infra:
+                    return own_policy(other.labels)
+        return None
+
+    def inspected(self, container: Container) -> bool:
+        """Whether the container's annotations are known. Podman's list lacks them."""
+        return container.id in self._starts
 
     def changed(self, container_id: str) -> None:
         """Something happened to a container: its cached data is no longer valid."""
