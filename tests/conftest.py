@@ -7,6 +7,8 @@ import sys
 import pytest
 from hypothesis import HealthCheck, settings
 
+pytest_plugins = ["tests.hangs"]
+
 # Many CI images set this. Each of the hundreds of processes that tests start would compile piriscale anew.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
@@ -42,5 +44,5 @@ def pytest_collection_modifyitems(items):
     for item in items:
         if item.path.parent.name == "system" and item.path.name in ALONE:
             item.add_marker("alone")
-        if item.get_closest_marker("alone"):
+        if item.get_closest_marker("alone") or item.get_closest_marker("extended"):
             item.add_marker("slow")

@@ -10,7 +10,8 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
-from urllib.parse import quote
+
+from components.common.readonly import open_readonly
 
 _log = logging.getLogger(__name__)
 
@@ -187,7 +188,7 @@ def read_rows(path: Path, statement: str, *values: object) -> list[tuple[object,
     Raises StorageError when it cannot be read.
     """
     try:
-        with contextlib.closing(sqlite3.connect(f"file:{quote(str(path))}?mode=ro", uri=True)) as connection:
+        with open_readonly(path) as connection:
             return connection.execute(statement, values).fetchall()
     except sqlite3.Error as error:
         raise StorageError(f"{path}: {error}") from error

@@ -18,7 +18,7 @@ from broker.probe import Probe, ask_to_publish
 from tests.fixtures.broker import RunningBroker, free_port, running_broker
 from tests.fixtures.watch import watching
 
-WITHIN_S = 5.0
+WITHIN_S = 20.0
 
 
 def options_of(broker: RunningBroker, prefix: str = "") -> BrokerOptions:

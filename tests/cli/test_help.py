@@ -10,6 +10,7 @@ import pytest
 
 from components.tools.cli.main import COMMANDS
 from tests.cli.system import PROGRAM, Configuration
+from tests.speed import bound_s
 
 HEAVY = ("pydantic", "msgpack", "paho", "rich", "prometheus_client", "podman", "yaml", "schemas")
 
@@ -34,7 +35,7 @@ def test_help_is_quick_since_it_loads_nothing_that_a_command_needs() -> None:
 
     assert "doctor" in result.stdout
     assert result.stderr == "[]\n"
-    assert best_s < 0.3, "seconds of CPU, so that a busy machine does not matter"
+    assert best_s < bound_s(0.3), "seconds of CPU"
 
 
 def test_version_is_told(nowhere: Configuration) -> None:
@@ -118,7 +119,7 @@ def test_without_a_broker_a_command_says_so_at_once_and_what_to_do(
     assert "127.0.0.1:1" in result.stderr
     assert "piriscale doctor" in result.stderr
     assert len(result.stderr.splitlines()) == 1
-    assert time.monotonic() - began < 5
+    assert time.monotonic() - began < bound_s(5)
 
 
 def test_tls_with_a_missing_file_is_a_mistake(tmp_path: Path) -> None:

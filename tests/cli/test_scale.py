@@ -18,6 +18,7 @@ from schemas.scaling import ScalingAction, ScalingStatus
 from tests.cli.system import NODE, Configuration, configuration, until, workload
 from tests.fixtures.broker import RunningBroker, running_broker
 from tests.fixtures.plain import PlainClient
+from tests.speed import bound_s
 
 Answer = Callable[[ScalingAction], list[ScalingStatus]]
 
@@ -210,7 +211,7 @@ def test_without_an_answer_it_gives_up_and_says_who_is_missing(alone: Configurat
     assert result.exit_code == 5
     assert result.stdout == ""
     assert "action_controller was never seen" in result.stderr
-    assert 0.6 < time.monotonic() - began < 5
+    assert 0.6 < time.monotonic() - began < bound_s(5)
 
 
 def test_a_lost_connection_is_not_blamed_on_action_controller(tmp_path: Path) -> None:

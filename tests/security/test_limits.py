@@ -100,12 +100,16 @@ def test_silent_connections_to_the_listener_of_guests_keep_nobody_from_ours(brok
 
 
 def test_silent_connections_do_not_use_up_the_files_of_the_managed_broker(usual_files: None) -> None:
+    received = []
     with (
         running_broker(MosquittoConfiguration()) as open_one,
         _silent(open_one.port, CONNECTIONS_MAX - 50),
-        PlainClient(open_one.host, open_one.port, "late") as late,
+        PlainClient(
+            open_one.host, open_one.port, "late", lambda _, payload, __: received.append(payload), ("t",)
+        ) as late,
     ):
-        late.publish("t", b"said", 1)
+        late.publish("t", b"said", 1, retain=True)  # it may be sent before the subscription
+        until(lambda: b"said" in received, "its message arrives")
 
 
 @pytest.fixture

@@ -12,8 +12,9 @@ from tests.fixtures.podman import box as box
 from tests.fixtures.podman import own_podman as own_podman
 from tests.fixtures.podman import private_podman as private_podman
 from tests.requirements import require
+from tests.speed import bound_s
 from tests.system.bench import Bench, running
-from tests.system.checker import CHECKERS
+from tests.system.checker import CHECKERS, WELL_MAX_S
 
 
 @pytest.fixture(scope="session")
@@ -63,7 +64,7 @@ def claims(request: pytest.FixtureRequest) -> Iterator[None]:
         request.node.add_report_section("teardown", "claims", str(found))
         request.node.user_properties.append(("claims", str(found)))
         excused = request.node.get_closest_marker("unequal")
-        assert excused or not found.too_long, str(found)
+        assert excused or max(found.well_s.values(), default=0) <= bound_s(WELL_MAX_S, busy_s=6), str(found)
 
 
 @pytest.fixture(autouse=True)

@@ -9,7 +9,7 @@ from tests.fixtures.podman import Box, MakeBox
 from tests.system.bench import NODE, Bench, running
 from tests.system.foreign import Body
 
-RACES = (pytest.param(20), pytest.param(200, marks=[pytest.mark.slow, pytest.mark.timeout(400)]))
+RACES = (pytest.param(20), pytest.param(200, marks=[pytest.mark.extended, pytest.mark.timeout(400)]))
 STEP = 200
 """What each of the two asks for more, millicores."""
 

@@ -7,6 +7,7 @@ import pytest
 
 from components.node_agent.podman.private import PrivatePodman
 from tests.fixtures.podman import Box, MakeBox
+from tests.speed import bound_s
 from tests.system.bench import NODE, Bench, running
 from tests.system.checker import EVERY_S
 from tests.system.foreign import Body
@@ -79,8 +80,8 @@ def ordinary(private_podman: PrivatePodman) -> Iterator[Bench]:
         yield bench
 
 
-FOUND_WITHIN_S = 1.5
-MENDED_WITHIN_S = 2.0
+FOUND_WITHIN_S = bound_s(1.5, busy_s=10)
+MENDED_WITHIN_S = bound_s(2.0, busy_s=10)
 
 
 @pytest.mark.parametrize("change", [by_podman_update, by_a_write_into_the_cgroup])

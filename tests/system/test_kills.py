@@ -34,6 +34,7 @@ PHASES = (
     "resources/actual/reply",
 )
 VICTIMS = (*COMPONENTS, "broker", "podman")
+IN_CHAIN = ("action_controller", "resource_manager", "node_agent")
 REPEAT_S = 1.0
 FINAL_WITHIN_S = 90.0
 DOWN_FOR_S = 0.3
@@ -108,8 +109,17 @@ def place() -> Iterator[Place]:
             yield Place(fleet, broker, podman, client, container)
 
 
-@pytest.mark.parametrize("victim", VICTIMS)
-@pytest.mark.parametrize("phase", PHASES)
+KILLS = [
+    pytest.param(
+        phase, victim, marks=pytest.mark.extended if victim not in IN_CHAIN and (row + column) % 3 else ()
+    )
+    for row, phase in enumerate(PHASES)
+    for column, victim in enumerate(VICTIMS)
+]
+"""Before each change: the components that carry an action at every phase, the others at every third."""
+
+
+@pytest.mark.parametrize(("phase", "victim"), KILLS)
 def test_killed_at_a_phase_and_started_again_all_agrees(place: Place, phase: str, victim: str) -> None:
     kill_and_check(place, phase, victim)
 

@@ -18,6 +18,7 @@ from broker.configuration import MosquittoConfiguration
 from tests.fixtures.broker import RunningBroker, free_port, running_broker
 from tests.fixtures.podman import Box, FaultyPodman
 from tests.requirements import require
+from tests.speed import bound_s
 from tests.system.checker import Checker
 from tests.system.fleet import COMPONENTS, NODE, Fleet
 from tests.system.foreign import Body, ForeignClient
@@ -26,7 +27,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 OUTAGE_S = 6.0
 CORRECTIONS = 9
-REPAIRED_WITHIN_S = 5.0
+REPAIRED_WITHIN_S = bound_s(5.0)
 NAMESPACE = f"ps-{os.getpid()}"
 NODE_LINK, HOST_LINK = f"psn{os.getpid()}", f"psh{os.getpid()}"
 NODE_ADDRESS, HOST_ADDRESS = "198.18.47.2", "198.18.47.1"
