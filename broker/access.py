@@ -12,6 +12,7 @@ import json
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
+from fnmatch import fnmatchcase
 from typing import Final, Self
 
 from broker.frames import TopicPrefix
@@ -153,7 +154,11 @@ class ApplicationTopics:
             return ()
         node, *workloads = principal.scope
         here = (each for each in self.sources if each.node in (None, node))
-        return tuple(each.filter for each in here if not workloads or each.workload in workloads)
+        return tuple(
+            each.filter
+            for each in here
+            if not workloads or any(fnmatchcase(one, each.workload) for one in workloads)
+        )
 
 
 UNCONFIGURED: Final = ApplicationTopics()
