@@ -142,7 +142,7 @@ def test_on_a_narrow_screen_no_word_is_broken(
     history(load_settings(settings.path), limit=5)
     told = capsys.readouterr().out
     assert max(map(len, told.splitlines())) <= 80
-    for word in ("admin/a-name-of-some-length", "COMPLETED", "NOT_REQUIRED", "AT_MAXIMUM"):
+    for word in ("admin/a-name-of-some-length", "COMPLETED", "not scaled", "AT_MAXIMUM"):
         assert word in told
 
 
@@ -256,7 +256,7 @@ def test_a_decision_that_repeats_is_one_row_with_its_count(tmp_path: Path) -> No
     journal.database.close()
 
     (row,) = (line for line in settings.cli("history").stdout.splitlines() if "AT_MAXIMUM" in line)
-    assert "NOT_REQUIRED (2 ×)" in row
+    assert "not scaled (2 ×)" in row
 
 
 def journalled(folder: Path, *scalings) -> list[str]:

@@ -125,7 +125,7 @@ def test_status_shows_all_of_it(alone: Configuration, broker: RunningBroker, tmp
     messages = [encode(message) for message in (*well("hpc-1"), workload("cam"), PART)]
     publish(broker.port, *messages)
     try:
-        shown = alone.cli("status").stdout
+        shown = alone.cli("status", "--wide").stdout
     finally:
         publish(broker.port, *(Frame(one.topic, b"", retain=True) for one in messages))
 

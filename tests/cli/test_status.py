@@ -27,7 +27,7 @@ def printed(
     stream = io.StringIO()
     screen = screen or console(stream)
     screen.file = stream
-    show(seen, screen, settings or Settings(), selection or Selection())
+    show(seen, screen, settings or Settings(), selection or Selection(wide=True))
     return [line.rstrip() for line in stream.getvalue().splitlines()]
 
 

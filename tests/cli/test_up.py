@@ -105,7 +105,7 @@ def test_up_prints_a_table_and_ends_in_order(tmp_path: Path, broker: RunningBrok
     assert 'event="ending' in child.err
     states = {one["component"]: one["state"] for one in status(settings)["components"]}
     assert set(states.values()) == {"disconnected"}
-    assert len(states) == 7
+    assert len(states) == 8, "without a page, the dashboard still records the history"
     _forget(broker)
 
 

@@ -124,13 +124,15 @@ def event_where(response: HTTPResponse, wanted: Callable[[Any], bool]) -> Any:
 
 
 @contextlib.contextmanager
-def serving(*, tls: bool = False, **page: Any) -> Iterator[Site]:
+def serving(*, tls: bool = False, history: Path | None = None, **page: Any) -> Iterator[Site]:
     """A page while it is used; `page` are keys of [dashboard], `tls`: the broker wants certificates."""
     broker = MemoryBroker()
     broker.start()
     options: dict[str, Any] = {"url": "mqtts://broker.car", "tls": {"ca_file": "ca.pem"}} if tls else {}
     settings = Settings(
-        dashboard=DashboardSettings(**{"port": free_port(), **page}), broker=BrokerSettings.model_validate(options)
+        dashboard=DashboardSettings(**{"port": free_port(), **page}),
+        broker=BrokerSettings.model_validate(options),
+        history={"database": history} if history else {"keep": "off"},
     )
     process = Process(lambda identity, deliver: MemoryBus(broker, identity, deliver), metrics_port=0)
     dashboard = process.add(lambda post: build(settings, post))

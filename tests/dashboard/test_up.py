@@ -57,6 +57,7 @@ def test_scaling_goes_on_without_the_page_when_its_port_is_taken(tmp_path: Path,
             assert child.end() == 0
     assert "dashboard cannot start, the others go on without it" in child.err
     assert "[dashboard] port" in child.err
+    assert "dashboard history is ready" in child.err
 
 
 def test_alone_it_ends_with_what_to_do_when_its_port_is_taken(tmp_path: Path, broker: RunningBroker) -> None:

@@ -5,6 +5,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from components.common.component import Component
 from components.common.settings import Settings, state_directory
 from components.common.shell.shell import Build
 from components.tools.cli.errors import UsageError
@@ -46,6 +47,16 @@ def builder_of(role: Role, settings: Settings) -> Build:
     folder = "components.tools" if role in TOOLS else "components"
     package = importlib.import_module(f"{folder}.{role}")
     return partial(package.build, settings)
+
+
+def places_of(component: Component, settings: Settings) -> list[tuple[str, str]]:
+    """The rows of a running component in the table of `up`."""
+    rows = [(str(component.role), place_of(component.role, settings))]
+    if component.role is not Role.DASHBOARD or not settings.history.keep:
+        return rows
+    from components.tools.episodes.recorder import Recorder
+
+    return [*([] if isinstance(component, Recorder) else rows), ("history", str(settings.history_file))]
 
 
 def place_of(role: Role, settings: Settings) -> str:

@@ -1,77 +1,95 @@
 """`history`: how scalings ended and what was decided, read from the components' databases on this machine."""
 
 import json
-import sys
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final
 
 import typer
 from pydantic import BaseModel
 from rich.text import Text
 
 from components.action_controller.journal import Ending, read_endings
+from components.common.settings import Settings
 from components.common.storage import StorageError, read_rows
 from components.tools.cli.assembly import database_of
 from components.tools.cli.errors import CliError
 from components.tools.cli.journals import as_kept
-from components.tools.cli.options import Configured, Json, Needs, Scope
+from components.tools.cli.options import Configured, Data, Json, Needs, Scope
+from components.tools.cli.past import (
+    Decision,
+    Since,
+    Until,
+    is_unresolved,
+    merged,
+    no_history,
+    read_episodes,
+    read_file,
+    read_kept,
+    remark,
+    show_episodes,
+)
 from components.tools.cli.screen import console, show_table, styled
+from components.tools.episodes.episode import Episode
+from components.tools.episodes.explanation import document_of, utc
+from components.tools.episodes.store import Filter, read_dropped
 from components.tools.overview.decisions import (
     changed,
     for_whom,
     is_observed,
     proposal_of,
+    refusal_of,
     result_of,
     why_of,
     would,
 )
 from components.tools.overview.words import joined, listed
-from schemas.enums import CauseType, EventOutcome
+from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.limits import Limits
 from schemas.performance import USE_METRICS, PerfEffect, PerfOutcome
-from schemas.scaling import OURS, ScalingStatus
+from schemas.scaling import OURS, Cause, ScalingStatus
 from schemas.topics import Role
 from schemas.wording import describe, for_people
 
-T = TypeVar("T")
-
 _DECISIONS: Final = (
-    "SELECT decided_ms, outcome, event_id FROM event WHERE outcome IS NOT NULL"
+    "SELECT decided_ms, outcome FROM event WHERE outcome IS NOT NULL"
     " AND (? IS NULL OR json_extract(outcome, '$.node') = ?)"
     " AND (? IS NULL OR json_extract(outcome, '$.workload_id') = ?) ORDER BY rowid DESC LIMIT ?"
 )
 _EFFECTS: Final = "SELECT effect FROM event WHERE effect IS NOT NULL ORDER BY rowid DESC LIMIT ?"
-_EVENT: Final = "SELECT event_id FROM event WHERE event_id = ?"
+_EVENTS: Final = "SELECT event_id FROM event WHERE event_id IN (SELECT value FROM json_each(?))"
 _NOTICES: Final = (
     "SELECT at_ms, node, workload, message FROM notice"
     " WHERE ifnull(node = ?, 1) AND ifnull(workload = ?, 1) ORDER BY rowid DESC LIMIT ?"
 )
 _HAS_COLUMN: Final = "SELECT 1 FROM pragma_table_info(?) WHERE name = ?"
+LIMIT: Final = 20
+LIMIT_SINCE: Final = 200
 LIMIT_MAX: Final = 10_000
 """The most rows that are read from a journal."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Selection:
+class Selection(Filter):
     """What to show."""
 
-    limit: int
-    node: str | None = None
-    workload: str | None = None
     needs: bool = False
     """Only what was not done, or did not help."""
 
     @property
     def rows(self) -> int:
-        """How many rows to read."""
-        return LIMIT_MAX if self.needs else self.limit
+        """How many rows to read from a journal."""
+        return LIMIT_MAX if self.needs or self.until_ms is not None else self.limit
+
+    @property
+    def stored(self) -> Filter:
+        """What to read from the history's file."""
+        return replace(self, limit=LIMIT_MAX) if self.needs else self
 
     def apply(self, found: list["Entry"]) -> list["Entry"]:
         """The selected entries."""
-        return [one for one in found if one.needs or not self.needs][: self.limit]
+        return [one for one in found if self.has(one.at_ms) and (one.needs or not self.needs)][: self.limit]
 
 
 @dataclass(frozen=True)
@@ -100,9 +118,9 @@ class Entry:
 
     def row(self, times: int = 1) -> tuple[str | Text, ...]:
         """For people."""
-        end, at = self.end, _time(self.at_ms)
+        end, at = self.end, utc(self.at_ms)
         count = f" ({times} ×)" if times > 1 else ""
-        refusal = for_people(joined(end.reason, end.message))
+        refusal = refusal_of(end)
         if self.observed:
             but = f"but {refusal}" if end.outcome == EventOutcome.REJECTED else ""
             return (
@@ -114,8 +132,10 @@ class Entry:
                 listed(self.why, but),
                 self.asked_by,
             )
-        remark = " (dry run)" if getattr(end, "dry_run", False) else count
-        outcome = Text(f"{end.outcome}{remark}", styled(str(end.outcome)))
+        suffix = " (dry run)" if getattr(end, "dry_run", False) else count
+        outcome = Text(f"{end.outcome}{suffix}", styled(str(end.outcome)))
+        if end.outcome == EventOutcome.NOT_REQUIRED:
+            outcome = Text(f"{'gave up' if end.reason is Reason.NO_EFFECT else 'not scaled'}{suffix}", "yellow")
         why = listed(self.why, refusal, result_of(self.effect))
         return at, end.node, end.workload_id, outcome, self.limits, why, self.asked_by
 
@@ -142,45 +162,100 @@ class Notice:
 
 def history(
     settings: Configured,
-    limit: Annotated[int, typer.Option(min=1, max=LIMIT_MAX, help="How many of the latest.")] = 20,
+    limit: Annotated[
+        int | None, typer.Option(min=1, max=LIMIT_MAX, help="How many of the latest: 20, and 200 with --since.")
+    ] = None,
     node: Scope = None,
     workload: Scope = None,
     needs: Needs = False,
     as_json: Json = False,
+    *,
+    since: Since = None,
+    until: Until = None,
+    episodes: Annotated[bool, typer.Option("--episodes", help="Only the times that a workload was late.")] = False,
+    data: Data = None,
 ) -> None:
     """Show how scalings ended, and whether they helped.
 
-    It covers the last day. It reads the components' databases, so run it on their machine.
+    It covers seven days by default. It reads the data folder, so run it on the components' machine, or on a copy.
     """
-    selection = Selection(limit=limit, node=node, workload=workload, needs=needs)
-    settings = as_kept(settings)
+    limit = limit or (LIMIT if since is None else LIMIT_SINCE)
+    selection = Selection(
+        limit=limit, node=node, workload=workload, needs=needs, since_ms=since or 0, until_ms=until
+    )
+    settings = as_kept(settings, data)
+    path = settings.history_file
+    parts: dict[str, Any] = {} if episodes else _read_journals(settings, selection)
+    if episodes or since is not None or until is not None:
+        found = read_episodes(path, selection.stored)
+        if found is None and episodes:
+            raise CliError(no_history(path))
+        parts["episodes"] = found and [one for one in found if not needs or is_unresolved(one)][:limit]
+        if any(len(part or ()) == limit for part in parts.values()):
+            remark(f"these are the latest {limit}; --limit, --until or --workload show others")
+        for kind, number, until_ms in read_file(path, lambda: read_dropped(path, selection.since_ms)) or ():
+            remark(f"{number} {kind}s up to {utc(until_ms)} UTC were dropped to keep within [history] max_size")
+    if as_json:  # null where the file is not here
+        print(
+            json.dumps(parts, default=lambda one: document_of(one) if isinstance(one, Episode) else one.document())
+        )
+        return
+    if parts.get("episodes") is not None:
+        show_episodes(parts["episodes"], console())
+    if not episodes:
+        _show_journals(parts["actions"], parts["decisions"], parts.get("notices", ()))
+
+
+def _read_journals(settings: Settings, selection: Selection) -> dict[str, Any]:
+    """The journals have the newest entries, also those that the recorder missed. Its file has the older ones."""
     controller, manager = database_of(Role.ACTION_CONTROLLER, settings), database_of(Role.POLICY_MANAGER, settings)
-    effects = _read(manager, lambda: _effects(manager))
-    scalings = _read(controller, lambda: _scalings(controller, selection, manager, effects))
-    decisions = _read(manager, lambda: _decisions(manager, selection, effects or {}))
-    if scalings is None and decisions is None:
+    endings = read_file(
+        controller, lambda: read_endings(controller, selection.rows, selection.node, selection.workload)
+    )
+    outcomes = read_file(manager, lambda: _outcomes(manager, selection))
+    effects = read_file(manager, lambda: _effects(manager)) or {}
+    named = {one.final.action_id: one.final.cause for one in endings or ()}
+    known = read_file(manager, lambda: _known_events(manager, named)) or {}
+    try:
+        kept = read_file(settings.history_file, lambda: read_kept(settings.history_file, selection.stored, named))
+    except CliError as error:
+        remark(f"older entries are left out: {error}")
+        kept = None
+    if kept is not None:
+        endings = merged(endings or [], kept.endings, lambda one: one.final.action_id)
+        outcomes = merged(outcomes or [], kept.decisions, lambda one: one.outcome.event_id)
+        effects |= kept.effects
+    if endings is None and outcomes is None:
         raise CliError(
             f"neither action_controller nor policy_manager keeps its journal here ({controller}, {manager}); "
             "run this on their machine as their user (sudo), or name their `database` in the configuration"
         )
     notices = _notices((controller, manager, database_of(Role.RESOURCE_MANAGER, settings)), selection)
-    if as_json:
-        parts = {"actions": scalings, "decisions": decisions}  # null where the journal is not here
-        print(json.dumps(parts | ({"notices": notices} if notices else {}), default=lambda one: one.document()))
-        return
-    told = {(one.end.node, one.end.workload_id) for one in scalings or () if one.observed}
-    _show("scalings", "ENDED", scalings, Role.ACTION_CONTROLLER, "nothing was scaled")
-    rest = decisions and [
-        one for one in decisions if not (one.observed and (one.end.node, one.end.workload_id) in told)
-    ]
-    if rest or not decisions:
-        _show("performance events", "DECIDED", rest, Role.POLICY_MANAGER, "no performance event came")
+    return {
+        "actions": endings and selection.apply(_scalings(endings, known, effects)),
+        "decisions": outcomes and selection.apply(_decisions(outcomes, effects)),
+    } | ({"notices": notices} if notices else {})
+
+
+def _show_journals(scalings: list[Entry] | None, decisions: list[Entry] | None, notices: Sequence[Notice]) -> None:
+    """Each thing is told once: a decision that led to a scaling is that scaling, and a recovery is no decision."""
+    observed = {(one.end.node, one.end.workload_id) for one in scalings or () if one.observed}
+
+    def is_told(one: Entry) -> bool:
+        if one.observed:
+            return (one.end.node, one.end.workload_id) in observed
+        return scalings is not None if one.end.action_id else not one.needs
+
+    _show("scalings", "ENDED", scalings, Role.ACTION_CONTROLLER)
+    rest = decisions and [one for one in decisions if not is_told(one)]
+    if rest != []:
+        _show("other decisions", "DECIDED", rest, Role.POLICY_MANAGER)
     if notices:
-        rows = [(_time(one.at_ms), one.node or "", one.workload or "", for_people(one.message)) for one in notices]
+        rows = [(utc(one.at_ms), one.node or "", one.workload or "", for_people(one.message)) for one in notices]
         show_table(console(), "pauses, modes and releases", ("AT (UTC)", "NODE", "WORKLOAD", "WHAT"), rows)
 
 
-def _show(title: str, when: str, found: Sequence[Entry] | None, whose: Role, none: str) -> None:
+def _show(title: str, when: str, found: Sequence[Entry] | None, whose: Role) -> None:
     """A decision that repeats for a workload is one row: the latest, with a count."""
     same: dict[object, list[Entry]] = {}
     for one in found or ():
@@ -194,19 +269,8 @@ def _show(title: str, when: str, found: Sequence[Entry] | None, whose: Role, non
         )
         same.setdefault(key, []).append(one)
     heads = (f"{when} (UTC)", "NODE", "WORKLOAD", "OUTCOME", "LIMITS", "WHY, AND DID IT HELP", "ASKED BY")
-    none = f"{whose} keeps no journal on this machine" if found is None else f"{none} in the last day"
+    none = f"{whose} keeps no journal on this machine" if found is None else "nothing was scaled"
     show_table(console(), title, heads, [group[0].row(len(group)) for group in same.values()], none=none)
-
-
-def _read(path: Path, read: Callable[[], T]) -> T | None:
-    """None when there is no such file here. Raises CliError when it cannot be read."""
-    try:
-        return read() if path.exists() else None
-    except (StorageError, PermissionError) as error:
-        raise CliError(str(error)) from error
-    except ValueError as error:
-        why = " ".join(str(error).split())
-        raise CliError(f"{path}: a row is damaged, or was written by a newer version: {why}") from error
 
 
 def _effects(manager: Path) -> dict[str, PerfEffect]:
@@ -217,16 +281,32 @@ def _effects(manager: Path) -> dict[str, PerfEffect]:
     return {effect.action_id: effect for effect in rows}
 
 
-def _decisions(manager: Path, selection: Selection, effects: Mapping[str, PerfEffect]) -> list[Entry]:
-    """What became of the latest performance events."""
+def _known_events(manager: Path, causes: Mapping[str, Cause]) -> dict[str, bool]:
+    """For each action that claims to answer an event: whether PolicyManager made it."""
+    events = {key: one.event_id for key, one in causes.items() if one.event_id and one.type is CauseType.PERF}
+    known = {event_id for (event_id,) in read_rows(manager, _EVENTS, json.dumps([*events.values()]))}
+    return {key: key.startswith(OURS) and event_id in known for key, event_id in events.items()}
+
+
+def _outcomes(manager: Path, selection: Selection) -> list[Decision]:
     names = (selection.node, selection.node, selection.workload, selection.workload)
+    rows: Sequence[Any] = read_rows(manager, _DECISIONS, *names, selection.rows)
+    return [Decision(at_ms, PerfOutcome.model_validate_json(body)) for at_ms, body in rows]
+
+
+def _decisions(decisions: Sequence[Decision], effects: Mapping[str, PerfEffect]) -> list[Entry]:
+    """What became of performance events."""
     by_event = {effect.event_id: effect for effect in effects.values()}
-    found = []
-    for decided_ms, body, event_id in read_rows(manager, _DECISIONS, *names, selection.rows):
-        outcome = PerfOutcome.model_validate_json(str(body))
-        effect, proposal = by_event.get(str(event_id)), proposal_of(outcome)
-        found.append(Entry(int(str(decided_ms)), outcome, effect, why=proposal, observed=bool(proposal)))
-    return selection.apply(found)
+    return [
+        Entry(
+            at_ms,
+            outcome,
+            by_event.get(outcome.event_id),
+            why=(would_do := proposal_of(outcome)),
+            observed=bool(would_do),
+        )
+        for at_ms, outcome in decisions
+    ]
 
 
 def _notices(paths: Sequence[Path], selection: Selection) -> list[Notice]:
@@ -235,22 +315,20 @@ def _notices(paths: Sequence[Path], selection: Selection) -> list[Notice]:
     for path in () if selection.needs else paths:
         try:
             if path.exists() and read_rows(path, _HAS_COLUMN, "notice", "message"):
-                rows: Sequence[Any] = read_rows(
-                    path, _NOTICES, selection.node, selection.workload, selection.limit
-                )
-                found += (Notice(*row) for row in rows)
+                rows: Sequence[Any] = read_rows(path, _NOTICES, selection.node, selection.workload, selection.rows)
+                found += (Notice(*row) for row in rows if selection.has(row[0]))
         except (StorageError, PermissionError) as error:
-            console(sys.stderr).print(f"piriscale: notices are left out: {error}", soft_wrap=True)
+            remark(f"notices are left out: {error}")
     return sorted(found, key=lambda one: -one.at_ms)[: selection.limit]
 
 
 def _scalings(
-    path: Path, selection: Selection, manager: Path, effects: Mapping[str, PerfEffect] | None
+    endings: Sequence[Ending], known: Mapping[str, bool], effects: Mapping[str, PerfEffect]
 ) -> list[Entry]:
     """The latest endings. If an action does not name the limits before it, the previous ending does."""
     latest: dict[tuple[str, str], Limits] = {}
     found = []
-    for ending in reversed(read_endings(path, selection.rows, selection.node, selection.workload)):
+    for ending in reversed(endings):
         final, action = ending.final, ending.action
         before = _before(ending, latest.get((final.node, final.workload_id))).only(action.target.by_name)
         limits = f"asked {describe(action.target)}"
@@ -259,10 +337,11 @@ def _scalings(
             stays = f"stays {describe(final.actual.only(action.target.by_name))}"
             limits = changed(before, final.actual, action.target) or stays
         more: dict[str, Any] = {} if before.empty else {"before": _plain(before)}
-        event_id, warning = final.cause.event_id, None
-        if event_id is not None and final.cause.type is CauseType.PERF and effects is not None:
-            more["event_known"] = final.action_id.startswith(OURS) and bool(read_rows(manager, _EVENT, event_id))
-            warning = None if more["event_known"] else f"not from PolicyManager, though it names event {event_id}"
+        warning = None
+        if final.action_id in known:
+            more["event_known"] = known[final.action_id]
+            if not more["event_known"]:
+                warning = f"not from PolicyManager, though it names event {final.cause.event_id}"
         observed = is_observed(final)
         entry = Entry(
             ending.at_ms,
@@ -275,7 +354,7 @@ def _scalings(
             more=more,
         )
         found.append(entry)
-    return selection.apply(found[::-1])
+    return found[::-1]
 
 
 def _before(ending: Ending, previous: Limits | None) -> Limits:
@@ -285,10 +364,6 @@ def _before(ending: Ending, previous: Limits | None) -> Limits:
     if ending.final.cause.type is CauseType.RECONCILE:
         return Limits()
     return (ending.final.actual if ending.final.dry_run else None) or previous or Limits()
-
-
-def _time(epoch_ms: int) -> str:
-    return f"{datetime.fromtimestamp(epoch_ms / 1000, UTC):%Y-%m-%d %H:%M:%S}"
 
 
 def _plain(message: BaseModel) -> dict[str, Any]:

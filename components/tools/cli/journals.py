@@ -46,20 +46,25 @@ def _is_ours(folder: Path) -> bool:
     return S_ISDIR(found.st_mode) and found.st_uid == os.geteuid()
 
 
+def belongs_to_broker(settings: Settings, configured: Path | None) -> bool:
+    """Whether a file here is about the configured broker: its path is configured, or the broker is here too."""
+    return (
+        configured is not None or settings.broker.transport == "unix" or settings.broker.addresses[0][0] in _HERE
+    )
+
+
 def add_journals(overview: Overview, settings: Settings) -> None:
     """Complete the picture from the journals on this machine, if they belong to this broker.
 
-    A journal belongs to it if its path is configured, or if the broker is on this machine. An unreadable journal
-    adds nothing. The picture then says what it does not know.
+    An unreadable journal adds nothing. The picture then says what it does not know.
     """
     settings = as_kept(settings)
-    here = settings.broker.transport == "unix" or settings.broker.addresses[0][0] in _HERE
     for role, add in (
         (Role.ACTION_CONTROLLER, _add_open_actions),
         (Role.ACTION_CONTROLLER, _add_endings),
         (Role.POLICY_MANAGER, _add_pauses),
     ):
-        ours = getattr(settings, role).database is not None or here
+        ours = belongs_to_broker(settings, getattr(settings, role).database)
         with suppress(StorageError, ValueError, PermissionError):  # `history` says why
             if ours and (path := database_of(role, settings)).exists():
                 add(overview, path)

@@ -29,6 +29,7 @@ COMMANDS: Final = {
     "scale": ("scale", "Change the limits of a running container."),
     "status": ("status", "Show what needs attention, and everything at a glance."),
     "watch": ("watch", "Watch the whole system live."),
+    "why": ("why", "Say why a workload is slow, or was in its last episode."),
     "history": ("history", "Show how scalings ended, and whether they helped."),
     "recommend": ("recommend", "Show the limits that each container should be created with."),
     "tail": ("tail", "Show messages as they pass, decoded."),

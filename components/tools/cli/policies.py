@@ -1,5 +1,6 @@
 """The thresholds and policy of each workload, and their source: the configuration, or a label of its container."""
 
+from collections.abc import Collection
 from typing import Any, Final
 
 from pydantic import BaseModel
@@ -19,8 +20,13 @@ from schemas.resources import ResourceState
 _BY_OPTION: Final = {kind.option: kind for kind in KINDS.values()}
 
 
-def show_policies(states: dict[Key, ResourceState], settings: Settings, screen: Console) -> None:
-    """Print a row for each workload that the configuration or a label names. Without rows, print nothing."""
+def show_policies(
+    states: dict[Key, ResourceState], settings: Settings, screen: Console, observed: Collection[Key] = ()
+) -> None:
+    """Print a row for each workload that the configuration or a label names. Without rows, print nothing.
+
+    `observed` is what PolicyManager reports: no file tells of `up --observe`.
+    """
     try:
         of_file, settings = len(settings.warnings), with_models(settings)
         for warning in settings.warnings[of_file:]:
@@ -36,10 +42,14 @@ def show_policies(states: dict[Key, ResourceState], settings: Settings, screen: 
         watched = first_match(settings.monitoring.thresholds, settings.mode, name, stable_name(own))
         thresholds = _with_sources(thresholds_for(settings, name, own), watched, own)
         policy = _with_sources(policy_for(settings, name, own), settings.policy_of(name, stable_name(own)), own)
+        if (node, name) in observed and "observe true" not in policy:
+            policy = f"only observed; {policy or 'default'}"
         if watched or thresholds or policy:
             rows.append((node, name, thresholds or ("default" if watched else "–"), policy or "default"))
     if rows:
-        default = ", ".join(f"{key} {value}" for key, value in _values(PolicySettings()).items())
+        default = ", ".join(
+            f"{key} {value}" for key, value in _values(PolicySettings()).items() if key != "observe"
+        )
         heads = ("NODE", "WORKLOAD", "DEGRADED BEYOND", "SCALED BY")
         show_table(screen, "thresholds and policies", heads, rows)
         screen.print(f"  by default: {default}", soft_wrap=not screen.is_terminal)

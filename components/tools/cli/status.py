@@ -3,13 +3,15 @@
 import json
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
-from typing import Final
+from dataclasses import dataclass, field
+from typing import Annotated, Final
 
+import typer
 from rich.console import Console
 from rich.padding import Padding
 from rich.text import Text
 
+from components.common.presence import away
 from components.common.settings import Settings
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK
@@ -25,9 +27,10 @@ from components.tools.overview.rows import node_rows, workload_row
 from components.tools.overview.sharing import share_of
 from components.tools.overview.words import describe_pace, describe_threshold, in_order, joined
 from schemas.limits import ROOMS
-from schemas.metrics import ContainerMetrics
+from schemas.metrics import ContainerMetrics, NodeMetrics
 from schemas.operations import DeadLetter
 from schemas.scaling import ScalingStatus
+from schemas.topics import Role
 from schemas.wording import describe, for_people
 
 ATTENTION_MAX: Final = 20
@@ -45,6 +48,8 @@ class Selection:
     workload: str | None = None
     needs: bool = False
     """Only what needs attention, each thing by itself."""
+    wide: bool = field(default=False, compare=False)
+    """All tables, instead of one line for each node and workload."""
 
     def has(self, node: str | None, workload: str | None = None) -> bool:
         """Whether this node and workload are selected."""
@@ -52,28 +57,40 @@ class Selection:
 
 
 def status(
-    settings: Configured, node: Scope = None, workload: Scope = None, needs: Needs = False, as_json: Json = False
+    settings: Configured,
+    node: Scope = None,
+    workload: Scope = None,
+    needs: Needs = False,
+    as_json: Json = False,
+    *,
+    wide: Annotated[bool, typer.Option("--wide", help="Also sharing, policies, actions and components.")] = False,
 ) -> int:
     """Show what needs attention, and everything at a glance.
 
     Exit code 1 when something needs attention; with --json it is 0.
     """
     topics = subscriptions_to(*RETAINED, ScalingStatus, DeadLetter)
-    with Session(settings.broker, (*topics, *subscriptions_to(ContainerMetrics, qos=0))) as session:
+    with Session(settings.broker, (*topics, *subscriptions_to(ContainerMetrics, NodeMetrics, qos=0))) as session:
         overview = session.overview()
         measures = session.until(time.monotonic() + MEASURED_WITHIN_S)
-        while overview.measures.unmeasured and (measured := next(measures, None)) is not None:
+        while _unmeasured(overview, nodes=not as_json) and (measured := next(measures, None)) is not None:
             overview.update(measured.decoded, now_ms())
     add_journals(overview, settings)
     if as_json:
         print(json.dumps(overview.document()), flush=True)
         return EXIT_OK
-    selection = Selection(node=node, workload=workload, needs=needs)
+    selection = Selection(node=node, workload=workload, needs=needs, wide=wide)
     return EXIT_OK if show(overview, console(), settings, selection) else EXIT_FAILURE
 
 
+def _unmeasured(overview: Overview, *, nodes: bool) -> bool:
+    """Whether the first sample of a container is still to come, or that of a node whose agent runs."""
+    running = (node for node, agent in overview.instances(Role.NODE_AGENT).items() if not away(agent))
+    return overview.measures.unmeasured or (nodes and any(node not in overview.measures.loads for node in running))
+
+
 def show(overview: Overview, screen: Console, settings: Settings, selection: Selection) -> bool:
-    """Print what needs attention first, then everything in tables. Returns whether the selected part is well."""
+    """Print what needs attention first, then nodes and workloads. Returns whether the selected part is well."""
     wrong = [need for need in attention(overview, now_ms()) if selection.has(need.node, need.workload)]
     verdict = f"✗ {len(wrong)} {'things need' if len(wrong) > 1 else 'thing needs'} attention"
     screen.print(verdict if wrong else "✓ all is well", style="bold red" if wrong else "bold green")
@@ -82,25 +99,59 @@ def show(overview: Overview, screen: Console, settings: Settings, selection: Sel
     listed = {(need.node, need.workload) for need in wrong} if selection.needs or brief else overview.workloads
     keys = in_order(key for key in overview.workloads if selection.has(*key) and key in listed)
     if not selection.needs and selection.workload is None:
-        _nodes(overview, screen, selection)
+        (_nodes if selection.wide else _node_lines)(overview, screen, selection)
     if keys or not brief:
-        _workloads(overview, screen, keys)
-    if keys and not selection.needs:
-        _sharing(overview, screen, keys)
-        _watched(overview, screen, keys)
+        (_workloads if selection.wide else _workload_lines)(overview, screen, keys)
     if brief:
         screen.print(
             f"{len(overview.workloads) - len(keys)} workloads are left out; --node lists them", style="dim"
         )
-    elif not selection.needs:
-        show_policies({key: overview.workloads[key] for key in keys}, settings.in_mode(overview.mode), screen)
-    if not selection.needs:
+    if selection.wide and not selection.needs:
+        if keys:
+            _sharing(overview, screen, keys)
+            _watched(overview, screen, keys)
+        if not brief:
+            observed = {key for key, demand in overview.demands.items() if demand.observe}
+            show_policies(
+                {key: overview.workloads[key] for key in keys}, settings.in_mode(overview.mode), screen, observed
+            )
         _actions(overview, screen, selection)
-    if selection == Selection() and not brief:
-        _components(overview, screen)
-    if wrong and screen.is_terminal and not selection.needs:  # the first lines may have scrolled away
-        screen.print(f"{verdict}: see above, or `piriscale status --needs`", style="bold red")
+        if selection == Selection() and not brief:
+            _components(overview, screen)
+    if late := next((name for node, name in keys if (node, name) in overview.degraded), None):
+        screen.print(f"`piriscale why {late}` tells the cause and the remedy", style="dim")
+    if wrong and screen.is_terminal and not selection.needs and (selection.wide or brief):
+        screen.print(f"{verdict}: see above, or `piriscale status --needs`", style="bold red")  # it scrolled away
     return not wrong
+
+
+def _node_lines(overview: Overview, screen: Console, selection: Selection) -> None:
+    rows = []
+    for row in node_rows(overview):
+        if selection.has(row.node):
+            cells: list[str | Text] = [Text(row.node, STYLE_OF_LEVEL[row.level])]
+            capacity = overview.nodes.get(row.node)
+            for name, kind in ROOMS.items():
+                amounts = (capacity.allocated, capacity.available) if capacity else (None, None)
+                cells += [
+                    row.used.get(name, "–"),
+                    *(kind.plain(kind.room(one)) if one else "–" for one in amounts),
+                ]
+            rows.append([*cells, "simulated" * row.simulated])
+    heads = [head for room in ROOM_HEADS for head in (f"{room} USED", "ALLOCATED", "LEFT")]
+    show_table(screen, "nodes", ("NODE", *heads, "NOTE"), rows)
+
+
+def _workload_lines(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
+    now, several = now_ms(), len({node for node, _ in overview.workloads}) > 1
+    rows: list[Sequence[str | Text]] = []
+    for key in keys:
+        row = workload_row(overview, key, now)
+        rooms = [cell for name, part in row.rooms.items() for cell in (part.text, row.need.get(name, ""))]
+        note = row.holds or ("being scaled" if overview.actions.on(key) else "")
+        rows.append((row.node * several, row.workload, Text(row.state, STYLE_OF_LEVEL[row.level]), *rooms, note))
+    heads = [head for room in ROOM_HEADS for head in (room, "NEED")]
+    show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", *heads, "NOTE"), rows)
 
 
 def _needs(needs: Sequence[Need], count: int, screen: Console) -> None:
@@ -117,8 +168,14 @@ def _nodes(overview: Overview, screen: Console, selection: Selection) -> None:
     for row in node_rows(overview):
         if selection.has(row.node):
             free = (row.rooms[name].text if row.rooms else "–" for name in ROOMS)
-            rows.append((row.node, Text(row.agent, STYLE_OF_LEVEL[row.level]), *free, row.runtime))
-    show_table(screen, "nodes", ("NODE", "AGENT", *(f"{head} FREE" for head in ROOM_HEADS), "RUNTIME"), rows)
+            used = (row.used.get(name, "") for name in ROOMS)
+            rows.append((row.node, Text(row.agent, STYLE_OF_LEVEL[row.level]), *free, *used, row.runtime))
+    show_table(
+        screen,
+        "nodes",
+        ("NODE", "AGENT", *(f"{head} {word}" for word in ("FREE", "USED") for head in ROOM_HEADS), "RUNTIME"),
+        rows,
+    )
     for node, capacity in overview.nodes.items():
         for held in capacity.reservations if selection.has(node) else ():
             screen.print(f"  {node} holds capacity for {printable(for_people(held))}")
@@ -139,8 +196,19 @@ def _sharing(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
     for key in keys:
         if key in overview.demands:
             one = share_of(overview.demands[key], overview.workloads[key].actual)
-            rows.append((*key, str(one.priority), one.own, one.extra, one.demand, one.why))
-    heads = ("NODE", "WORKLOAD", "PRIORITY", "OWN LIMITS", "EXTRA", "DEMAND", "WHY")
+            need = overview.demands[key].need
+            rows.append(
+                (
+                    *key,
+                    str(one.priority),
+                    one.own,
+                    one.extra,
+                    describe(need) if need and not need.empty else "",
+                    one.demand,
+                    one.why,
+                )
+            )
+    heads = ("NODE", "WORKLOAD", "PRIORITY", "OWN LIMITS", "EXTRA", "NEED", "DEMAND", "WHY")
     show_table(
         screen, "sharing", heads, rows, none="each has just its own limits: no extra, and no demand for more"
     )

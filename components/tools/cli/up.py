@@ -24,7 +24,7 @@ from components.common.shell.http import PortTakenError
 from components.common.shell.logs import start_logging
 from components.common.shell.run import Process
 from components.common.shell.status import client_id_of, version
-from components.tools.cli.assembly import OPTIONAL, ROLES, builder_of, place_of, role_of, roles_of, temporary_name
+from components.tools.cli.assembly import OPTIONAL, ROLES, builder_of, places_of, role_of, roles_of, temporary_name
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, RESTART, CliError, UsageError
 from components.tools.cli.identity import connector_for, options_of
 from components.tools.cli.options import Configured, load
@@ -174,6 +174,9 @@ def _serve(
         raise CliError(str(error)) from error
     for role in roles:
         _add(process, role, settings, optional=role in OPTIONAL and len(roles) > 1)
+    has_page = any(shell.role is Role.DASHBOARD for shell in process.shells)
+    if len(roles) > 1 and not has_page and settings.history.keep:
+        _add_recorder(process, settings)
     with _signals_handled(process, context), statistics or contextlib.nullcontext():
         if announce:
             _announce(process, settings, options, managed)
@@ -246,6 +249,16 @@ def _add(process: Process, role: Role, settings: Settings, *, optional: bool) ->
         raise CliError(f"{role} cannot start: {error}") from error
 
 
+def _add_recorder(process: Process, settings: Settings) -> None:
+    """The page records the history. Without a page, the recorder runs alone."""
+    from components.tools.episodes import recorder
+
+    try:
+        process.add(lambda post: recorder.build(settings, post), needed=False)
+    except Exception as error:  # noqa: BLE001 - scaling goes on without it, whatever the cause
+        _log.warning("no history is recorded: %s", error)
+
+
 @contextlib.contextmanager
 def _signals_handled(process: Process, context: typer.Context) -> Iterator[None]:
     """SIGTERM and Ctrl-C end the process in order; a second one ends it at once.
@@ -285,7 +298,7 @@ def _announce(
     rows = [("broker", f"{where}, topics under {options.topic_prefix}/" if options.topic_prefix else where)]
     if managed and managed.socket:
         rows.append(("socket", f"{managed.socket}; for a container: -v {managed.socket.parent}:/run/mqtt:ro"))
-    rows += [(shell.role, place_of(shell.role, settings)) for shell in process.shells]
+    rows += [row for shell in process.shells for row in places_of(shell.component, settings)]
     if settings.policy_manager.observe and any(shell.role is Role.POLICY_MANAGER for shell in process.shells):
         rows.append(("observing", "automatic scalings are only dry runs; see `piriscale recommend`"))
     if process.metrics_port:

@@ -9,14 +9,19 @@ Starlette on uvicorn is small enough to be a thread of `up`. Server-sent events 
 one way and browsers reconnect by themselves. uPlot draws the charts, at a seventieth of Plotly's size.
 """
 
+import logging
 import uuid
 from collections.abc import Callable
 
 from components.common.settings import Settings
+from components.common.storage import StorageError
 from components.tools.dashboard.dashboard import Dashboard
 from components.tools.dashboard.gate import Gate
 from components.tools.dashboard.server import PageServer
 from components.tools.dashboard.web import Application
+from components.tools.episodes import recorder
+
+_log = logging.getLogger(__name__)
 
 
 def build(settings: Settings, post: Callable[[object], None]) -> Dashboard:
@@ -30,4 +35,14 @@ def build(settings: Settings, post: Callable[[object], None]) -> Dashboard:
         lambda: f"web-{uuid.uuid4().hex}",
         form_use=settings.form_use,
         signs=settings.broker.names_identities,
+        recorder=_recorder(settings, post),
     )
+
+
+def _recorder(settings: Settings, post: Callable[[object], None]) -> recorder.Recorder | None:
+    """None: episodes stay in memory. The page needs no data folder."""
+    try:
+        return recorder.build(settings, post) if settings.history.keep else None
+    except StorageError as error:
+        _log.warning("episodes are kept only until the page ends: %s; see [history] database", error)
+        return None

@@ -15,9 +15,11 @@ from components.common.component import Component, Instant, Output
 from components.common.http_settings import FormUse
 from components.common.metrics import counter, from_zero
 from components.tools.dashboard import first_release
+from components.tools.dashboard.episodes import EpisodeRows
 from components.tools.dashboard.items import Document, Query, QueryError, Viewer
 from components.tools.dashboard.picture import Sections, difference, sections_of, timeline_row
 from components.tools.dashboard.requested import FormActions
+from components.tools.episodes.recorder import RECORDED, Recorder, in_memory
 from components.tools.overview.overview import SUBSCRIBED, Overview
 from components.tools.overview.steps import CHAIN
 from components.tools.overview.timeline import Timelines
@@ -41,7 +43,7 @@ MARKS_MAX: Final = 20
 CLOCK_SET_MS: Final = 1000
 """A difference of this size means that the machine's clock was set."""
 
-_SUBSCRIBED: Final = frozenset((*SUBSCRIBED, *CHAIN, NodeMetrics))
+_SUBSCRIBED: Final = frozenset((*SUBSCRIBED, *CHAIN, *RECORDED, NodeMetrics))
 
 
 class FineClock:
@@ -81,7 +83,13 @@ class Dashboard(Component):
     raw = True  # it needs each delivery's retain flag, and leaves dead letters to the other components
 
     def __init__(
-        self, server: Server, new_id: Callable[[], str], *, form_use: FormUse, signs: bool = False
+        self,
+        server: Server,
+        new_id: Callable[[], str],
+        *,
+        form_use: FormUse,
+        signs: bool = False,
+        recorder: Recorder | None = None,
     ) -> None:
         """With `signs` it publishes actions below its own name, as a locked broker demands."""
         self.handlers = {Delivery: self._on_delivery, Viewer: self._on_viewer, Query: self._on_query}
@@ -92,6 +100,8 @@ class Dashboard(Component):
         self._new_id = new_id
         self._form_use = form_use
         self._signs = signs
+        self._recorder = recorder or in_memory(signs=signs)
+        self._episodes = EpisodeRows(self._recorder)
         self._overview = Overview()
         self._timelines = Timelines()
         self._requested = FormActions()
@@ -105,7 +115,7 @@ class Dashboard(Component):
     @property
     def problem(self) -> str | None:
         """What is wrong with the page, in words."""
-        return self._server.problem
+        return self._server.problem or self._recorder.problem
 
     def subscriptions(self) -> Sequence[Subscription]:
         """Every topic that the picture or a time line is made of."""
@@ -114,7 +124,7 @@ class Dashboard(Component):
     def start(self, now: Instant) -> list[Output]:
         """Open the page."""
         self._server.start()
-        return []
+        return self._recorder.start(now)
 
     def connected(self, now: Instant) -> list[Output]:
         """Repeat the open actions. After a lost connection, messages may have been missed."""
@@ -126,6 +136,7 @@ class Dashboard(Component):
 
     def disconnected(self, now: Instant) -> None:
         """Mark the picture as outdated. The next tick shows that."""
+        self._recorder.disconnected(now)
         if self._connections:
             self._overview.disconnected(now.epoch_ms)
             self._show_at = now.monotonic
@@ -138,6 +149,7 @@ class Dashboard(Component):
 
     def tick(self, now: Instant) -> list[Output]:
         """Show what changed; repeat what was asked for and is not answered."""
+        self._recorder.tick(now)
         if self._viewers and now.monotonic >= self._show_at:
             self._show(now)
         return list(self._requested.due(now))
@@ -145,6 +157,7 @@ class Dashboard(Component):
     def close(self) -> None:
         """Close the page."""
         self._server.stop()
+        self._recorder.close()
 
     def samples(self) -> Iterable[Metric]:
         """How many browsers watch, and what they asked for."""
@@ -165,7 +178,7 @@ class Dashboard(Component):
         if isinstance(message, ScalingStatus):
             self._requested.update(message)
         self._received_ms = now.epoch_ms
-        return []
+        return self._recorder.handle(delivery, now)
 
     def _on_viewer(self, viewer: Viewer, now: Instant) -> list[Output]:
         if viewer.watches:
@@ -182,6 +195,7 @@ class Dashboard(Component):
         self._show_at = now.monotonic + SHOW_EVERY_S * max(1, len(self._overview.workloads) / LARGE)
         sections = sections_of(self._overview, self._timelines, self._form_use, now.epoch_ms)
         sections["requested"] = self._requested.rows()
+        sections |= self._episodes.sections()
         change = difference(self._shown, sections)
         self._shown = sections
         if self._viewers and (any(change.values()) or now.monotonic >= self._beat_at):
@@ -205,7 +219,12 @@ class Dashboard(Component):
                     {"action_id": action.action_id} | ({"warnings": warnings} if warnings else {})
                 )
                 return [action]
-            read = self._series if query.kind == "series" else self._timeline
+            reads: dict[str, Callable[..., Document]] = {
+                "series": self._series,
+                "timeline": self._timeline,
+                "episodes": self._episodes.of_workload,
+            }
+            read = reads[query.kind]
             query.answer.set_result({"now": now.epoch_ms, **read(*query.arguments)})
         except QueryError as error:
             query.answer.set_exception(error)

@@ -22,7 +22,7 @@ class Viewer:
 class Query:
     """A request of a browser. `kind` names the method of the component that answers it."""
 
-    kind: Literal["series", "timeline", "scale"]
+    kind: Literal["series", "timeline", "episodes", "scale"]
     arguments: tuple[Any, ...]
     answer: "Future[Document]" = field(default_factory=Future, compare=False)
 

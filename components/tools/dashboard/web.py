@@ -67,6 +67,7 @@ class Application:
             Route("/api/events", self._events),
             Route("/api/series", self._series),
             Route("/api/timeline", self._timeline),
+            Route("/api/episodes", self._episodes),
             Route("/api/scale", self._scale, methods=["POST"]),
             Mount("/", StaticFiles(directory=Path(__file__).with_name("page"), html=True)),
         ]
@@ -119,6 +120,11 @@ class Application:
     async def _timeline(self, request: Request) -> Response:
         """One scaling, step by step."""
         return await self._query(Query("timeline", (request.query_params.get("key", "")[:KEY_LENGTH_MAX],)))
+
+    async def _episodes(self, request: Request) -> Response:
+        """The latest episodes of one workload."""
+        query = request.query_params
+        return await self._query(Query("episodes", (query.get("node"), query.get("workload"))))
 
     async def _scale(self, request: Request) -> Response:
         """A dry run or a scaling. The answer is the id of its action."""

@@ -7,6 +7,7 @@ from typing import Final
 from components.common.presence import away
 from components.tools.overview.actions import OpenAction
 from components.tools.overview.decisions import proposal_of, would_meet
+from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE, name_bottleneck
 from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
@@ -156,8 +157,12 @@ def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Co
     if reason is Reason.COOLDOWN:  # it passes; what counts is how the last action ended
         reason = relief.reason
     recovers = bool(episode.indicators) and not any(one.over for one in episode.indicators)
-    if proposal := would_meet(overview.demands.get(key)) or proposal_of(episode):
+    demand = overview.demands.get(key)
+    diagnosis = demand.diagnoses[0] if demand and demand.diagnoses else None
+    if proposal := would_meet(demand) or proposal_of(episode):
         why, common = proposal, "only observed"
+    elif diagnosis is not None and diagnosis.bottleneck not in RELIEVED_BY_A_RAISE and not recovers:
+        why, common = name_bottleneck(diagnosis), name_bottleneck(diagnosis, with_workloads=False)
     elif action is not None:
         why = _waits(action, now_ms, reason) if action.waiting else f"being scaled: {action.status.phase}"
     elif reason is not None and not recovers:

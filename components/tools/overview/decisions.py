@@ -30,13 +30,18 @@ def changed(before: Limits | None, after: Limits | None, target: Limits | None) 
 
 
 def for_whom(change: str, cause: Cause | None) -> str:
-    """A change with the workload that gets what it frees: "CPU 1.6 → 1, for camera"."""
+    """A change with the workload that it is made for: "CPU 1.6 → 1, for camera"."""
     return f"{change}, for {cause.for_workload}" if change and cause and cause.for_workload else change
 
 
 def why_of(cause: Cause | None) -> str:
     """Why an action was asked for; empty: its sender did not say."""
     return for_people(cause.message or "") if cause else ""
+
+
+def refusal_of(end: ScalingStatus | PerfOutcome) -> str:
+    """The reason of an action or an event, with its numbers."""
+    return for_people(joined(end.reason, end.message))
 
 
 def is_observed(one: ScalingAction | ScalingStatus) -> bool:

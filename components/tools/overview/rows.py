@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from components.common.presence import away
 from components.tools.overview.conditions import DEGRADED, condition_of, presence_of, remarks_on
 from components.tools.overview.events import Level
 from components.tools.overview.newest import Key
@@ -21,9 +22,10 @@ from components.tools.overview.words import (
 )
 from schemas.kinds import Kind
 from schemas.limits import ROOMS, Amount, Limits
-from schemas.metrics import AppMetrics, Strain
+from schemas.metrics import AppMetrics, NodeMetrics, Strain
 from schemas.resources import NodeCapacity
 from schemas.topics import Role
+from schemas.units import BYTES_PER_MIB
 from schemas.wording import describe, describe_actual, for_people
 
 
@@ -49,6 +51,8 @@ class NodeRow:
     simulated: bool
     rooms: dict[str, Part]
     """For each kind in `ROOMS`: what is allocated. Its text says what is free: "2.2 of 8". Empty: not known."""
+    used: dict[str, str]
+    """For each kind in `ROOMS`: what the whole machine uses, "7.9 of 8". Empty: not known."""
 
 
 @dataclass(frozen=True)
@@ -79,6 +83,10 @@ class WorkloadRow:
     """Its thresholds, and how soon a degradation is answered."""
     recommended: str
     """The limits to create it with, and why; empty: there is no recommendation."""
+    need: dict[str, str]
+    """For the kinds in `ROOMS` whose need is measured: the limit at which it is just not held back."""
+    holds: str
+    """Why it is not scaled automatically: "paused" or "only observed"; empty: it is."""
 
 
 def node_rows(overview: Overview) -> Iterator[NodeRow]:
@@ -91,7 +99,17 @@ def node_rows(overview: Overview) -> Iterator[NodeRow]:
             rootless = ", rootless" if info.rootless else ""
             runtime = f"Podman {info.podman_version}, cgroup v{info.cgroup_version}{rootless}"
         rooms = {name: _allocated(kind, capacity) for name, kind in ROOMS.items()} if capacity else {}
-        yield NodeRow(node, agent.word, agent.level, runtime if info else "", simulated, rooms)
+        load = overview.measures.loads.get(node) if node in agents and not away(agents[node]) else None
+        used = _load(load) if load else {}
+        yield NodeRow(node, agent.word, agent.level, runtime if info else "", simulated, rooms, used)
+
+
+def _load(load: NodeMetrics) -> dict[str, str]:
+    parts = {
+        "cpu": (round(min(load.cpu_usage, 100) * load.cpu_count) * 10, load.cpu_count * 1000),
+        "memory": (load.used_memory // BYTES_PER_MIB, load.total_memory // BYTES_PER_MIB),
+    }
+    return {name: kind.portion(*parts[kind.part]) for name, kind in ROOMS.items()}
 
 
 def _allocated(kind: Kind, node: NodeCapacity) -> Part:
@@ -119,6 +137,7 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
     holds = "paused" if overview.pause_of(key) else "only observed" if share.observed else ""
     watched = overview.health[key].watched if key in overview.health else ()
     advice = overview.recommendations.get(key)
+    need = (overview.demands[key].need if key in overview.demands else None) or Limits()
     return WorkloadRow(
         *key,
         condition.word,
@@ -134,6 +153,8 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
         _measured(app, overview.thresholds_of(key)) if app else "",
         listed(*(f"{describe_threshold(one)}: {describe_pace(one)}" for one in watched)),
         listed(describe(advice.recommended), for_people(advice.message)) if advice else "",
+        {name: ROOMS[name].plain(value) for name, value in need.numbers.items() if name in ROOMS},
+        holds,
     )
 
 

@@ -158,7 +158,8 @@ def ids_of(message: ChainMessage) -> list[tuple[str, str]]:
         case PerfEffect():
             found = [("action", message.action_id), ("event", message.event_id)]
         case ScalingAction() | ScalingStatus():
-            answers = message.cause.type is CauseType.PERF  # other causes may name an event of long ago
+            # Other causes may name an event of long ago, and a dependency's raise names its caller's event.
+            answers = message.cause.type is CauseType.PERF and message.cause.for_workload is None
             found = [("action", message.action_id), ("event", message.cause.event_id if answers else None)]
         case ValidateReply() | DesiredReply() | ActualReply():
             found = [("request", message.in_reply_to)]

@@ -189,6 +189,7 @@ class Timelines:
             case ScalingAction():
                 if line.outcome is None or line.action_id is None:  # later ones ask for a part, or for the rest
                     line.action_id, line.target, line.dry_run = message.action_id, message.target, message.dry_run
+                line.target = message.target.merged(line.target or message.target)
                 line.event_id = message.cause.event_id or line.event_id
                 line.before, line.asked_for = line.before or message.current, line.asked_for or message.cause
             case Reconcile():

@@ -3,8 +3,9 @@
 import { drawAttention, drawComponents, drawEvents } from './attention.js';
 import { follow, startChart } from './chart.js';
 import { byId, h, keyed, set, setText, show } from './dom.js';
+import { drawEpisodes, startEpisodes } from './episodes.js';
 import { drawForm, formFor, startForm } from './form.js';
-import { about, connect, liveness, rows, sections } from './live.js';
+import { about, connect, liveness, rooms, rows, sections } from './live.js';
 import { drawNodes } from './nodes.js';
 import { drawPast, drawRefusals, markScaling, scalings, startScalings } from './scalings.js';
 import { drawTimeline, showTimeline } from './timeline.js';
@@ -12,6 +13,7 @@ import { ago, count, zone } from './words.js';
 import { drawWorkloads, keyOf, mark, startWorkloads } from './workloads.js';
 
 const NOTHING_CHOSEN = 'Choose a workload to see its latency and limit over time.';
+const FLEET = 60; // with more workloads something always changes, so cards keep their height
 const DRAWN_WITH = [
   [drawAttention, ['attention', 'about']],
   [drawCounts, ['about', 'nodes', 'workloads']],
@@ -20,6 +22,7 @@ const DRAWN_WITH = [
   [drawDetail, ['workloads']],
   [drawForm, ['about', 'requested']],
   [drawPast, ['timelines']],
+  [drawEpisodes, ['episodes', 'history', 'about']],
   [drawScaling, ['timelines']],
   [drawTimeline, ['timelines']],
   [drawRefusals, ['timelines']],
@@ -34,6 +37,7 @@ let scaling = null; // key of the one whose steps are shown: the first that is k
 function drawCounts() {
   const parts = [count(rows('nodes').length, 'node'), count(about().workloads ?? 0, 'workload')];
   if (about().simulated) parts.push('simulated containers: no real one is changed');
+  set(byId('main'), 'data-fleet', about().workloads > FLEET);
   setText(byId('counts'), parts.join(' · '));
 }
 
@@ -55,7 +59,9 @@ function drawDetail() {
     h('span', { class: 'muted' }, row.desired === '–' ? '' : `desired ${row.desired}`),
   );
   const { own, extra, demand, why } = row.share;
-  const lines = [['Own limits', own], ['Extra', extra], ['Demand', [demand, why].filter(Boolean).join(' · ')],
+  const need = rooms().filter((room) => row.need[room.name]).map((room) => `${row.need[room.name]} ${room.noun}`);
+  const lines = [['Own limits', own], ['Extra', extra], ['Need', need.join(', ')],
+    ['Demand', [demand, why].filter(Boolean).join(' · ')],
     ['Watched', row.watched], ['Recommended', row.recommended]].filter(([, text]) => text);
   const make = ([term]) => {
     const text = h('dd');
@@ -98,8 +104,15 @@ function remember() {
   choose(`#${chosen}`);
 }
 
-/** On a narrow screen what was chosen lies further down: go there. */
+/** A phone shows one part of the page at a time. */
+function showView(view) {
+  set(byId('main'), 'data-shown', view);
+  for (const button of byId('views').children) set(button, 'aria-pressed', String(button.value === view));
+}
+
+/** On a narrow screen what was chosen lies elsewhere: go there. */
 function goTo(title) {
+  showView(byId(title).closest('section').dataset.view);
   byId(title).focus({ preventScroll: true });
   const { top } = byId(title).getBoundingClientRect();
   if (top < 0 || top > innerHeight * 0.7) byId(title).scrollIntoView({ block: 'start' });
@@ -128,10 +141,13 @@ startScalings((key) => {
   drawScaling();
   goTo('timeline-title');
 });
+for (const button of byId('views').children) button.addEventListener('click', () => showView(button.value));
+startEpisodes();
 startChart();
 setText(byId('zone'), `times in ${zone()}`);
 startForm();
 fromHash();
+if (chosen) showView('workload');
 addEventListener('hashchange', () => {
   fromHash();
   drawDetail();

@@ -8,7 +8,7 @@ const AGAIN_MS = 3_000;
 
 export const sections = {
   about: {}, attention: {}, nodes: {}, stacks: {}, workloads: {}, timelines: {}, events: {}, components: {},
-  requested: {},
+  requested: {}, episodes: {}, history: {},
 };
 
 let lastMs = 0;

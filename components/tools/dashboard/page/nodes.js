@@ -20,20 +20,23 @@ function make(row) {
 
 function bar(room) {
   const text = h('span');
+  const used = h('span', { class: 'used' });
   const track = h('span', { class: 'bar', role: 'img' });
-  const label = h('span', { class: 'label' }, h('span', { class: 'noun' }, `${room.title} `), text);
-  return { text, track, room, element: h('span', { class: 'capacity' }, label, track) };
+  const label = h('span', { class: 'label' }, h('span', { class: 'noun' }, `${room.title} `), text, used);
+  return { text, used, track, room, element: h('span', { class: 'capacity' }, label, track) };
 }
 
 function update(made, row) {
   set(made.element, 'data-level', row.level);
-  set(made.element, 'title', [row.node, `agent ${row.agent}`, row.runtime].filter(Boolean).join(', '));
+  set(made.element, 'title', [row.node, `agent ${row.agent}`, row.runtime,
+    ...made.bars.map(({ room }) => row.used[room.name] && `${room.noun} in use: ${row.used[room.name]}`)].filter(Boolean).join(', '));
   setText(made.agent, row.agent === 'ready' ? (row.simulated ? 'simulated' : '') : row.agent);
-  for (const { room, text, track } of made.bars) {
+  for (const { room, text, used, track } of made.bars) {
     const free = row.rooms[room.name]?.text;
     const slices = sections.stacks[row.node]?.[room.name] ?? [];
     const whole = slices.reduce((sum, slice) => sum + slice.amount, 0);
     setText(text, free ?? '–');
+    setText(used, row.used[room.name] ? ` to allocate · ${row.used[room.name]} in use` : '');
     keyed(track, slices, (slice) => `${slice.kind} ${slice.workload}`, makeSlice, (one, slice) => {
       one.element.style.width = `${(100 * slice.amount) / whole}%`;
       set(one.element, 'title', titleOf(slice));

@@ -101,7 +101,7 @@ function make(row) {
     pill: h('span', { class: 'pill' }),
     why: h('span', { class: 'why' }),
     meters: rooms().map(meter),
-    button: h('button', name, middle(row.workload, 20)),
+    button: h('button', name, row.workload),
   };
   const cell = (label, ...children) => h('td', { role: 'cell', 'data-label': label }, ...children);
   const element = h(

@@ -1,0 +1,143 @@
+"""Reads the history's file for `why` and `history`."""
+
+import heapq
+import sys
+import time
+from collections.abc import Callable, Iterable, Sequence
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Annotated, NamedTuple, TypeVar
+
+import typer
+from pydantic import BaseModel
+from rich.console import Console
+
+from components.action_controller.journal import Ending
+from components.common.history_settings import read_period
+from components.common.storage import StorageError
+from components.tools.cli.errors import CliError
+from components.tools.cli.screen import console, show_table
+from components.tools.episodes.episode import Episode, EpisodeState
+from components.tools.episodes.explanation import cause_of, how_long, raises_of, sparkline, utc, verdict_of
+from components.tools.episodes.store import Filter, Kind, read_bodies, read_entries
+from components.tools.overview.words import describe_indicators
+from schemas.limits import Limits
+from schemas.performance import PerfEffect, PerfOutcome
+from schemas.scaling import ScalingAction, ScalingStatus
+
+T = TypeVar("T")
+
+
+class Decision(NamedTuple):
+    """The outcome of a performance event, and its time."""
+
+    at_ms: int
+    outcome: PerfOutcome
+
+
+class Kept(NamedTuple):
+    """What the history's file has beside episodes, the newest first. Effects are by action."""
+
+    endings: list[Ending]
+    decisions: list[Decision]
+    effects: dict[str, PerfEffect]
+
+
+class _Scaling(BaseModel):
+    current: Limits | None = None
+    target: Limits
+    final: ScalingStatus
+
+    def ending(self, at_ms: int) -> Ending:
+        about = self.final.model_dump(include={"action_id", "node", "workload_id"})
+        return Ending(at_ms, self.final, ScalingAction(**about, current=self.current, target=self.target))
+
+
+Dated = TypeVar("Dated", Ending, Decision)
+
+
+def parse_moment(text: str) -> int:
+    """UTC epoch ms of "3d" (ago), or of a date and time. Without a zone that is UTC, as all tables show it."""
+    try:
+        moment = datetime.fromisoformat(text.strip().removesuffix(" UTC"))
+        seconds = moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
+    except ValueError:
+        try:
+            seconds = time.time() - read_period(text)
+        except ValueError:
+            raise typer.BadParameter(f"{text!r}: write how long ago, such as 3d, or '2026-05-08 14:30'") from None
+    return round(max(0, seconds) * 1000)
+
+
+_WRITE = "3d for three days ago, or '2026-05-08 14:30' in UTC."
+Since = Annotated[int | None, typer.Option(parser=parse_moment, metavar="WHEN", help=f"Nothing earlier: {_WRITE}")]
+Until = Annotated[int | None, typer.Option(parser=parse_moment, metavar="WHEN", help=f"Nothing later: {_WRITE}")]
+
+
+def read_file(path: Path, read: Callable[[], T]) -> T | None:
+    """What `read` gives; None when there is no such file here. Raises CliError when it cannot be read."""
+    try:
+        return read() if path.exists() else None
+    except (StorageError, PermissionError) as error:
+        raise CliError(str(error)) from error
+    except ValueError as error:
+        why = " ".join(str(error).split())
+        raise CliError(f"{path}: a row is damaged, or was written by a newer version: {why}") from error
+
+
+def read_episodes(path: Path, wanted: Filter) -> list[Episode] | None:
+    """The newest episodes; None: no history is kept here. Raises CliError."""
+    return read_file(
+        path, lambda: [Episode.model_validate_json(body) for _, body in read_entries(path, Kind.EPISODE, wanted)]
+    )
+
+
+def read_kept(path: Path, wanted: Filter, action_ids: Iterable[str]) -> Kept:
+    """Scalings and decisions, with their effects and those of further actions. Raises StorageError, ValueError."""
+    endings = [
+        _Scaling.model_validate_json(body).ending(at) for at, body in read_entries(path, Kind.SCALING, wanted)
+    ]
+    decisions = [
+        Decision(at, PerfOutcome.model_validate_json(body))
+        for at, body in read_entries(path, Kind.DECISION, wanted)
+    ]
+    bodies = read_bodies(path, Kind.EFFECT, {*action_ids, *(one.final.action_id for one in endings)})
+    return Kept(endings, decisions, {one.action_id: one for one in map(PerfEffect.model_validate_json, bodies)})
+
+
+def merged(journal: list[Dated], kept: list[Dated], id_of: Callable[[Dated], str]) -> list[Dated]:
+    """A journal's entries, and those that only the history has. Each list keeps its order, if clocks jumped."""
+    known = set(map(id_of, journal))
+    return list(heapq.merge(journal, (one for one in kept if id_of(one) not in known), key=lambda one: -one.at_ms))
+
+
+def is_unresolved(episode: Episode) -> bool:
+    """Whether an episode did not end by a raise that helped."""
+    return not (episode.state is EpisodeState.RECOVERED and episode.effect is not None and episode.effect.helped)
+
+
+def show_episodes(episodes: Sequence[Episode], screen: Console) -> None:
+    """Print a row for each episode."""
+    rows = [
+        (
+            *(utc(one.since), one.node, one.workload_id, how_long(one)),
+            describe_indicators([one.worst] if one.worst else []),
+            *(cause_of(one), raises_of(one), verdict_of(one), sparkline(one)),
+        )
+        for one in episodes
+    ]
+    heads = ("BEGAN (UTC)", "NODE", "WORKLOAD", "WAS", "WORST", "CAUSE", "RAISED", "VERDICT", "CHART")
+    show_table(screen, "episodes", heads, rows, none="no episode was recorded")
+
+
+def no_history(path: Path) -> str:
+    """Where the history was looked for, and where to find it."""
+    return (
+        f"no episodes are kept here ({path}); run this where `up` or the dashboard runs, as its user (sudo), "
+        "or name a copy of its folder with --data"
+    )
+
+
+def remark(text: str) -> None:
+    """Tell on stderr what an answer lacks."""
+    console(sys.stderr).print(f"piriscale: {text}", soft_wrap=True)

@@ -1,0 +1,213 @@
+"""`why`: what holds a workload back now, or held it back in its last episode."""
+
+import json
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from difflib import get_close_matches
+from pathlib import Path
+from textwrap import wrap
+from typing import Any, Final
+
+from rich.console import Console
+from rich.text import Text
+
+from components.common.component import Instant
+from components.common.presence import CONTROL_PLANE, away
+from components.common.settings import Settings
+from components.tools.cli.connection import Session, now_ms, subscriptions_to
+from components.tools.cli.errors import CliError, UsageError
+from components.tools.cli.journals import as_kept, belongs_to_broker
+from components.tools.cli.options import Configured, Data, Json, Node, Workload
+from components.tools.cli.past import Until, no_history, read_episodes, read_file, remark
+from components.tools.cli.screen import console, printable
+from components.tools.episodes.episode import Change, Episode, EpisodeState
+from components.tools.episodes.explanation import Line, advise, document_of, headline, lines_of
+from components.tools.episodes.remedies import NO_SAMPLES, NO_THRESHOLD, Remedy, remedy_for
+from components.tools.episodes.store import Filter, read_workloads
+from components.tools.episodes.tracker import Tracker
+from components.tools.overview.conditions import condition_of, remarks_on
+from components.tools.overview.diagnoses import some_of
+from components.tools.overview.newest import Key
+from components.tools.overview.overview import RETAINED, Overview
+from components.tools.overview.words import describe_threshold, listed
+
+INDENT: Final = 12
+
+
+@dataclass
+class Answer:
+    """The answer for one workload."""
+
+    key: Key
+    headline: str
+    lines: list[Line] = field(default_factory=list)
+    cause: str | None = None
+    """A `Bottleneck`, NO_SAMPLES or NO_THRESHOLD; None: it was not late, or no cause was recorded."""
+    remedy: Remedy | None = None
+    episode: Episode | None = None
+
+    def document(self) -> dict[str, Any]:
+        """For scripts."""
+        return {
+            "node": self.key[0],
+            "workload_id": self.key[1],
+            "cause": self.cause,
+            "remedy": self.remedy and self.remedy._asdict(),
+            "episode": self.episode and document_of(self.episode),
+            "text": [self.headline, *(f"{label}: {text}" if label else text for label, text in self.lines)],
+        }
+
+
+def why(
+    settings: Configured,
+    workload: Workload,
+    node: Node = None,
+    as_json: Json = False,
+    *,
+    until: Until = None,
+    data: Data = None,
+) -> None:
+    """Say why a workload is slow, or was in its last episode.
+
+    Without a broker it reads the data folder alone. --until chooses an earlier episode.
+    """
+    settings = as_kept(settings, data)
+    path: Path | None = settings.history_file
+    overview = _present(settings) if data is None and until is None else None
+    if overview is not None and not belongs_to_broker(
+        settings, settings.history.database or settings.policy_manager.database
+    ):
+        path = None
+    key = _find(workload, node, overview, path, settings)
+    wanted = Filter(limit=1, node=key[0], workload=key[1], until_ms=until)
+    try:
+        kept = read_episodes(path, wanted) if path else None
+    except CliError as error:
+        if overview is None:
+            raise
+        remark(f"the history is left out: {error}")
+        kept = None
+    found = answer(key, overview, kept[0] if kept else None)
+    if kept is None:
+        remark(no_history(settings.history_file))
+    if as_json:
+        print(json.dumps(found.document()))
+    else:
+        show(found, console())
+
+
+def answer(key: Key, overview: Overview | None, last: Episode | None) -> Answer:
+    """Explain the open episode, else why none can be seen, else the last one. Without `overview` only the last."""
+    if overview is not None and key in overview.degraded:
+        last = _open_episode(overview, key, last)
+    elif last is not None and last.state is EpisodeState.OPEN:
+        last.state = EpisodeState.INTERRUPTED
+    present = _present_answer(overview, key) if overview is not None else None
+    if last is None:
+        return present or Answer(key, f"no episode of {key[1]} on {key[0]} is kept for that time")
+    found = Answer(key, headline(last), [*lines_of(last)], document_of(last)["cause"], remedy_for(last), last)
+    if present is not None and (last.state is not EpisodeState.OPEN or present.remedy not in (None, NO_THRESHOLD)):
+        found.lines.insert(0, ("now", present.headline.removeprefix(f"{key[1]} on {key[0]} ")))
+    return found
+
+
+def show(found: Answer, screen: Console) -> None:
+    """Print an answer. What is to be pasted stays one line."""
+    screen.print(found.headline, style="bold")
+    for label, text in found.lines:
+        parts = [printable(text)]
+        if label and screen.is_terminal:
+            parts = wrap(parts[0], max(INDENT, screen.width - INDENT), break_on_hyphens=False)
+        style = {"cause": "bold yellow", "": "cyan"}.get(label, "")
+        body = f"\n{' ' * INDENT}".join(parts)
+        screen.print(Text.assemble((f"  {label}".ljust(INDENT), "dim"), (body, style)), soft_wrap=True)
+
+
+def _present(settings: Settings) -> Overview | None:
+    """The retained picture; None: there is no broker, but a history. Raises CliError if there is neither."""
+    try:
+        with Session(settings.broker, subscriptions_to(*RETAINED)) as session:
+            return session.overview()
+    except CliError as error:
+        if not read_file(settings.history_file, lambda: True):
+            raise CliError(f"{error}. And {no_history(settings.history_file)}", error.code) from error
+        remark(f"the broker is not reached, so this is from {settings.history_file} alone")
+        return None
+
+
+def _find(name: str, node: str | None, overview: Overview | None, path: Path | None, settings: Settings) -> Key:
+    """The workload that a name means: a present one, else one of the history. Raises CliError."""
+    known: set[Key] = set()
+    if overview is not None:
+        known = {*overview.workloads, *overview.degraded}
+        if found := _on_node([key for key in known if key[1] == overview.measures.name_of(key[0], name)], node):
+            return found
+    past = read_file(path, lambda: read_workloads(path)) if path else None
+    if past is None and overview is None:
+        raise CliError(no_history(settings.history_file))
+    known.update(past or ())
+    if found := _on_node([key for key in known if key[1] == name], node):
+        return found
+    names = sorted({key[1] for key in known if node in (None, key[0])})
+    near = [one for one in names if name in one] or get_close_matches(name, names) or names
+    problem = (
+        "is no known workload" if overview else "has no episode: it was in time, or lacked threshold or samples"
+    )
+    raise CliError(
+        listed(f"{name!r}{f' on {node!r}' if node else ''} {problem}", f"try {some_of(near)}" if near else "")
+    )
+
+
+def _on_node(keys: Collection[Key], node: str | None) -> Key | None:
+    found = sorted(key for key in keys if node in (None, key[0]))
+    if len(found) > 1:
+        raise UsageError(f"which node? --node is one of {', '.join(key[0] for key in found)}")
+    return found[0] if found else None
+
+
+def _open_episode(overview: Overview, key: Key, last: Episode | None) -> Episode:
+    """The stored episode, brought up to date by the retained messages. Those alone do if it is not stored."""
+    state, demand, now = overview.degraded[key], overview.demands.get(key), Instant(0.0, now_ms())
+    if last is None or last.episode_id != state.episode_id:
+        last = Episode(
+            episode_id=state.episode_id, node=key[0], workload_id=key[1], since=state.since, partial=True
+        )
+        last.refusal = state.message.partition("; ")[2]
+        if (
+            demand is not None
+            and not (extra := demand.given.at_least(demand.baseline).unlike(demand.baseline)).empty
+        ):
+            last.raised[key[1]] = Change(before=demand.baseline, after=extra)
+    tracker = Tracker(lambda _: last, lambda *_: None)
+    for message in (*overview.demands.values(), state):
+        tracker.update(message, now)
+    if last.is_late and not last.resumed:
+        last.late_ms = max(last.late_ms, now.epoch_ms - state.since)
+    return last
+
+
+def _present_answer(overview: Overview, key: Key) -> Answer:
+    """How a workload is watched now. It is "in time" only if somebody looks."""
+    who = f"{key[1]} on {key[0]}"
+    watched = overview.health[key].watched if key in overview.health else ()
+    remarks = listed(*(one.text for one in remarks_on(overview, key)))
+    notes = [("note", remarks)] if remarks else []
+    if absent := [role for role in CONTROL_PLANE if all(map(away, overview.instances(role).values()))]:
+        remedy = Remedy("see what is missing", "piriscale status")
+        return Answer(key, f"{who} is not looked after: {absent[0]} does not run", advise(remedy), None, remedy)
+    condition = condition_of(overview, key, now_ms()) if key in overview.workloads else None
+    if condition is None or not condition.in_force:
+        return Answer(key, f"{who} is not measured: {condition.word if condition else 'gone'}", notes)
+    if not watched:
+        lines = [
+            ("cause", "no threshold, so piriscale cannot see whether it is late"),
+            *notes,
+            *advise(NO_THRESHOLD),
+        ]
+        return Answer(key, f"{who} has no threshold on a metric of its own", lines, "NO_THRESHOLD", NO_THRESHOLD)
+    thresholds = ("metric", f"late with {' or '.join(map(describe_threshold, watched))}")
+    if silent := [one.metric for one in watched if not one.fresh]:
+        cause = ("cause", "no samples, so piriscale cannot see whether it is late")
+        lines = [thresholds, cause, *notes, *advise(NO_SAMPLES)]
+        return Answer(key, f"{who} sends no samples of {some_of(silent)}", lines, "NO_SAMPLES", NO_SAMPLES)
+    return Answer(key, f"{who} is in time", [thresholds, *notes])

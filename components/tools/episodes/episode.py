@@ -1,0 +1,136 @@
+"""The record of one episode."""
+
+from enum import StrEnum
+from typing import Final
+
+from pydantic import BaseModel, Field
+
+from schemas.diagnosis import Bottleneck, Diagnosis
+from schemas.limits import Limits
+from schemas.performance import Indicator, PerfEffect
+
+CHART_POINTS_MAX: Final = 40
+CHART_STEP_MS: Final = 250
+
+
+class EpisodeState(StrEnum):
+    """Whether and how an episode ended."""
+
+    OPEN = "OPEN"
+    RECOVERED = "RECOVERED"
+    ENDED = "ENDED"
+    """Without a recovery: its container or its node went away."""
+    INTERRUPTED = "INTERRUPTED"
+    """The recorder stopped or lost the broker, so the end is not known."""
+
+
+class Chart(BaseModel):
+    """The worst value of each step; None: no sample. The step doubles as the episode grows."""
+
+    step_ms: int = CHART_STEP_MS
+    values: list[float | None] = Field(default_factory=list)
+
+    def add(self, offset_ms: int, value: float, *, lower_is_worse: bool) -> None:
+        """Add a sample, taken `offset_ms` after the chart's start."""
+
+        def worst(*values: float | None) -> float | None:
+            return (min if lower_is_worse else max)((one for one in values if one is not None), default=None)
+
+        while (index := max(0, offset_ms) // self.step_ms) >= CHART_POINTS_MAX:
+            self.values = [worst(*self.values[first : first + 2]) for first in range(0, len(self.values), 2)]
+            self.step_ms *= 2
+        self.values += [None] * (index + 1 - len(self.values))
+        self.values[index] = worst(self.values[index], float(f"{value:.4g}"))
+
+
+class Finding(BaseModel):
+    """The newest diagnoses with one decisive bottleneck, and how long the workload was late under it."""
+
+    diagnoses: tuple[Diagnosis, ...] = Field(min_length=1)
+    late_ms: int = 0
+
+
+class Change(BaseModel):
+    """A workload's limits before the first of some scalings, and the furthest that these took them."""
+
+    before: Limits = Limits()
+    after: Limits = Limits()
+
+
+class Episode(BaseModel):
+    """One time that a workload missed a threshold: how badly, why, what was done, and whether that helped."""
+
+    episode_id: str
+    node: str
+    workload_id: str
+    since: int
+    """The first sign, UTC epoch ms."""
+    state: EpisodeState = EpisodeState.OPEN
+    late_ms: int = 0
+    recorded_ms: int = 0
+    """The time that the chart covers. Times in which nothing was recorded do not count."""
+    resumed: bool = False
+    """Whether the recording was interrupted, and went on later."""
+    partial: bool = False
+    """Whether it is made from retained messages alone. These do not tell who gave way."""
+    worst: Indicator | None = None
+    latest: Indicator | None = None
+    chart: Chart = Field(default_factory=Chart)
+    findings: dict[Bottleneck, Finding] = Field(default_factory=dict)
+    present: Bottleneck | None = None
+    """The key of the newest finding."""
+    limits: Limits = Limits()
+    """The workload's newest limits within the episode."""
+    demand: Limits = Limits()
+    rival_priority: int | None = None
+    """The highest priority of the diagnosed neighbours that have extra."""
+    raised: dict[str, Change] = Field(default_factory=dict)
+    """By workload: itself, and those that it depends on."""
+    lowered: dict[str, Change] = Field(default_factory=dict)
+    """By workload: those that gave way."""
+    by_hand: Change | None = None
+    refusal: str = ""
+    """Why the newest event led to no scaling."""
+    effect: PerfEffect | None = None
+
+    @property
+    def is_late(self) -> bool:
+        """Whether it is open, and the newest sample misses the threshold."""
+        return self.state is EpisodeState.OPEN and (self.latest is None or self.latest.over)
+
+    @property
+    def diagnoses(self) -> tuple[Diagnosis, ...]:
+        """The present diagnoses while the workload is late. Afterwards those under which it was late longest.
+
+        After a raise that helped, "nothing is short" only describes the wait for the next good sample.
+        """
+        if self.is_late and self.present in self.findings:
+            return self.findings[self.present].diagnoses
+        helped = self.effect is not None and self.effect.helped
+        ranked = sorted(
+            self.findings, key=lambda one: (helped and one is Bottleneck.NONE, -self.findings[one].late_ms)
+        )
+        return self.findings[ranked[0]].diagnoses if ranked else ()
+
+    def add_sample(self, value: float, offset_ms: int) -> None:
+        """Add a value of the episode's metric, measured `offset_ms` after the chart's start."""
+        if self.worst is None:
+            return
+        lower_is_worse = self.worst.lower_is_worse
+        self.latest = self.worst.model_copy(update={"value": value})
+        if value < self.worst.value if lower_is_worse else value > self.worst.value:
+            self.worst = self.latest
+        self.chart.add(offset_ms, value, lower_is_worse=lower_is_worse)
+        passed_ms, self.recorded_ms = max(0, offset_ms - self.recorded_ms), max(offset_ms, self.recorded_ms)
+        if self.latest.over:
+            self.late_ms += passed_ms
+            if self.present in self.findings:
+                self.findings[self.present].late_ms += passed_ms
+
+    def add_diagnoses(self, diagnoses: tuple[Diagnosis, ...]) -> bool:
+        """Take PolicyManager's newest diagnoses. Returns whether the decisive bottleneck is another one now."""
+        before, self.present = self.present, diagnoses[0].bottleneck
+        finding = self.findings.setdefault(self.present, Finding(diagnoses=diagnoses))
+        if self.is_late:
+            finding.diagnoses = diagnoses
+        return before is not self.present

@@ -1,0 +1,128 @@
+"""An episode in words. `why`, `history --episodes` and the page all show these."""
+
+from collections.abc import Iterator, Mapping
+from datetime import UTC, datetime
+from typing import Any, Final
+
+from components.tools.episodes.episode import Change, Episode, EpisodeState
+from components.tools.episodes.remedies import Remedy, remedy_for
+from components.tools.overview.decisions import changed, result_of
+from components.tools.overview.diagnoses import name_bottleneck, some_of
+from components.tools.overview.words import lasting, listed, measure
+from schemas.wording import describe_actual, for_people
+
+BARS: Final = "▁▂▃▄▅▆▇█"
+CAUSES_SHOWN: Final = 2
+LATEST_MS: Final = 253_402_300_799_000
+"""The end of the year 9999. A sender's clock may be anywhere."""
+_ENDINGS: Final = {
+    EpisodeState.OPEN: "still open",
+    EpisodeState.RECOVERED: "recovered",
+    EpisodeState.ENDED: "ended without a recovery",
+    EpisodeState.INTERRUPTED: "its end was not recorded",
+}
+
+Line = tuple[str, str]
+"""A label and its text."""
+
+
+def utc(epoch_ms: int) -> str:
+    """A moment, to the second."""
+    return f"{datetime.fromtimestamp(min(epoch_ms, LATEST_MS) / 1000, UTC):%Y-%m-%d %H:%M:%S}"
+
+
+def headline(episode: Episode) -> str:
+    """Who was late, when and how long."""
+    verb = "has been" if episode.state is EpisodeState.OPEN else "was"
+    return f"{episode.workload_id} on {episode.node} {verb} {how_long(episode)}, from {utc(episode.since)} UTC"
+
+
+def how_long(episode: Episode) -> str:
+    """Such as "late for 3 s". Without a metric of its own, a workload is only known to be near its limit."""
+    what = "late" if episode.worst is None or episode.worst.own else "near its limit"
+    partly = episode.resumed or episode.state is EpisodeState.INTERRUPTED
+    return f"{what} for {'at least ' * partly}{lasting(episode.late_ms)}"
+
+
+def cause_of(episode: Episode) -> str:
+    """The decisive bottleneck in a few words."""
+    diagnoses = episode.diagnoses
+    return name_bottleneck(diagnoses[0]) if diagnoses else "not recorded"
+
+
+def raises_of(episode: Episode) -> str:
+    """What piriscale raised: "CPU 0.2 → 0.8", "tiles CPU 0.1 → 0.4"; empty: nothing."""
+    return _changes(episode.raised, episode.workload_id)
+
+
+def verdict_of(episode: Episode) -> str:
+    """Whether the raises helped, and how the episode ended."""
+    verdict = result_of(episode.effect) or ("no verdict" if episode.raised else "")
+    return listed(verdict, _ENDINGS[episode.state])
+
+
+def sparkline(episode: Episode) -> str:
+    """The chart as bars from zero. A step without a sample repeats the one before."""
+    known = [one for one in episode.chart.values if one is not None]
+    if len(known) <= 1:
+        return ""
+    scale = max(map(abs, known)) or 1
+    low, high = min(0, *known) / scale, max(0, *known) / scale
+    bars = ""
+    for value in episode.chart.values:
+        bars += (
+            bars[-1:]
+            if value is None
+            else BARS[round((value / scale - low) / (high - low or 1) * (len(BARS) - 1))]
+        )
+    return bars
+
+
+def lines_of(episode: Episode) -> Iterator[Line]:
+    """The answer of `why`, below its headline."""
+    if (worst := episode.worst) is not None:
+        latest = episode.latest if episode.state is EpisodeState.OPEN else None
+        values = {
+            "now": latest.value if latest else None,
+            "worst": None if episode.partial else worst.value,
+            "threshold": worst.threshold,
+        }
+        yield (
+            "metric",
+            ", ".join(f"{word} {measure(worst.metric, one)}" for word, one in values.items() if one is not None),
+        )
+    if bars := sparkline(episode):
+        yield "chart", f"{bars} {lasting(episode.recorded_ms)}"
+    diagnoses = episode.diagnoses[:CAUSES_SHOWN]
+    yield "cause", cause_of(episode)
+    evidence = dict.fromkeys(for_people(one.evidence) for one in diagnoses)
+    if text := listed(*evidence) if diagnoses else episode.refusal:
+        yield "evidence", text
+    kept = "" if episode.limits.empty else f"its limits: {describe_actual(episode.limits)}"
+    yield "done", f"raised {raises_of(episode)}" if episode.raised else listed("no raise", kept)
+    if (episode.raised or episode.lowered) and not episode.partial:
+        yield "cost", _changes(episode.lowered, "") or "no other limit was lowered"
+    if episode.by_hand is not None and (text := _changes({"": episode.by_hand}, "")):
+        yield "by hand", text
+    yield "result", verdict_of(episode)
+    yield from advise(remedy_for(episode))
+
+
+def advise(remedy: Remedy) -> list[Line]:
+    """A remedy as lines. What is to be pasted stands alone, without a label."""
+    return [("you can", f"{remedy.text}:"), ("", remedy.paste)]
+
+
+def document_of(episode: Episode) -> dict[str, Any]:
+    """An episode for scripts."""
+    hidden = {"present", "rival_priority", "findings"}
+    diagnoses = [one.model_dump(mode="json", exclude_none=True) for one in episode.diagnoses]
+    return episode.model_dump(mode="json", exclude_none=True, exclude=hidden) | {
+        "cause": diagnoses[0]["bottleneck"] if diagnoses else None,
+        "diagnoses": diagnoses,
+    }
+
+
+def _changes(changes: Mapping[str, Change], unnamed: str) -> str:
+    texts = {name: changed(one.before, one.after, one.after) for name, one in changes.items()}
+    return some_of([text if name == unnamed else f"{name} {text}" for name, text in texts.items()], "; ")

@@ -1,0 +1,224 @@
+"""The recorder: hears the bus, and writes the history in few, small transactions."""
+
+import logging
+import math
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+from pydantic import ValidationError
+from pydantic_core import to_json
+
+from broker.bus import Delivery, Subscription
+from components.common.component import Component, Instant, Output
+from components.common.settings import Settings
+from components.common.storage import StorageError
+from components.tools.episodes.episode import Episode, EpisodeState
+from components.tools.episodes.store import Entry, Filter, Kind, Store
+from components.tools.episodes.tracker import Tracker
+from components.tools.overview.newest import RecentIds
+from schemas.allocation import WorkloadDemand
+from schemas.codec import Decoded, decode_once
+from schemas.limits import Limits
+from schemas.message import Message
+from schemas.metrics import AppMetrics, AppValue
+from schemas.node import NodeSnapshot
+from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState, WorkloadHealth
+from schemas.scaling import ScalingAction, ScalingStatus, SignedAction, proved
+from schemas.topics import Role, may_be_retained, topic_of
+from schemas.units import BYTES_PER_MIB
+
+_log = logging.getLogger(__name__)
+
+NEWS_WITHIN_S: Final = 1.0
+"""An episode's start, cause, raise, verdict or end is on disk after this time."""
+REST_WITHIN_S: Final = 30.0
+"""All else waits this long, to spare flash memory. The components' journals have the newest scalings."""
+PRUNE_S: Final = 600.0
+"""Also the wait after a start, by when a vehicle has set its clock."""
+BATCH: Final = 200
+"""So many entries are written without waiting."""
+PENDING_MAX: Final = 5_000
+"""The bound on entries that wait for a full disk, and on actions that wait for their end."""
+RECORDED: Final[tuple[type[Message], ...]] = (
+    *(PerfDegraded, PerfRecovered, PerfState, PerfOutcome, PerfEffect, WorkloadHealth, WorkloadDemand),
+    *(ScalingAction, SignedAction, ScalingStatus, AppMetrics, AppValue, NodeSnapshot),
+)
+
+
+class Recorder(Component):
+    """Only listens. A disk that fails is reported as its problem, and stops nothing."""
+
+    role = Role.DASHBOARD
+    observes_only = True
+    raw = True  # it leaves dead letters to the other components
+
+    def __init__(self, store: Store, keep_s: float, *, signs: bool = False) -> None:
+        """`signs`: the broker proves who sent an action."""
+        # Another name than the page's lets that run elsewhere. But access rules know only one dashboard.
+        self.instance = "main" if signs else "history"
+        self.handlers = {Delivery: self._on_delivery}
+        self.revision = 0
+        """Grows whenever stored episodes change."""
+        self.durable = store.database.path is not None
+        self._store = store
+        self._keep_s = keep_s
+        self._signs = signs
+        self._tracker = Tracker(self._find, self._note_change)
+        self._actions: dict[str, ScalingAction] = {}
+        self._ended: RecentIds[str] = RecentIds(PENDING_MAX)
+        self._episodes: dict[str, Episode] = {}
+        self._entries: list[Entry] = []
+        self._lost = 0
+        self._failure: str | None = None
+        self._now = Instant(0.0, 0)
+        self._write_at = self._prune_at = math.inf
+
+    @property
+    def problem(self) -> str | None:
+        """Why the history is not complete."""
+        if self._failure is not None:
+            return f"the history is not written, and has lost {self._lost} entries so far: {self._failure}"
+        left_out = self._tracker.left_out
+        return f"there are too many workloads: the history left out {left_out} messages" if left_out else None
+
+    def subscriptions(self) -> Sequence[Subscription]:
+        """Every topic that the history is made of."""
+        return [Subscription(topic.filter(), topic.qos) for topic in map(topic_of, RECORDED)]
+
+    def start(self, now: Instant) -> list[Output]:
+        """Plan the first pruning."""
+        self._now, self._prune_at = now, now.monotonic + min(PRUNE_S, self._keep_s)
+        return []
+
+    def disconnected(self, now: Instant) -> None:
+        """The open episodes may end unseen."""
+        self._now = now
+        self._tracker.interrupt()
+
+    def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
+        """A message that cannot be recorded causes no dead letter."""
+        return []
+
+    def tick(self, now: Instant) -> list[Output]:
+        """Write and prune when that is due."""
+        self._now = now
+        if now.monotonic >= self._write_at:
+            self._write()
+        if now.monotonic >= self._prune_at:
+            self._prune_at = now.monotonic + min(PRUNE_S, self._keep_s)
+            with suppress(StorageError):  # the next write reports it
+                self._store.prune(now.epoch_ms - round(self._keep_s * 1000))
+                self.revision += 1
+        return []
+
+    def close(self) -> None:
+        """Write the rest, and close the file."""
+        self._tracker.interrupt()
+        self._write()
+        self._store.database.close()
+
+    def episodes(self, wanted: Filter) -> list[Episode]:
+        """The newest stored episodes, the open ones as they are now. Raises StorageError."""
+        return [episode for episode in map(self._restored, self._store.episodes(wanted)) if episode]
+
+    def _on_delivery(self, delivery: Delivery, now: Instant) -> list[Output]:
+        if delivery.retained and not may_be_retained(delivery.topic):
+            return []
+        self._now = now
+        message: Decoded = decode_once(delivery.topic, delivery.payload)
+        self._tracker.update(message, now)
+        match message:
+            case ScalingAction() if action := proved(message) if self._signs else message:
+                self._actions.setdefault(action.action_id, action)
+                if len(self._actions) > PENDING_MAX:
+                    del self._actions[next(iter(self._actions))]
+            case ScalingStatus(final=True):
+                self._on_final(message)
+            case PerfOutcome():
+                self._add(Kind.DECISION, message.event_id, message, message)
+            case PerfEffect():
+                self._add(Kind.EFFECT, message.action_id, message, message)
+        return []
+
+    def _on_final(self, final: ScalingStatus) -> None:
+        action = self._actions.pop(final.action_id, None) or ScalingAction(
+            action_id=final.action_id,
+            node=final.node,
+            workload_id=final.workload_id,
+            target=final.target or final.desired or Limits(),
+        )
+        if self._ended.add(final.action_id):
+            self._tracker.add_scaling(action, final)
+            asked = action.model_dump(include={"current", "target"}, exclude_none=True)
+            self._add(Kind.SCALING, final.action_id, final, {**asked, "final": final})
+
+    def _add(self, kind: Kind, key: str, about: ScalingStatus | PerfOutcome | PerfEffect, body: object) -> None:
+        if len(self._entries) >= PENDING_MAX:
+            self._lost += 1
+            return
+        text = to_json(body, exclude_none=True).decode()
+        self._entries.append(Entry(kind, key, self._now.epoch_ms, about.node, about.workload_id, text))
+        self._write_within(0 if len(self._entries) == BATCH else REST_WITHIN_S)
+
+    def _note_change(self, episode: Episode, is_news: bool) -> None:
+        if len(self._episodes) >= PENDING_MAX and episode.episode_id not in self._episodes:
+            self._lost += is_news
+            return
+        self._episodes[episode.episode_id] = episode
+        self._write_within(NEWS_WITHIN_S if is_news else REST_WITHIN_S)
+
+    def _write_within(self, seconds: float) -> None:
+        self._write_at = min(self._write_at, self._now.monotonic + seconds)
+
+    def _write(self) -> None:
+        episodes = [
+            Entry(Kind.EPISODE, key, self._now.epoch_ms, one.node, one.workload_id, _body_of(one))
+            for key, one in self._episodes.items()
+        ]
+        self._write_at = math.inf
+        try:
+            self._store.write([*episodes, *self._entries])
+        except StorageError as error:
+            self._failure = str(error)
+            self._write_within(NEWS_WITHIN_S)
+            return
+        if self._lost:
+            _log.warning("the history lacks %d entries that could not be written", self._lost)
+        self.revision += bool(episodes)
+        self._episodes, self._entries, self._lost, self._failure = {}, [], 0, None
+
+    def _find(self, episode_id: str) -> Episode | None:
+        if episode_id in self._episodes:
+            return self._episodes[episode_id]
+        body = self._store.episode(episode_id)
+        return self._restored(body) if body else None
+
+    def _restored(self, body: str) -> Episode | None:
+        """A stored episode. One that is stored as open, but is not tracked, was cut off by a loss of power."""
+        try:
+            episode = Episode.model_validate_json(body)
+        except ValidationError:
+            _log.warning("an episode of the history is damaged, and left out")
+            return None
+        tracked = self._tracker.open_episode((episode.node, episode.workload_id))
+        if tracked is not None and tracked.episode_id == episode.episode_id:
+            return tracked
+        if episode.state is EpisodeState.OPEN:
+            episode.state = EpisodeState.INTERRUPTED
+        return self._episodes.get(episode.episode_id, episode)
+
+
+def _body_of(episode: Episode) -> str:
+    return episode.model_dump_json(exclude_none=True)
+
+
+def build(settings: Settings, post: Callable[[object], None]) -> Recorder:
+    """The recorder as it is configured. Raises StorageError."""
+    store = Store(settings.history_file, settings.history.max_size * BYTES_PER_MIB)
+    return Recorder(store, settings.history.keep, signs=settings.broker.names_identities)
+
+
+def in_memory(*, signs: bool = False) -> Recorder:
+    """A recorder for a page that has no data folder."""
+    return Recorder(Store(None, 2 * BYTES_PER_MIB), Settings().history.keep, signs=signs)

@@ -1,0 +1,107 @@
+"""The one thing that a person can do about each bottleneck."""
+
+from typing import Final, NamedTuple
+
+from components.tools.episodes.episode import Episode
+from schemas.diagnosis import Bottleneck, Diagnosis
+from schemas.limits import KINDS, ROOMS
+from schemas.scaling import PRIORITY_MAX
+
+SHARES_MAX: Final = 262_144
+
+
+class Remedy(NamedTuple):
+    """Advice in words, and the command, option or key to paste."""
+
+    text: str
+    paste: str
+
+
+NO_THRESHOLD: Final = Remedy(
+    "create it with your threshold, and a port and path to probe",
+    "--label piriscale.latency-ms=300 --label piriscale.probe=:8080/",
+)
+NO_SAMPLES: Final = Remedy("see what its source reads, or let it publish its metric", "piriscale sources")
+
+
+def remedy_for(episode: Episode) -> Remedy:
+    """The remedy for the decisive diagnosis. Names come from topics, so they need no quoting."""
+    node, name = episode.node, episode.workload_id
+    if not episode.diagnoses:
+        return Remedy("see what was decided", f"piriscale history --node {node} --workload {name}")
+    diagnosis = episode.diagnoses[0]
+    others = diagnosis.workloads
+    match diagnosis.bottleneck:
+        case Bottleneck.CPU_LIMIT | Bottleneck.MEMORY_LIMIT | Bottleneck.PAGE_CACHE | Bottleneck.DEPENDENCY:
+            short = others[0] if others and diagnosis.bottleneck is Bottleneck.DEPENDENCY else None
+            remedy = Remedy(
+                f"create {short or 'it'} with the limits that it needs", _recommend(node, short or name)
+            )
+        case Bottleneck.NEIGHBOURS | Bottleneck.NODE_FULL:
+            remedy = _against_others(episode, diagnosis)
+        case Bottleneck.OUTSIDE_LOAD:
+            remedy = Remedy(
+                f"find that process on {node}, and limit it", "ps -eo pcpu,pid,unit,comm --sort=-pcpu | head -n 6"
+            )
+        case Bottleneck.PARENT_LIMIT | Bottleneck.MAXIMUM:
+            remedy = _against_bound(episode, diagnosis)
+        case Bottleneck.THREADS:
+            remedy = Remedy(
+                "give it more workers or less work; see which process is busy", f"podman top {name} pid pcpu comm"
+            )
+        case Bottleneck.PAUSED:
+            remedy = Remedy("end the pause", f"piriscale resume --node {node} --workload {name}")
+        case Bottleneck.OBSERVING:
+            remedy = Remedy(
+                "stop observing it, or create it with the limits that it needs", _recommend(node, name)
+            )
+        case _ if others:
+            remedy = Remedy(
+                f"if it calls {'them' if others[1:] else others[0]}, create it with",
+                f"--label piriscale.depends-on={','.join(others)}",
+            )
+        case _:
+            remedy = Remedy("look into the application, and what it waits for", f"podman logs --tail 50 {name}")
+    return remedy
+
+
+def _recommend(node: str, workload: str) -> str:
+    return f"piriscale recommend --node {node} --workload {workload} --format podman"
+
+
+def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:
+    if not diagnosis.workloads:
+        return Remedy("see who has more than they need", f"piriscale recommend --node {episode.node}")
+    other, rival = diagnosis.workloads[0], episode.rival_priority
+    if diagnosis.bottleneck is Bottleneck.NEIGHBOURS:
+        return Remedy(
+            f"if {other} can wait, lower its weight",
+            f"piriscale scale {other} --node {episode.node} --cpu-shares 128",
+        )
+    if rival is None:
+        return Remedy(f"let {other} lend what it does not use: create it with", "--label piriscale.lend=true")
+    if rival < PRIORITY_MAX:
+        return Remedy(
+            f"if it matters more than {other}, create it with", f"--label piriscale.priority={rival + 1}"
+        )
+    return Remedy(f"if {other} can wait, create that with", "--label piriscale.priority=0")
+
+
+def _against_bound(episode: Episode, diagnosis: Diagnosis) -> Remedy:
+    """The bound's value is not on the wire. The workload has reached it, so twice its limit is above it."""
+    name = diagnosis.limit if diagnosis.limit and diagnosis.limit in KINDS else "cpu_limit"
+    kind = KINDS[name]
+    twice = 2 * max(episode.limits.number(name) or 0, episode.demand.number(name) or 0)
+    if diagnosis.bottleneck is Bottleneck.PARENT_LIMIT and "scale-unit" in diagnosis.evidence:
+        return Remedy("let piriscale scale its unit: add to the quadlet", "Label=piriscale.scale-unit=true")
+    if not twice:
+        return Remedy("raise that bound to what it needs", _recommend(episode.node, episode.workload_id))
+    if name not in ROOMS:
+        return Remedy("allow more weight in its [[policy]]", f"max_shares = {min(twice, SHARES_MAX)}")
+    if diagnosis.bottleneck is Bottleneck.PARENT_LIMIT:
+        option = f"--cpus={kind.plain(twice)}" if kind.falls_freely else f"--memory={twice}m"
+        return Remedy("raise the limit of its pod or slice; for `podman pod create`", option)
+    return Remedy(
+        "raise `max` where a [[policy]] sets it, or else create it with",
+        f"--label piriscale.{kind.option}-max={kind.show(twice)}",
+    )

@@ -1,0 +1,184 @@
+"""The history's file: episodes, and the scalings, decisions and effects that the journals keep only briefly."""
+
+import json
+import sqlite3
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from components.common.readonly import open_readonly
+from components.common.storage import Database, StorageError
+
+_MIGRATIONS: Final = (
+    """
+    CREATE TABLE entry (
+        seq INTEGER PRIMARY KEY, kind TEXT NOT NULL, id TEXT NOT NULL, at_ms INTEGER NOT NULL,
+        node TEXT NOT NULL, workload TEXT NOT NULL, body TEXT NOT NULL, UNIQUE (kind, id)
+    );
+    CREATE INDEX entry_in_order ON entry (kind, seq, workload, at_ms);
+    CREATE TABLE dropped (kind TEXT PRIMARY KEY, entries INTEGER NOT NULL, until_ms INTEGER NOT NULL);
+    """,
+)
+_SELECT: Final = (
+    "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(workload = ?, 1) AND at_ms >= ?"
+    " AND ifnull(node = ?, 1)"
+    " AND (ifnull(at_ms < ?, 1) OR kind = 'episode' AND json_extract(body, '$.since') < ?)"
+    " ORDER BY seq DESC LIMIT ?"
+)
+LOG_SHARE: Final = 16
+"""The write-ahead log is emptied at this fraction of `max_size`. Twice as much is kept free for it."""
+DROPPED_SHARE: Final = 100
+"""This fraction of a kind's entries is dropped at once."""
+
+
+class Kind(StrEnum):
+    """What an entry's body is."""
+
+    EPISODE = "episode"
+    SCALING = "scaling"
+    """A map of the action's `current` and `target`, and its `final` status."""
+    DECISION = "decision"
+    EFFECT = "effect"
+
+
+class Entry(NamedTuple):
+    """One row. An episode's row is replaced as it goes on; any other is written once."""
+
+    kind: Kind
+    id: str
+    at_ms: int
+    node: str
+    workload: str
+    body: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Filter:
+    """Which entries to read. The newest come first, in the order of recording, because wall clocks jump."""
+
+    limit: int
+    node: str | None = None
+    workload: str | None = None
+    since_ms: int = 0
+    until_ms: int | None = None
+    """Includes the whole second, as tables show it. An episode counts if it had begun by then."""
+
+    @property
+    def before_ms(self) -> int | None:
+        """The first moment that is too late."""
+        return None if self.until_ms is None else self.until_ms + 1000
+
+    def has(self, at_ms: int) -> bool:
+        """Whether a moment is within the wanted time."""
+        return at_ms >= self.since_ms and (self.before_ms is None or at_ms < self.before_ms)
+
+    def values(self, kind: Kind) -> tuple[object, ...]:
+        """The parameters of the query."""
+        return kind, self.workload, self.since_ms, self.node, self.before_ms, self.before_ms, self.limit
+
+
+class Store:
+    """The writer. All methods raise StorageError."""
+
+    def __init__(self, path: Path | None, max_bytes: int) -> None:
+        """Open or create the file; None: in memory."""
+        self.database = Database(path, _MIGRATIONS)
+        pages = max_bytes // self._number("PRAGMA page_size")
+        self._pages_max = pages - 2 * pages // LOG_SHARE
+        self.database.query(f"PRAGMA wal_autocheckpoint = {pages // LOG_SHARE}")
+        self.database.query(f"PRAGMA journal_size_limit = {max_bytes // LOG_SHARE}")
+        if self._number("PRAGMA page_count") > pages:  # `max_size` was lowered
+            self.write(())
+            self.database.query("VACUUM")
+            self.database.query("PRAGMA wal_checkpoint(TRUNCATE)")
+
+    def write(self, entries: Iterable[Entry]) -> None:
+        """Store entries in one transaction, and drop old ones that exceed the size."""
+        with self.database.transaction() as connection:
+            connection.executemany(
+                "INSERT INTO entry (kind, id, at_ms, node, workload, body) VALUES (?, ?, ?, ?, ?, ?)"
+                " ON CONFLICT (kind, id) DO UPDATE SET at_ms = excluded.at_ms, body = excluded.body"
+                " WHERE kind = 'episode'",
+                entries,
+            )
+            while self._number("PRAGMA page_count") - self._number("PRAGMA freelist_count") > self._pages_max:
+                if not _drop_oldest(connection):
+                    break
+        self.database.sync()
+
+    def prune(self, before_ms: int) -> None:
+        """Delete what was recorded before the first entry that is new enough.
+
+        So an entry stays although its time is 1970, because the vehicle had not set its clock yet.
+        """
+        with self.database.transaction() as connection:
+            for kind in Kind:
+                connection.execute(
+                    "DELETE FROM entry WHERE kind = :kind AND seq < ifnull("
+                    "(SELECT min(seq) FROM entry WHERE kind = :kind AND at_ms >= :before), 1e18)",
+                    {"kind": kind, "before": before_ms},
+                )
+            connection.execute("DELETE FROM dropped WHERE until_ms < ?", (before_ms,))
+
+    def episode(self, episode_id: str) -> str | None:
+        """The body of one episode."""
+        rows = self.database.query("SELECT body FROM entry WHERE kind = ? AND id = ?", Kind.EPISODE, episode_id)
+        return str(rows[0][0]) if rows else None
+
+    def episodes(self, wanted: Filter) -> list[str]:
+        """The bodies of the newest episodes."""
+        return [str(body) for _, body in self.database.query(_SELECT, *wanted.values(Kind.EPISODE))]
+
+    def _number(self, pragma: str) -> int:
+        return int(str(self.database.query(pragma)[0][0]))
+
+
+def _drop_oldest(connection: sqlite3.Connection) -> bool:
+    """Drop the oldest entries of the most numerous kind, so that a flood of scalings spares the episodes."""
+    most = connection.execute("SELECT kind, count(*) FROM entry GROUP BY 1 ORDER BY 2 DESC LIMIT 1").fetchone()
+    if most is None:
+        return False
+    oldest = connection.execute(
+        "SELECT seq, at_ms FROM entry WHERE kind = ? ORDER BY seq LIMIT ?", (most[0], 1 + most[1] // DROPPED_SHARE)
+    ).fetchall()
+    connection.execute("DELETE FROM entry WHERE kind = ? AND seq <= ?", (most[0], oldest[-1][0]))
+    connection.execute(
+        "INSERT INTO dropped VALUES (?, ?, ?)"
+        " ON CONFLICT (kind) DO UPDATE SET entries = entries + excluded.entries, until_ms = excluded.until_ms",
+        (most[0], len(oldest), oldest[-1][1]),
+    )
+    return True
+
+
+def read_entries(path: Path, kind: Kind, wanted: Filter) -> list[tuple[int, str]]:
+    """Time and body of the newest entries. The recorder may be running. Raises StorageError."""
+    return _read(path, _SELECT, wanted.values(kind))
+
+
+def read_bodies(path: Path, kind: Kind, ids: Iterable[str]) -> list[str]:
+    """The bodies of the entries with these ids. Raises StorageError."""
+    statement = "SELECT body FROM entry WHERE kind = ? AND id IN (SELECT value FROM json_each(?))"
+    return [body for (body,) in _read(path, statement, (kind, json.dumps([*ids])))]
+
+
+def read_dropped(path: Path, since_ms: int) -> list[tuple[str, int, int]]:
+    """What `max_size` cost: each kind, its number, and the time of the newest one. Raises StorageError."""
+    return _read(path, "SELECT kind, entries, until_ms FROM dropped WHERE until_ms >= ?", (since_ms,))
+
+
+def read_workloads(path: Path) -> list[tuple[str, str]]:
+    """Node and name of each workload that has an episode. Raises StorageError."""
+    return _read(path, "SELECT DISTINCT node, workload FROM entry WHERE kind = ?", (Kind.EPISODE,))
+
+
+def _read(path: Path, statement: str, values: tuple[object, ...]) -> list[Any]:
+    try:
+        with open_readonly(path) as connection:
+            version = connection.execute("PRAGMA user_version").fetchone()[0]
+            if version > len(_MIGRATIONS):
+                raise StorageError(f"{path}: a newer piriscale wrote it; read it with that one")
+            return connection.execute(statement, values).fetchall() if version else []
+    except sqlite3.Error as error:
+        raise StorageError(f"{path}: {error}") from error

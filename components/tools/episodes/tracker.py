@@ -1,0 +1,237 @@
+"""Folds the messages of the bus into episodes. No I/O."""
+
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Final
+
+from components.common.component import Instant
+from components.tools.episodes.episode import Change, Chart, Episode, EpisodeState
+from components.tools.overview.decisions import BY_PEOPLE, refusal_of
+from components.tools.overview.measures import Measures
+from components.tools.overview.newest import WORKLOADS_MAX, Key
+from schemas.allocation import WorkloadDemand
+from schemas.codec import Cleared, Decoded
+from schemas.diagnosis import Diagnosis
+from schemas.enums import ActionOutcome, CauseType
+from schemas.limits import Amount, Limits
+from schemas.metrics import AppMetrics, AppValue
+from schemas.node import NodeSnapshot
+from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState, WorkloadHealth
+from schemas.scaling import ScalingAction, ScalingStatus
+
+LEAD_IN_SAMPLES: Final = 6
+LEAD_IN_S: Final = 30.0
+"""A chart begins with the samples that led to the first event, if they are no older than this."""
+CHANGED_MAX: Final = 64
+"""The most workloads that one episode lists as raised, and as lowered."""
+
+
+@dataclass
+class _Workload:
+    demand: WorkloadDemand | None = None
+    samples: deque[tuple[float, dict[str, float]]] = field(default_factory=lambda: deque(maxlen=LEAD_IN_SAMPLES))
+    """The newest measures, each with its monotonic time."""
+    episode: Episode | None = None
+    """The open one."""
+    chart_at: float = 0.0
+    """When the open episode's chart starts, monotonic s."""
+    sampled: bool = False
+    """Whether samples of the open episode's metric arrive. If not, its events give the values."""
+    watched: bool = False
+
+    def offset_ms(self, monotonic: float) -> int:
+        return round((monotonic - self.chart_at) * 1000)
+
+
+class Tracker:
+    """The open episodes.
+
+    `find` gives an earlier episode by its id. `changed` gets each episode that changed, and whether more than its
+    numbers did.
+    """
+
+    def __init__(self, find: Callable[[str], Episode | None], changed: Callable[[Episode, bool], None]) -> None:
+        self._find = find
+        self._changed = changed
+        self._workloads: dict[Key, _Workload] = {}
+        self._names = Measures()
+        self.left_out = 0
+        """Messages about workloads beyond the bound."""
+
+    def open_episode(self, key: Key) -> Episode | None:
+        """The open episode of a workload."""
+        return self._workloads[key].episode if key in self._workloads else None
+
+    def update(self, message: Decoded, now: Instant) -> None:
+        """Take one message in. Other types are ignored."""
+        match message:
+            case AppMetrics() | AppValue():
+                self._on_sample(message, now)
+            case NodeSnapshot():
+                self._names.update(message, now.epoch_ms)
+            case PerfDegraded() | PerfState() | WorkloadDemand() | WorkloadHealth():
+                self._on_workload(message, now)
+            case PerfOutcome() if episode := self.open_episode((message.node, message.workload_id)):
+                episode.refusal = refusal_of(message) if message.reason else ""
+                self._diagnose(episode, message.diagnoses)
+            case PerfRecovered() if episode := self._episode_of(message):
+                if not (episode.resumed or episode.state is EpisodeState.INTERRUPTED):
+                    episode.late_ms = message.relief_ms or episode.late_ms
+                self._end(episode, EpisodeState.RECOVERED)
+            case PerfEffect() if episode := self._episode_of(message):
+                known = episode.effect
+                if known is None or (known.helped, known.metric) != (message.helped, message.metric):
+                    episode.effect = message
+                else:
+                    episode.effect = message.model_copy(update={"before": known.before})
+                self._changed(episode, True)
+            case Cleared() if message.message in (PerfState, WorkloadDemand, WorkloadHealth):
+                self._on_cleared(message.message, (message.values["node"], message.values["workload_id"]))
+
+    def add_scaling(self, action: ScalingAction, final: ScalingStatus) -> None:
+        """Add an action that has ended to the episodes that it served or changed."""
+        if final.dry_run or final.outcome is not ActionOutcome.COMPLETED:
+            return
+        name, cause, after = final.workload_id, final.cause, action.target
+        own = self.open_episode((final.node, name))
+        before = (action.current or (own.limits if own else Limits())).only(after.by_name)
+        if own is not None:
+            own.limits = own.limits.merged(after)
+            if cause.type in BY_PEOPLE:
+                known = own.by_hand or Change()
+                own.by_hand = Change(before=before.merged(known.before), after=known.after.merged(after))
+            self._changed(own, cause.type in BY_PEOPLE)
+        served = self.open_episode((final.node, cause.for_workload or name))
+        if served is None or cause.type in (*BY_PEOPLE, CauseType.RECONCILE):
+            return
+        rises, falls = after.at_least(before).unlike(before), after.at_most(before).unlike(before)
+        for changes, moved, furthest in (
+            (served.raised, rises, Limits.at_least),
+            (served.lowered, Limits() if served is own else falls.only(before.by_name), Limits.at_most),
+        ):
+            if not moved.empty and (name in changes or len(changes) < CHANGED_MAX):
+                known = changes.get(name, Change())
+                changes[name] = Change(
+                    before=before.only(moved.by_name).merged(known.before),
+                    after=known.after.merged(furthest(moved, known.after)),
+                )
+                self._changed(served, changes[name] != known)
+
+    def interrupt(self) -> None:
+        """Messages will be missed. What still holds afterwards comes again as retained state."""
+        for workload in self._workloads.values():
+            if workload.episode is not None:
+                self._end(workload.episode, EpisodeState.INTERRUPTED)
+        self._workloads.clear()
+
+    def _on_workload(
+        self, message: PerfDegraded | PerfState | WorkloadDemand | WorkloadHealth, now: Instant
+    ) -> None:
+        key = (message.node, message.workload_id)
+        if key not in self._workloads and len(self._workloads) >= WORKLOADS_MAX:
+            self.left_out += 1
+            return
+        workload = self._workloads.setdefault(key, _Workload())
+        if isinstance(message, WorkloadHealth):
+            workload.watched = True
+        elif isinstance(message, WorkloadDemand):
+            workload.demand = message
+            self._take_demand(workload)
+        else:
+            self._on_degraded(workload, message, now)
+
+    def _on_degraded(self, workload: _Workload, message: PerfDegraded | PerfState, now: Instant) -> None:
+        episode = self._episode_of(message) or Episode(
+            episode_id=message.episode_id, node=message.node, workload_id=message.workload_id, since=now.epoch_ms
+        )
+        if episode.state in (EpisodeState.RECOVERED, EpisodeState.ENDED):
+            return  # a repeat
+        if begins := episode is not workload.episode:
+            if workload.episode is not None:
+                self._end(workload.episode, EpisodeState.ENDED)
+            episode.resumed |= episode.state is EpisodeState.INTERRUPTED
+            episode.state, workload.episode, workload.sampled = EpisodeState.OPEN, episode, False
+            workload.chart_at = now.monotonic - episode.recorded_ms / 1000
+        self._measure(workload, episode, message, now)
+        if isinstance(message, PerfDegraded):
+            episode.limits = (message.limits or Limits()).merged(episode.limits)
+        elif message.since != episode.since:
+            episode.since = message.since
+            episode.late_ms = max(episode.late_ms, (message.ts or 0) - message.since)
+        if begins:
+            self._take_demand(workload)
+        self._changed(episode, begins)
+
+    def _measure(
+        self, workload: _Workload, episode: Episode, message: PerfDegraded | PerfState, now: Instant
+    ) -> None:
+        """Choose the episode's metric: the application's own, as soon as that misses its threshold."""
+        first = min(message.indicators, key=lambda one: (not one.over, not one.own), default=None)
+        if first and (episode.worst is None or (first.own and first.over and not episode.worst.own)):
+            lead_in = [
+                (at, measures[first.metric])
+                for at, measures in workload.samples
+                if first.metric in measures and now.monotonic - at <= LEAD_IN_S
+            ]
+            workload.chart_at, workload.sampled = lead_in[0][0] if lead_in else now.monotonic, bool(lead_in)
+            episode.worst, episode.chart = first, Chart()
+            episode.recorded_ms = workload.offset_ms(now.monotonic)
+            for at, value in lead_in:
+                episode.add_sample(value, workload.offset_ms(at))
+        for one in () if workload.sampled else message.indicators:
+            if episode.worst and one.metric == episode.worst.metric:
+                episode.add_sample(one.value, workload.offset_ms(now.monotonic))
+
+    def _on_sample(self, message: AppMetrics | AppValue, now: Instant) -> None:
+        workload = self._workloads.get((message.node, self._names.name_of(message.node, message.workload_id)))
+        if workload is None:
+            return
+        episode = workload.episode
+        for sample in (message.metrics if isinstance(message, AppValue) else message).samples:
+            measures = sample.measures
+            if episode and episode.worst and episode.worst.metric in measures:
+                episode.add_sample(measures[episode.worst.metric], workload.offset_ms(now.monotonic))
+                workload.sampled = True
+                self._changed(episode, False)
+            else:
+                workload.samples.append((now.monotonic, measures))
+
+    def _take_demand(self, workload: _Workload) -> None:
+        episode, demand = workload.episode, workload.demand
+        if episode is not None and demand is not None:
+            episode.limits = episode.limits.merged(demand.given)
+            episode.demand = episode.demand.merged(demand.demand.at_least(episode.demand))
+            self._diagnose(episode, demand.diagnoses)
+
+    def _diagnose(self, episode: Episode, diagnoses: tuple[Diagnosis, ...] | None) -> None:
+        is_news = episode.add_diagnoses(diagnoses) if diagnoses else False
+        if diagnoses and diagnoses[0].workloads:
+            named = (self._workloads.get((episode.node, name)) for name in diagnoses[0].workloads)
+            rivals = [one.demand.priority for one in named if one and one.demand and one.demand.extra != Amount()]
+            episode.rival_priority = max(rivals, default=None)
+        self._changed(episode, is_news)
+
+    def _on_cleared(self, kind: type, key: Key) -> None:
+        if (workload := self._workloads.get(key)) is None:
+            return
+        if kind is WorkloadDemand:
+            workload.demand = None
+        elif kind is WorkloadHealth:
+            workload.watched = False
+        elif workload.episode is not None:
+            self._end(workload.episode, EpisodeState.ENDED)
+        if not (workload.demand or workload.watched or workload.episode):
+            del self._workloads[key]
+
+    def _episode_of(self, message: PerfDegraded | PerfState | PerfRecovered | PerfEffect) -> Episode | None:
+        episode = self.open_episode((message.node, message.workload_id))
+        return episode if episode and episode.episode_id == message.episode_id else self._find(message.episode_id)
+
+    def _end(self, episode: Episode, state: EpisodeState) -> None:
+        episode.state = state
+        workload = self._workloads.get((episode.node, episode.workload_id))
+        if workload is not None and workload.episode is episode:
+            workload.episode = None
+            workload.samples.clear()
+        self._changed(episode, True)

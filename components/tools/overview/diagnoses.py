@@ -1,0 +1,44 @@
+"""PolicyManager's diagnoses in words."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from schemas.diagnosis import Bottleneck, Diagnosis
+from schemas.limits import KINDS
+
+LISTED_MAX: Final = 3
+RELIEVED_BY_A_RAISE: Final = (Bottleneck.CPU_LIMIT, Bottleneck.MEMORY_LIMIT, Bottleneck.PAGE_CACHE)
+
+_WORDS: Final = {
+    Bottleneck.CPU_LIMIT: ("its own CPU limit", ""),
+    Bottleneck.MEMORY_LIMIT: ("its own memory limit", ""),
+    Bottleneck.PAGE_CACHE: ("too little memory to cache its files", ""),
+    Bottleneck.NEIGHBOURS: ("busy neighbours", ": "),
+    Bottleneck.OUTSIDE_LOAD: ("load outside containers", ""),
+    Bottleneck.PARENT_LIMIT: ("the {limit} of its pod or unit", ""),
+    Bottleneck.NODE_FULL: ("the node is full", ": it waits for "),
+    Bottleneck.MAXIMUM: ("its {limit} is at its maximum", ""),
+    Bottleneck.THREADS: ("all of its threads are busy", ""),
+    Bottleneck.DEPENDENCY: ("what it depends on is short", ": "),
+    Bottleneck.PAUSED: ("scaling is paused", ""),
+    Bottleneck.OBSERVING: ("it is only observed", ""),
+    Bottleneck.NONE: ("nothing of its own is short", "; throttled at the same time: "),
+}
+"""Each bottleneck, and what leads to the workloads that it names."""
+
+
+def name_bottleneck(diagnosis: Diagnosis, *, with_workloads: bool = True) -> str:
+    """What holds a workload back: "the node is full: it waits for camera"."""
+    words, lead = _WORDS[diagnosis.bottleneck]
+    noun = f"{kind.noun} limit" if (kind := KINDS.get(diagnosis.limit or "")) else "limit"
+    noun = "CPU weight" if diagnosis.limit == "cpu_shares" else noun
+    words = words.format(limit=noun)
+    return (
+        words + lead + some_of(diagnosis.workloads) if with_workloads and lead and diagnosis.workloads else words
+    )
+
+
+def some_of(texts: Sequence[str], separator: str = ", ") -> str:
+    """The first few, and the number of the others."""
+    more = len(texts) - LISTED_MAX
+    return separator.join(texts[:LISTED_MAX]) + (f" and {more} more" if more > 0 else "")

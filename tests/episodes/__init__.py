@@ -1,0 +1,1 @@
+"""Episodes are recorded, kept and explained."""
