@@ -86,6 +86,7 @@ services:
     ports: ["127.0.0.1:${PIRISCALE_DASHBOARD_PORT:-9465}:9465"]
     volumes:
       - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
+      - dashboard:/var/lib/piriscale      # the history, for `piriscale why`
 
   # Root, for Podman's socket is root's, but without any capability; and in the host's namespaces of processes and
   # cgroups, where the limits in force are to be read.
@@ -163,6 +164,7 @@ volumes:
   resource-manager:
   action-controller:
   policy-manager:
+  dashboard:
   node-agent:
   prometheus:
   grafana:

@@ -326,7 +326,7 @@ class Ledger:
         )
 
     def prune(self, now_ms: int, keep: int = CLOSED_MAX) -> None:
-        """Forget rows that closed more than a day ago, or before the latest `keep`; and old notices."""
+        """Forget rows that closed more than a day ago, or before the latest `keep`; and surplus notices."""
         with self.database.transaction() as connection:
             connection.execute(
                 "DELETE FROM actions WHERE closed_ms > 0 AND closed_ms < max(?, ifnull("
@@ -334,6 +334,6 @@ class Ledger:
                 (now_ms - KEEP_CLOSED_MS, keep - 1),
             )
             connection.execute(
-                "DELETE FROM notice WHERE at_ms < ? OR rowid <= (SELECT max(rowid) FROM notice) - ?",
-                (now_ms - KEEP_CLOSED_MS, NOTICES_MAX),
+                "DELETE FROM notice WHERE rowid <= (SELECT max(rowid) FROM notice) - ?",
+                (NOTICES_MAX,),
             )

@@ -130,7 +130,7 @@ def _release(work: UnitOfWork, key: Key) -> None:
         for row in work.ledger.active_rows(key):
             free(work, row)
         text = f"it keeps its limits, but the desired ones ({record.desired}) are no longer enforced"
-        work.notice(*key, f"released, since its retained state was deleted: {text}")
+        work.notice(*key, f"released by `piriscale release` or another MQTT client: {text}")
         record = release(work, record)
     work.publish(record)
 

@@ -17,7 +17,7 @@ def test_deleting_the_topic_of_a_managed_workload_is_told_once(scaled, caplog):
         scaled.deliver(Cleared(ResourceState, {"node": NODE, "workload_id": "cam"}))
     ((node, workload, message),) = notices(scaled)
     assert (node, workload) == (NODE, "cam")
-    assert "retained state was deleted" in message
+    assert "released by `piriscale release`" in message
     assert "cpu_limit 2500" in message
     assert caplog.messages == [f"{NODE}/cam: {message}"]
 
@@ -35,10 +35,10 @@ def test_another_image_is_told_only_where_limits_were_desired(scaled):
     assert [workload for _, workload, _ in notices(scaled)] == ["cam"]
 
 
-def test_only_the_newest_of_the_last_day_are_kept(bench):
+def test_only_the_newest_are_kept_whatever_their_age(bench):
     ledger, now_ms = bench.component.ledger, bench.now.epoch_ms
     ledger.commit([Notice(now_ms, NODE, None, str(number)) for number in range(NOTICES_MAX + 5)])
     ledger.prune(now_ms)
     assert [message for _, _, message in notices(bench)] == [str(number) for number in range(5, NOTICES_MAX + 5)]
     ledger.prune(now_ms + 25 * 3_600_000)
-    assert notices(bench) == []
+    assert len(notices(bench)) == NOTICES_MAX

@@ -14,6 +14,9 @@ let current = null; // action id, or null
 let warnings = []; // about limits that probably mean something else than was meant
 let problem = '';
 
+/** What fits into a field: the example, or the first clause. Its tooltip has all. */
+const hint = (write) => (write.length > 16 ? (write.split('such as ')[1] ?? write.split(',')[0]) : write);
+
 export function startForm() {
   byId('form').addEventListener('submit', (event) => {
     event.preventDefault();
@@ -38,7 +41,7 @@ function fields() {
   if (!place.querySelector('input')) {
     const plain = { inputmode: 'text', autocomplete: 'off', spellcheck: 'false', maxlength: 32 };
     place.prepend(...(about().limits ?? []).map(({ option, title, write }) =>
-      h('label', {}, title, h('input', { id: `form-${option}`, name: option, placeholder: write, title: write, ...plain }))));
+      h('label', {}, title, h('input', { id: `form-${option}`, name: option, placeholder: hint(write), title: write, ...plain }))));
   }
   return [...place.querySelectorAll('input')];
 }

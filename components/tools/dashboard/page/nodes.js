@@ -36,7 +36,7 @@ function update(made, row) {
     const slices = sections.stacks[row.node]?.[room.name] ?? [];
     const whole = slices.reduce((sum, slice) => sum + slice.amount, 0);
     setText(text, free ?? '–');
-    setText(used, row.used[room.name] ? ` to allocate · ${row.used[room.name]} in use` : '');
+    setText(used, row.used[room.name] ? ` left · ${row.used[room.name]} in use` : '');
     keyed(track, slices, (slice) => `${slice.kind} ${slice.workload}`, makeSlice, (one, slice) => {
       one.element.style.width = `${(100 * slice.amount) / whole}%`;
       set(one.element, 'title', titleOf(slice));
