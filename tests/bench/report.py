@@ -21,6 +21,8 @@ class Figure:
     least: float | None = None
     absolute: bool = False
     """The goal is of the value, not of the ratio."""
+    worst: float | None = None
+    """Of several plays, whose median is `value`."""
 
     @property
     def ratio(self) -> float | None:
@@ -46,6 +48,7 @@ class Figure:
         return {
             "what": self.what,
             "value": self.value,
+            "worst": self.worst,
             "unit": self.unit,
             "baseline": self.baseline,
             "ratio": self.ratio,
@@ -95,7 +98,8 @@ def show(report: Report, screen: Console) -> None:
         style = {True: "green", False: "bold red", None: ""}[one.met]
         table.add_row(
             one.what,
-            written(one.value, one.unit),
+            written(one.value, one.unit)
+            + ("" if one.worst in (None, one.value) else f", worst {written(one.worst, '')}"),
             "" if one.baseline is None else written(one.baseline, one.unit),
             "" if one.ratio is None else f"{one.ratio:.2f} ×",
             one.goal,

@@ -30,7 +30,7 @@ class Release:
 
     @property
     def environment(self):
-        return {**os.environ, "PYTHONPATH": str(self.folder), "NO_COLOR": "1"}
+        return {**os.environ, "PYTHONPATH": str(self.folder), "NO_COLOR": "1", "PYTHONDONTWRITEBYTECODE": ""}
 
     def command(self, *words):
         return [sys.executable, "-P", "-c", f"from {self.entry} import main; main()", *map(str, words)]

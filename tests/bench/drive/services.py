@@ -1,0 +1,63 @@
+"""Real servers that compress `/page` for each request. `/health` costs little, but waits behind that work."""
+
+from pathlib import Path
+from typing import Any
+
+from components.node_agent.podman.private import PrivatePodman
+from tests.fixtures import programs
+from tests.fixtures.podman import Box
+
+NODE_JS = Path("/usr/bin/node")
+PAGE_KB = 200
+_UVICORN = """
+import gzip, uvicorn
+page = open("/srv/page", "rb").read()
+async def app(scope, receive, send):
+    body = gzip.compress(page) if scope["path"] == "/page" else b"ok"
+    await send({"type": "http.response.start", "status": 200})
+    await send({"type": "http.response.body", "body": body})
+uvicorn.run(app, port=PORT, lifespan="off", ws="none", log_level="error")
+"""
+_NODE = """
+const page = require("fs").readFileSync("/srv/page"), zlib = require("zlib");
+require("http").createServer((request, response) =>
+  zlib.gzip(request.url == "/page" ? page : "ok", {level: 9, chunkSize: 1 << 17}, (_, body) => response.end(body))
+).listen(PORT, "127.0.0.1");
+"""
+_PROXY = """
+daemon off; user root; pid /tmp/nginx.pid; error_log stderr crit;
+events { worker_connections 1000; }
+http {
+    access_log off;
+    client_body_temp_path /tmp; proxy_temp_path /tmp; fastcgi_temp_path /tmp;
+    uwsgi_temp_path /tmp; scgi_temp_path /tmp;
+    server { listen 127.0.0.1:PORT; location / { proxy_pass http://127.0.0.1:UPSTREAM; proxy_buffers 32 8k; } }
+}
+"""
+
+
+def uvicorn(podman: PrivatePodman, name: str, port: int, **how: Any) -> Box:
+    """Python's uvicorn, which works in one thread."""
+    script = _UVICORN.replace("PORT", str(port))
+    return programs.python(podman, name, script, port=port, files={"page": programs.text(PAGE_KB)}, **how)
+
+
+def node(podman: PrivatePodman, name: str, port: int, **how: Any) -> Box:
+    """Node.js, which compresses in a pool of four threads."""
+    files = {"page": programs.text(PAGE_KB), "main.js": _NODE.replace("PORT", str(port))}
+    box = programs.program(podman, name, str(NODE_JS), "/srv/main.js", files=files, **how)
+    programs.await_listening(box, port)
+    return box
+
+
+def proxy(podman: PrivatePodman, name: str, port: int, upstream: int, **how: Any) -> Box:
+    """An nginx that passes each request on to the port `upstream`."""
+    files = {"nginx.conf": _PROXY.replace("PORT", str(port)).replace("UPSTREAM", str(upstream))}
+    command = (str(programs.NGINX), "-e", "stderr", "-c", "/srv/nginx.conf")
+    box = programs.program(podman, name, *command, files=files, **how)
+    programs.await_listening(box, port)
+    return box
+
+
+SERVERS = {"nginx": programs.nginx, "proxied": programs.nginx, "uvicorn": uvicorn, "node": node}
+MEMORY_MIB = {"nginx": 64, "proxied": 64, "uvicorn": 128, "node": 512}
