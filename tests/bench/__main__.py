@@ -23,6 +23,7 @@ BENCHMARKS = {
     "scale-out": "scale_out",
     "relief": "relief.run",
     "drive": "drive.run",
+    "helping": "helping",
     "sources": "sources",
     "load-step": "load_step",
     "against-release": "against_release",
