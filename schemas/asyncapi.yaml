@@ -1157,6 +1157,19 @@ operations:
         qos: 0
         retain: false
         bindingVersion: 0.2.0
+  resource_manager.receive.WorkloadDemand:
+    action: receive
+    channel:
+      $ref: '#/channels/workloadDemand'
+    messages:
+    - $ref: '#/channels/workloadDemand/messages/WorkloadDemand'
+    tags:
+    - name: resource_manager
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
   resource_manager.receive.ValidateRequest:
     action: receive
     channel:

@@ -134,7 +134,7 @@ TOPICS: Final[tuple[Topic, ...]] = (
         "scaling/demand/{node}/{workload}",
         WorkloadDemand,
         {_PM},
-        {_PM, _CLI, _ANY},
+        {_PM, _RM, _CLI, _ANY},
         retained=True,
         deleters={_CLI},
     ),

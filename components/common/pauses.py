@@ -49,8 +49,8 @@ def after(pauses: tuple[Pause, ...], control: ScalingControl) -> tuple[Pause, ..
     return (*kept, newest)
 
 
-def pause_of(pauses: tuple[Pause, ...], node: str, workload: str) -> Pause | None:
-    """The pause that holds back a workload; None: none does."""
-    this = Pause(True, node, workload)
-    found = next((pause for pause in reversed(pauses) if pause.covers(this)), None)
+def pause_of(pauses: tuple[Pause, ...], node: str, workload: str, stable_name: str | None = None) -> Pause | None:
+    """The pause that holds back a workload, by either of its names; None: none does."""
+    names = [Pause(True, node, name) for name in (workload, stable_name or workload)]
+    found = next((pause for pause in reversed(pauses) if any(map(pause.covers, names))), None)
     return found if found is not None and found.paused else None

@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from typing import Final
 
 from components.common.aliases import Aliases
@@ -45,6 +46,8 @@ class Node:
         """The policies from container labels, by container name."""
         self.departed: dict[str, float] = {}
         """When the containers among them went. Their labels are kept, because a kill may be reported later."""
+        self.paused: set[str] = set()
+        """The containers that are frozen. No threshold applies to them: they are not meant to answer."""
 
     def learn_id(self, workload: Workload) -> bool:
         """Make the id in a workload's samples its alias. False: it has none, or a container has it as its name."""
@@ -100,7 +103,8 @@ class Fleet:
 
     def _rules(self, node: Node, name: str) -> Rules:
         lends = name in self._lenders.get(node.name, ())
-        return rules_of(self._settings, name, node.policies.get(name), lends=lends)
+        rules = rules_of(self._settings, name, node.policies.get(name), lends=lends)
+        return replace(rules, thresholds=()) if name in node.paused else rules
 
     @property
     def problem(self) -> str | None:
@@ -148,7 +152,7 @@ class Fleet:
             node.learn_id(workload)
 
     def relabelled(self, node: Node, snapshot: NodeSnapshot, now: float) -> Changes:
-        """Apply the current labels."""
+        """Apply the current labels, and note which containers are paused."""
         before, there = (
             node.policies,
             {one.workload_id: labels_of(self._settings, one) for one in snapshot.containers},
@@ -157,7 +161,11 @@ class Fleet:
         node.departed = {name: now if snapshot.truncated else node.departed.get(name, now) for name in absent}
         node.policies = {name: before[name] for name, at in node.departed.items() if now - at <= KILL_PENDING_S}
         node.policies |= {name: policy for name, policy in there.items() if policy}
-        return self._changes(node, (name for name, policy in there.items() if policy != before.get(name)))
+        paused = {one.workload_id for one in snapshot.containers if one.paused}
+        switched, node.paused = paused ^ node.paused, paused
+        return self._changes(
+            node, (name for name, own in there.items() if own != before.get(name) or name in switched)
+        )
 
     def lend(self, name: str, lenders: set[str]) -> Changes:
         """Set the current lenders of a node."""

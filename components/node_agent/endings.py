@@ -1,5 +1,6 @@
 """How containers ended. The runtime's list does not show why, and lacks those that were removed at once."""
 
+import math
 from dataclasses import replace
 from typing import Final
 
@@ -7,7 +8,7 @@ from components.node_agent.observe import ContainerSample, Observation
 from components.node_agent.runtime import Container
 
 SHOWN_S: Final = 5.0
-"""A container that failed and was removed stays in snapshots for this long."""
+"""A container that ended by itself and was removed stays in snapshots for this long."""
 CRASH_SHOWN_S: Final = 600.0
 """A container that failed and restarted by itself shows that exit code for this long."""
 ORDINARY_EXITS: Final = (None, 0, 137, 143)
@@ -20,10 +21,11 @@ class Endings:
     def __init__(self) -> None:
         self._last: dict[str, tuple[Container, float]] = {}
         """With the time at which it became known, by id."""
-        self.shows_removed = False
+        self.expires_at = math.inf
+        """When the first of the removed containers is no longer shown, monotonic seconds."""
 
     def added_to(self, seen: Observation) -> Observation:
-        """A snapshot's observation, with the containers that failed and are gone."""
+        """A snapshot's observation, with the containers that ended by themselves and are gone."""
         self._last |= {one.id: (one, seen.at) for one in seen.ended}
         ids, names = {one.id for one in seen.containers}, {one.name for one in seen.containers}
         self._last = {
@@ -32,9 +34,10 @@ class Endings:
         removed = {
             one.name: ContainerSample(one)
             for one, _ in self._last.values()
-            if one.id not in ids and one.name not in names and _failed(one)
+            if one.id not in ids and one.name not in names and (_failed(one) or one.exit_code == 0)
         }
-        self.shows_removed = bool(removed)
+        since = (self._last[one.container.id][1] for one in removed.values())
+        self.expires_at = min(since, default=math.inf) + SHOWN_S
         return replace(seen, samples=(*seen.samples, *removed.values()))
 
     def explained(self, sample: ContainerSample, at: float) -> ContainerSample:

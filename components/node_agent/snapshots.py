@@ -7,7 +7,6 @@ from functools import partial
 from typing import Any, Final
 
 from components.common.component import Instant, Output
-from components.node_agent.endings import SHOWN_S
 from components.node_agent.observe import Observation, Observer
 from components.node_agent.reporter import Reporter
 from components.node_agent.runtime import UnknownContainerError
@@ -120,8 +119,7 @@ class Snapshots:
         self.problem = seen.problem
         kills = self._reporter.kills(self._here["node"], seen.kills)
         seen = self._reporter.endings.added_to(seen)
-        if self._reporter.endings.shows_removed:
-            self._periodic_at = min(self._periodic_at, now.monotonic + SHOWN_S)
+        self._periodic_at = min(self._periodic_at, self._reporter.endings.expires_at)
         reports, whole = self._reporter.reports(seen, began_at, now.epoch_ms)
         if not whole:
             _log.warning("snapshot cut to %d of %d containers", len(reports), len(seen.samples))

@@ -2,7 +2,7 @@
 
 `manager` maps each message to a step. An action passes `admission`, `recording`, `judgement` and `ending`.
 Between actions, `containers` takes in snapshots, `presence` follows what comes and goes, `drift` reconciles, and
-`retained` handles what people delete or overwrite.
+`retained` handles what people delete or overwrite. `holds` frees the capacity of absent containers early.
 
 Each step gets a `unit_of_work`: the `ledger` of frozen `records`, which is stored, and `live`, which is not.
 `room` is the arithmetic of capacity.

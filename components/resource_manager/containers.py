@@ -3,7 +3,7 @@
 from typing import Final
 
 from components.common.pullpiri.labels import labels_of
-from components.resource_manager import presence
+from components.resource_manager import holds, presence
 from components.resource_manager.admission import why_held
 from components.resource_manager.drift import consider
 from components.resource_manager.ending import container_gone, lease_answered, release, release_limits
@@ -49,15 +49,20 @@ def snapshot(work: UnitOfWork, report: NodeSnapshot) -> None:
             consider(work, presence.admit_again(work, record), cause)
     if not report.truncated:
         presence.missed(work, report)
-    here = work.ledger.workloads_of(report.node)
+        holds.end_obsolete(work, report)
+    _note_unread_models(work, report.node)
+
+
+def _note_unread_models(work: UnitOfWork, node: str) -> None:
+    here = work.ledger.workloads_of(node)
     unread = {
         one.model
         for one in here
         if one.running and is_name(one.model) and not (one.policy and one.policy.from_model)
     }
-    work.live.unread_models.pop(report.node, None)
+    work.live.unread_models.pop(node, None)
     if unread:
-        work.live.unread_models[report.node] = frozenset(unread)
+        work.live.unread_models[node] = frozenset(unread)
 
 
 def unread_models(live: Live) -> str | None:

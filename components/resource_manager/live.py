@@ -166,6 +166,8 @@ class Live:
     """The workloads that get freed capacity first."""
     absent: Table[Key, float] = field(default_factory=Table)
     """Until when an absent or stopped workload is held."""
+    late: Table[Key, Amount] = field(default_factory=Table)
+    """The demand of each workload that is late."""
     missing: Tally[Key] = field(default_factory=Tally)
     """Complete snapshots in a row without the workload."""
     retry_at: Table[Key, float] = field(default_factory=Table)

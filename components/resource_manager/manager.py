@@ -18,6 +18,7 @@ from components.resource_manager import (
     containers,
     drift,
     ending,
+    holds,
     judgement,
     presence,
     recording,
@@ -27,6 +28,7 @@ from components.resource_manager.ledger import Ledger, tables_of
 from components.resource_manager.live import DRIFT_CAUSES, Live
 from components.resource_manager.records import replace
 from components.resource_manager.unit_of_work import UnitOfWork
+from schemas.allocation import WorkloadDemand
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
 from schemas.limits import KINDS, ROOMS, Limits
@@ -88,6 +90,7 @@ class ResourceManager(Durable):
         self._on(StatusReply, containers.status)
         self._on(ComponentStatus, presence.agent_status)
         self._on(ResourceState, retained.state)
+        self._on(WorkloadDemand, holds.note_demand)
         self._on(VehicleMode, self._mode)
         self._on(Cleared, self._cleared)
         self._on(BadRequest, _refuse)
@@ -190,6 +193,7 @@ class ResourceManager(Durable):
             presence.check_silence(work)
         if not self._later:  # a postponed message may say that a node is away
             presence.check_holds(work)
+            holds.yield_to_late(work)
         presence.judge_withheld(work)
         retained.restate(work)
         drift.retry_due(work)
@@ -200,6 +204,8 @@ class ResourceManager(Durable):
     def _cleared(self, work: UnitOfWork, cleared: Cleared) -> None:
         if cleared.message is VehicleMode:
             self._settings = self._configured
+        elif cleared.message is WorkloadDemand:
+            work.live.late.pop((cleared.values["node"], cleared.values["workload_id"]), None)
         retained.cleared(work, cleared)
 
 

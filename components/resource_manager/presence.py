@@ -258,7 +258,7 @@ def missed(work: UnitOfWork, report: NodeSnapshot) -> None:
             continue
         work.live.missing[record.key] += 1
         if not (record.managed or record.running or record.awaits_start):
-            _end_hold(work, record)
+            end_hold(work, record)
         elif record.running and (event or work.live.missing[record.key] >= SNAPSHOTS_TO_VANISH):
             note_absent(work, work.save(replace(record, running=False, stamp=stamp)))
 
@@ -267,7 +267,7 @@ def note_absent(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     """Publish at once that a container does not run. One that is gone is forgotten, unless it is held."""
     gone = work.live.missing[record.key] > 0
     if gone and not (record.managed or record.awaits_start):
-        _end_hold(work, record)
+        end_hold(work, record)
         return record
     noted = record.key in work.live.absent
     work.live.absent.setdefault(record.key, work.now.monotonic + work.rules.absent_hold_s)
@@ -307,10 +307,11 @@ def check_holds(work: UnitOfWork) -> None:
         noted = note_absent(work, record)
         until = work.live.absent.get(record.key)
         if until is not None and until <= work.now.monotonic:
-            _end_hold(work, noted)
+            end_hold(work, noted)
 
 
-def _end_hold(work: UnitOfWork, record: WorkloadRecord) -> None:
+def end_hold(work: UnitOfWork, record: WorkloadRecord) -> None:
+    """Free the capacity of a workload that does not run, and delete its retained state."""
     work.live.absent.pop(record.key, None)
     current = container_gone(work, record, f"{record.name} is gone")
     still_there = work.live.missing[record.key] == 0

@@ -50,7 +50,7 @@ scaling/action/policy_manager/main  PM          AC
 scaling/action/dashboard/main       WEB         AC
 scaling/status                      AC          PM
 scaling/loans/a                     PM,ADM      MS,PM
-scaling/demand/a/nav                PM,ADM      PM
+scaling/demand/a/nav                PM,ADM      PM,RM
 scaling/recommendation/a/nav        PM,ADM      PM
 resources/validate                  AC          RM
 resources/validate/reply            RM          AC

@@ -15,11 +15,16 @@ from tests.system.bench import NODE, running
 
 SMALL = {"cpus": 0.1, "memory_mib": 32}
 HOST = ["--network=host"]
+UNTIL_GO = "until [ -e /go ]; do /bin/busybox sleep 0.1; done"
 IDLE = ("sleep", "100000")
 
 
 def httpd(port, before="true"):
     return "sh", "-c", f"{before}; echo ok >/index.html; /bin/busybox httpd -f -p 127.0.0.1:{port}; true"
+
+
+def go(podman, name):
+    Path(podman.command("mount", name), "go").touch()
 
 
 def document(kind, name, containers, **metadata):
@@ -110,13 +115,13 @@ def test_the_label_of_a_pod_protects_its_members(system, podman):
 
 
 def test_kube_play_gives_the_probe_to_the_member_that_begins_to_listen(system, podman, port, tmp_path):
-    members = {"log": IDLE, "web": httpd(port, "until [ -e /go ]; do /bin/busybox sleep 0.1; done")}
+    members = {"log": IDLE, "web": httpd(port, UNTIL_GO)}
     pod = document("Pod", "shop", members, labels=probed(port), annotations={"piriscale.enabled": "false"})
     (tmp_path / "pod.yaml").write_text(pod)
     podman.command("kube", "play", str(tmp_path / "pod.yaml"))
     assert_protected(system, podman, "shop-log")
     assert_protected(system, podman, "shop-web")
-    podman.command("exec", "shop-web", "/bin/busybox", "touch", "/go")
+    go(podman, "shop-web")
     await_sources(system, ["shop-web"])
     reports = {one["workload_id"]: one for one in system.client.heard(f"node/{NODE}/actual")[-1]["containers"]}
     assert reports["shop-log"]["policy"] == {"enabled": False}
@@ -135,3 +140,59 @@ def test_the_labels_of_pullpiris_models_count_and_a_missing_model_is_told(system
     await_sources(system, ["maps_web"])
     system.client.await_message("component/resource_manager/main", lambda body: "radio" in body["misread"])
     assert "Pullpiri runs radio, which no configured model describes" in status(system)
+
+
+def deploy_as_ankaios(podman, digit, port):
+    name = f"nav.{digit * 64}.agent_A"
+    podman.run(name, *httpd(port), labels={"name": name, "agent": "agent_A"}, options=HOST, **SMALL)
+    return name
+
+
+def grantable_cpu(system):
+    return system.client.heard(f"resources/capacity/{NODE}")[-1]["allocatable"]["cpu"]
+
+
+def await_allocated(system, cpu, since):
+    system.client.await_message(
+        f"resources/capacity/{NODE}", lambda body: body["allocated"]["cpu"] == cpu, since=since
+    )
+
+
+def test_jobs_that_finished_hold_nothing_and_need_no_attention(system, podman):
+    for name in ("job-a", "job-b"):
+        podman.run(name, "sh", "-c", UNTIL_GO, options=["--rm"], **SMALL)
+        assert scale(system, name, 300)["outcome"] == "COMPLETED"
+        since = system.client.mark()
+        go(podman, name)
+    await_allocated(system, 0, since)
+    assert "job-" not in status(system)
+
+
+def test_a_paused_container_is_neither_probed_nor_degraded(system, podman, port):
+    podman.run("frozen", *httpd(port), labels={**probed(port), "piriscale.fps-min": "20"}, options=HOST, **SMALL)
+    await_sources(system, ["frozen"])
+    since = system.client.mark()
+    podman.command("pause", "frozen")
+    await_sources(system, [], since)
+    for _ in range(6):  # as a watcher outside the container would
+        system.client.say(f"metrics/{NODE}/app/frozen", {"fps": 0}, qos=0)
+        system.client.await_message(f"metrics/{NODE}/containers", since=system.client.mark())
+    assert not system.client.heard("perf/degraded", since)
+    since = system.client.mark()
+    podman.command("unpause", "frozen")
+    await_sources(system, ["frozen"], since)
+
+
+def test_each_deployment_by_ankaios_has_the_name_the_source_and_the_room(system, podman, port):
+    most = grantable_cpu(system) * 2 // 3
+    for digit in "ab":
+        podman.command("rm", "--all", "--force", "--time", "0")
+        name = deploy_as_ankaios(podman, digit, port)
+        await_sources(system, [name])
+        final = scale(system, name, most, called="nav")
+        assert (final["outcome"], final["workload_id"]) == ("COMPLETED", name), final
+        assert Box(podman, name, "").quota_and_period[0] == most * 100
+    since = system.client.mark()
+    podman.command("rm", "--all", "--force", "--time", "0")
+    deploy_as_ankaios(podman, "d", port)
+    await_allocated(system, 100, since)

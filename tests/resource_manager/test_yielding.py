@@ -1,0 +1,94 @@
+"""A container that is gone holds nothing that others need."""
+
+import pytest
+
+from components.resource_manager import holds
+from schemas.allocation import WorkloadDemand
+from schemas.codec import Cleared
+from schemas.diagnosis import Diagnosis
+from schemas.enums import SnapshotTrigger
+from schemas.labels import OwnPolicy
+from schemas.limits import Amount, Limits
+from schemas.resources import Reconcile
+from tests.resource_manager.bench import NODE, container
+
+NAV = container("nav", 3000)
+
+
+def only(bench, *containers):
+    bench.snapshot(*containers, trigger=SnapshotTrigger.CONTAINER)
+
+
+def fill_with_absent(bench, **labels):
+    """`high` and `low` are gone, and hold 2000m each: all that nav leaves."""
+    names = {"high": 60, "low": 40}
+    only(
+        bench,
+        NAV,
+        *(container(name, 1000, policy=OwnPolicy(priority=rank, **labels)) for name, rank in names.items()),
+    )
+    for name in names:
+        bench.scaled(name, name, cpu_limit=2000)
+    only(bench, NAV)
+
+
+def demand(bench, cpu, bottleneck="NODE_FULL", **more):
+    diagnoses = (Diagnosis(bottleneck=bottleneck),) if bottleneck else None
+    limits = {"baseline": NAV.actual, "demand": Limits(cpu_limit=cpu), "extra": Amount()}
+    bench.deliver(WorkloadDemand(node=NODE, workload_id="nav", priority=50, diagnoses=diagnoses, **limits, **more))
+
+
+def held(bench):
+    return [name for name in ("high", "low") if f"resources/state/{NODE}/{name}" in bench.retained]
+
+
+@pytest.mark.parametrize(("cpu", "left"), [(3000, ["high", "low"]), (5000, ["high"]), (5001, [])])
+def test_a_late_workload_gets_what_it_lacks_but_not_during_a_restart(bench, cpu, left):
+    fill_with_absent(bench)
+    demand(bench, cpu)
+    bench.advance(holds.RESTART_S / 2)
+    assert bench.capacity().available.cpu == 0
+    bench.advance(holds.RESTART_S)
+    assert held(bench) == left
+    assert bench.validate(workload="nav", cpu=cpu).allowed
+
+
+@pytest.mark.parametrize("case", ["in time", "paused", "observed", "recovered", "stopped", "reclaim", "useless"])
+def test_otherwise_the_hold_stays(bench, case):
+    fill_with_absent(bench, reclaim=case != "reclaim")
+    demand(bench, 5000, {"in time": None, "paused": "PAUSED"}.get(case, "NODE_FULL"), observe=case == "observed")
+    if case == "recovered":
+        bench.deliver(Cleared(WorkloadDemand, {"node": NODE, "workload_id": "nav"}))
+    elif case == "stopped":
+        only(bench, container("nav", running=False))
+    elif case == "useless":
+        only(bench, NAV, container("big", 4000))
+    bench.advance(10)
+    assert held(bench) == ["high", "low"]
+
+
+def test_one_that_yielded_gets_its_limits_when_it_returns_and_they_fit(bench):
+    fill_with_absent(bench)
+    demand(bench, 4000)
+    bench.advance(10)
+    only(bench, NAV, container("low", 1000, runtime_id="again"))
+    assert bench.only(Reconcile).desired.cpu_limit == 2000
+
+
+@pytest.mark.parametrize(("group", "left"), [(None, []), ("pod/1", ["high", "low"])])
+def test_a_successor_ends_the_hold_also_after_a_power_loss_but_a_sibling_does_not(kept, group, left):
+    fill_with_absent(kept, name="maps")
+    kept.reopen()
+    kept.agent_restarts(NAV, container("maps-2", 1000, policy=OwnPolicy(name="maps"), group=group))
+    assert held(kept) == left
+
+
+def test_only_so_many_removed_jobs_are_remembered(bench, monkeypatch):
+    monkeypatch.setattr(holds, "GONE_MAX", 2)
+    for name in "dcba":
+        only(bench, container(name))
+        bench.scaled(name, name, cpu_limit=6000)
+        only(bench, container(name, running=False, exit_code=0))
+        only(bench)
+    only(bench)
+    assert {name for _, name in bench.component.ledger.workloads} == {"a", "b"}
