@@ -28,6 +28,7 @@ BENCHMARKS = {
     "load-step": "load_step",
     "against-release": "against_release",
     "flood": "beside_flood",
+    "history": "history",
     "idle": "idle",
     "policies": "scale_policies",
 }

@@ -68,6 +68,7 @@ def test_no_screen_is_too_narrow(seen: Watched) -> None:
 
 def test_on_a_phone_what_is_chosen_is_brought_into_view_and_fingers_hit_the_buttons(seen: Watched) -> None:
     seen.resize(PHONE, "light")
+    seen.page.get_by_role("button", name="Overview").click()
     seen.page.get_by_role("button", name="app-pending", exact=True).click()
     expect(seen.page.locator("#detail-title")).to_be_in_viewport()
     expect(seen.page.locator("#detail-title")).to_have_text("One workload: app-pending")
@@ -271,10 +272,10 @@ def test_texts_of_strangers_are_shown_and_never_obeyed(seen: Watched) -> None:
     assert seen.page.locator("img").count() == 0
 
 
-def test_a_long_name_keeps_its_end_and_is_whole_below_the_mouse(seen: Watched) -> None:
+def test_a_long_name_is_shown_whole(seen: Watched) -> None:
     seen.resize(PHONE, "dark")
-    expect(seen.page.locator("#workload-list button", has_text="…")).to_have_text(f"{LONG[:9]}…{LONG[-10:]}")
-    expect(seen.page.get_by_title(LONG, exact=True)).to_be_visible()
+    seen.page.get_by_role("button", name="Overview").click()
+    expect(seen.page.locator("#workload-list").get_by_text(LONG, exact=True)).to_be_visible()
     assert seen.overflow <= 0
 
 

@@ -11,9 +11,11 @@ from components.tools.cli.why import answer
 from components.tools.overview.timeline import Timelines
 from schemas.diagnosis import Bottleneck
 from schemas.enums import CauseType, ConnectionState
+from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.metrics import NodeMetrics
-from schemas.performance import PerfDegraded, PerfOutcome, PerfState
+from schemas.node import ContainerReport, NodeSnapshot
+from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfState
 from schemas.scaling import Cause
 from schemas.topics import Role
 from tests.cli.fleet import NOW_MS, component, picture, use, well, workload
@@ -184,3 +186,22 @@ def test_status_fits_a_screen_with_real_use_need_and_for_whom_one_waits():
     assert "web degraded 2 of 2 2.6 " in lines[-3]
     assert lines[-2].endswith("only observed")
     assert "observe false" not in "".join(printed(seen))
+
+
+def test_a_stable_name_finds_the_episodes_of_all_deployments(drive):
+    for name in ("nav.a1.agent", "nav.b2.agent"):
+        report = ContainerReport(workload_id=name, runtime_id=name[:6], running=True, policy=OwnPolicy(name="nav"))
+        drive.say(NodeSnapshot(node=NODE, boot_id=1, seq=1, trigger="CONTAINER", containers=[report]))
+        drive.relieved_episode(name)
+    assert drive.json("why", "nav")["episode"]["workload_id"] == "nav.b2.agent"
+    assert len(drive.json("history", "--workload", "nav")["actions"]) == 4
+
+
+def test_needs_finds_the_one_raise_that_did_not_help(drive):
+    drive.degrade("hung")
+    verdict = {"metric": "latency_ms", "before": 450, "after": 450, "helped": False}
+    drive.say(PerfEffect(**drive.ids("hung"), action_id=drive.scale("hung", 200, 400), **verdict))
+    drive.say(PerfOutcome(event_id="x", **about("hung"), outcome="NOT_REQUIRED", reason="NO_EFFECT"))
+    drive.relieved_episode()
+    found = drive.json("history", "--needs", "--since", "2023-01-01")
+    assert [one["workload_id"] for part in found.values() for one in part] == ["hung"] * 3

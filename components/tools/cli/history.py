@@ -21,7 +21,6 @@ from components.tools.cli.past import (
     Decision,
     Since,
     Until,
-    is_unresolved,
     merged,
     no_history,
     read_episodes,
@@ -74,9 +73,6 @@ LIMIT_MAX: Final = 10_000
 class Selection(Filter):
     """What to show."""
 
-    needs: bool = False
-    """Only what was not done, or did not help."""
-
     @property
     def rows(self) -> int:
         """How many rows to read from a journal."""
@@ -84,7 +80,7 @@ class Selection(Filter):
 
     @property
     def stored(self) -> Filter:
-        """What to read from the history's file."""
+        """What to read from the history's file. With `needs`, some of its entries prove harmless."""
         return replace(self, limit=LIMIT_MAX) if self.needs else self
 
     def apply(self, found: list["Entry"]) -> list["Entry"]:
@@ -187,10 +183,10 @@ def history(
     path = settings.history_file
     parts: dict[str, Any] = {} if episodes else _read_journals(settings, selection)
     if episodes or since is not None or until is not None:
-        found = read_episodes(path, selection.stored)
+        found = read_episodes(path, selection)
         if found is None and episodes:
             raise CliError(no_history(path))
-        parts["episodes"] = found and [one for one in found if not needs or is_unresolved(one)][:limit]
+        parts["episodes"] = found
         if any(len(part or ()) == limit for part in parts.values()):
             remark(f"these are the latest {limit}; --limit, --until or --workload show others")
         for kind, number, until_ms in read_file(path, lambda: read_dropped(path, selection.since_ms)) or ():

@@ -17,7 +17,7 @@ from components.common.history_settings import read_period
 from components.common.storage import StorageError
 from components.tools.cli.errors import CliError
 from components.tools.cli.screen import console, show_table
-from components.tools.episodes.episode import Episode, EpisodeState
+from components.tools.episodes.episode import Episode
 from components.tools.episodes.explanation import cause_of, how_long, raises_of, sparkline, utc, verdict_of
 from components.tools.episodes.store import Filter, Kind, read_bodies, read_entries
 from components.tools.overview.words import describe_indicators
@@ -109,11 +109,6 @@ def merged(journal: list[Dated], kept: list[Dated], id_of: Callable[[Dated], str
     """A journal's entries, and those that only the history has. Each list keeps its order, if clocks jumped."""
     known = set(map(id_of, journal))
     return list(heapq.merge(journal, (one for one in kept if id_of(one) not in known), key=lambda one: -one.at_ms))
-
-
-def is_unresolved(episode: Episode) -> bool:
-    """Whether an episode did not end by a raise that helped."""
-    return not (episode.state is EpisodeState.RECOVERED and episode.effect is not None and episode.effect.helped)
 
 
 def show_episodes(episodes: Sequence[Episode], screen: Console) -> None:

@@ -79,6 +79,10 @@ def status(
     if as_json:
         print(json.dumps(overview.document()), flush=True)
         return EXIT_OK
+    names = {
+        overview.measures.name_of(one, workload) for one in overview.nodes if workload and node in (None, one)
+    }
+    workload = names.pop() if len(names) == 1 else workload
     selection = Selection(node=node, workload=workload, needs=needs, wide=wide)
     return EXIT_OK if show(overview, console(), settings, selection) else EXIT_FAILURE
 

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Collection
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
 from pathlib import Path
 from textwrap import wrap
@@ -81,7 +81,11 @@ def why(
     key = _find(workload, node, overview, path, settings)
     wanted = Filter(limit=1, node=key[0], workload=key[1], until_ms=until)
     try:
-        kept = read_episodes(path, wanted) if path else None
+        kept = (
+            (read_episodes(path, wanted) or read_episodes(path, replace(wanted, workload=workload)))
+            if path
+            else None
+        )
     except CliError as error:
         if overview is None:
             raise
@@ -186,6 +190,13 @@ def _open_episode(overview: Overview, key: Key, last: Episode | None) -> Episode
     return last
 
 
+def _absence(overview: Overview, key: Key) -> str:
+    if key not in overview.workloads:
+        return "no single container has that name"
+    condition = condition_of(overview, key, now_ms())
+    return "frozen by podman" * overview.measures.is_frozen(key) if condition.in_force else condition.word
+
+
 def _present_answer(overview: Overview, key: Key) -> Answer:
     """How a workload is watched now. It is "in time" only if somebody looks."""
     who = f"{key[1]} on {key[0]}"
@@ -195,9 +206,8 @@ def _present_answer(overview: Overview, key: Key) -> Answer:
     if absent := [role for role in CONTROL_PLANE if all(map(away, overview.instances(role).values()))]:
         remedy = Remedy("see what is missing", "piriscale status")
         return Answer(key, f"{who} is not looked after: {absent[0]} does not run", advise(remedy), None, remedy)
-    condition = condition_of(overview, key, now_ms()) if key in overview.workloads else None
-    if condition is None or not condition.in_force:
-        return Answer(key, f"{who} is not measured: {condition.word if condition else 'gone'}", notes)
+    if absence := _absence(overview, key):
+        return Answer(key, f"{who} is not measured: {absence}", notes)
     if not watched:
         lines = [
             ("cause", "no threshold, so piriscale cannot see whether it is late"),

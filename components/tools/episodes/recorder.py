@@ -16,7 +16,7 @@ from components.common.storage import StorageError
 from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.store import Entry, Filter, Kind, Store
 from components.tools.episodes.tracker import Tracker
-from components.tools.overview.newest import RecentIds
+from components.tools.overview.newest import Key, RecentIds
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Decoded, decode_once
 from schemas.limits import Limits
@@ -158,8 +158,11 @@ class Recorder(Component):
             self._lost += 1
             return
         text = to_json(body, exclude_none=True).decode()
-        self._entries.append(Entry(kind, key, self._now.epoch_ms, about.node, about.workload_id, text))
+        self._entries.append(self._entry(kind, key, (about.node, about.workload_id), text))
         self._write_within(0 if len(self._entries) == BATCH else REST_WITHIN_S)
+
+    def _entry(self, kind: Kind, key: str, workload: Key, body: str) -> Entry:
+        return Entry(kind, key, self._now.epoch_ms, *workload, body, self._tracker.names.stable_name_of(workload))
 
     def _note_change(self, episode: Episode, is_news: bool) -> None:
         if len(self._episodes) >= PENDING_MAX and episode.episode_id not in self._episodes:
@@ -173,7 +176,7 @@ class Recorder(Component):
 
     def _write(self) -> None:
         episodes = [
-            Entry(Kind.EPISODE, key, self._now.epoch_ms, one.node, one.workload_id, _body_of(one))
+            self._entry(Kind.EPISODE, key, (one.node, one.workload_id), _body_of(one))
             for key, one in self._episodes.items()
         ]
         self._write_at = math.inf

@@ -15,17 +15,17 @@ _MIGRATIONS: Final = (
     """
     CREATE TABLE entry (
         seq INTEGER PRIMARY KEY, kind TEXT NOT NULL, id TEXT NOT NULL, at_ms INTEGER NOT NULL,
-        node TEXT NOT NULL, workload TEXT NOT NULL, body TEXT NOT NULL, UNIQUE (kind, id)
+        node TEXT NOT NULL, workload TEXT NOT NULL, body TEXT NOT NULL, stable_name TEXT, UNIQUE (kind, id)
     );
-    CREATE INDEX entry_in_order ON entry (kind, seq, workload, at_ms);
+    CREATE INDEX entry_in_order ON entry (kind, seq, node, workload, stable_name, at_ms);
     CREATE TABLE dropped (kind TEXT PRIMARY KEY, entries INTEGER NOT NULL, until_ms INTEGER NOT NULL);
     """,
 )
 _SELECT: Final = (
-    "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(workload = ?, 1) AND at_ms >= ?"
-    " AND ifnull(node = ?, 1)"
+    "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"
+    " AND at_ms >= ? AND ifnull(node = ?, 1)"
     " AND (ifnull(at_ms < ?, 1) OR kind = 'episode' AND json_extract(body, '$.since') < ?)"
-    " ORDER BY seq DESC LIMIT ?"
+    " AND ({}) ORDER BY seq DESC LIMIT ?"
 )
 LOG_SHARE: Final = 16
 """The write-ahead log is emptied at this fraction of `max_size`. Twice as much is kept free for it."""
@@ -43,6 +43,17 @@ class Kind(StrEnum):
     EFFECT = "effect"
 
 
+_IN_VAIN: Final = "SELECT {} FROM entry WHERE kind = 'effect' AND instr(body, '\"helped\":false')"
+_NOT_COMPLETED: Final = """NOT instr(body, '"outcome":"COMPLETED"')"""
+_MAY_NEED_ATTENTION: Final = {
+    Kind.EPISODE: """NOT (instr(body, '"state":"RECOVERED"') AND instr(body, '"helped":true'))""",
+    Kind.SCALING: f"""{_NOT_COMPLETED} OR instr(body, '"dry_run":true') OR id IN ({_IN_VAIN.format("id")})""",
+    Kind.DECISION: f"""instr(body, '"reason":') OR {_NOT_COMPLETED} AND NOT instr(body, '"NOT_REQUIRED"')"""
+    f""" OR id IN ({_IN_VAIN.format("json_extract(body, '$.event_id')")})""",
+}
+"""Searching is quicker than parsing. No text within a body matches, because its quotes are escaped."""
+
+
 class Entry(NamedTuple):
     """One row. An episode's row is replaced as it goes on; any other is written once."""
 
@@ -52,6 +63,7 @@ class Entry(NamedTuple):
     node: str
     workload: str
     body: str
+    stable_name: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -64,6 +76,8 @@ class Filter:
     since_ms: int = 0
     until_ms: int | None = None
     """Includes the whole second, as tables show it. An episode counts if it had begun by then."""
+    needs: bool = False
+    """Leaves out what was done and helped."""
 
     @property
     def before_ms(self) -> int | None:
@@ -74,9 +88,18 @@ class Filter:
         """Whether a moment is within the wanted time."""
         return at_ms >= self.since_ms and (self.before_ms is None or at_ms < self.before_ms)
 
-    def values(self, kind: Kind) -> tuple[object, ...]:
-        """The parameters of the query."""
-        return kind, self.workload, self.since_ms, self.node, self.before_ms, self.before_ms, self.limit
+    def query(self, kind: Kind) -> tuple[str, tuple[object, ...]]:
+        """The statement and its parameters."""
+        statement = _SELECT.format(_MAY_NEED_ATTENTION[kind] if self.needs else 1)
+        return statement, (
+            kind,
+            self.workload,
+            self.since_ms,
+            self.node,
+            self.before_ms,
+            self.before_ms,
+            self.limit,
+        )
 
 
 class Store:
@@ -98,7 +121,8 @@ class Store:
         """Store entries in one transaction, and drop old ones that exceed the size."""
         with self.database.transaction() as connection:
             connection.executemany(
-                "INSERT INTO entry (kind, id, at_ms, node, workload, body) VALUES (?, ?, ?, ?, ?, ?)"
+                "INSERT INTO entry (kind, id, at_ms, node, workload, body, stable_name)"
+                " VALUES (?, ?, ?, ?, ?, ?, ?)"
                 " ON CONFLICT (kind, id) DO UPDATE SET at_ms = excluded.at_ms, body = excluded.body"
                 " WHERE kind = 'episode'",
                 entries,
@@ -129,7 +153,8 @@ class Store:
 
     def episodes(self, wanted: Filter) -> list[str]:
         """The bodies of the newest episodes."""
-        return [str(body) for _, body in self.database.query(_SELECT, *wanted.values(Kind.EPISODE))]
+        statement, values = wanted.query(Kind.EPISODE)
+        return [str(body) for _, body in self.database.query(statement, *values)]
 
     def _number(self, pragma: str) -> int:
         return int(str(self.database.query(pragma)[0][0]))
@@ -154,7 +179,7 @@ def _drop_oldest(connection: sqlite3.Connection) -> bool:
 
 def read_entries(path: Path, kind: Kind, wanted: Filter) -> list[tuple[int, str]]:
     """Time and body of the newest entries. The recorder may be running. Raises StorageError."""
-    return _read(path, _SELECT, wanted.values(kind))
+    return _read(path, *wanted.query(kind))
 
 
 def read_bodies(path: Path, kind: Kind, ids: Iterable[str]) -> list[str]:
@@ -169,8 +194,9 @@ def read_dropped(path: Path, since_ms: int) -> list[tuple[str, int, int]]:
 
 
 def read_workloads(path: Path) -> list[tuple[str, str]]:
-    """Node and name of each workload that has an episode. Raises StorageError."""
-    return _read(path, "SELECT DISTINCT node, workload FROM entry WHERE kind = ?", (Kind.EPISODE,))
+    """Node and names of each workload that has an episode. Raises StorageError."""
+    rows = _read(path, "SELECT DISTINCT node, workload, stable_name FROM entry WHERE kind = ?", (Kind.EPISODE,))
+    return [(node, name) for node, *names in rows for name in names if name]
 
 
 def _read(path: Path, statement: str, values: tuple[object, ...]) -> list[Any]:

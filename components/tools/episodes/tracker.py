@@ -55,7 +55,7 @@ class Tracker:
         self._find = find
         self._changed = changed
         self._workloads: dict[Key, _Workload] = {}
-        self._names = Measures()
+        self.names = Measures()
         self.left_out = 0
         """Messages about workloads beyond the bound."""
 
@@ -69,7 +69,7 @@ class Tracker:
             case AppMetrics() | AppValue():
                 self._on_sample(message, now)
             case NodeSnapshot():
-                self._names.update(message, now.epoch_ms)
+                self.names.update(message, now.epoch_ms)
             case PerfDegraded() | PerfState() | WorkloadDemand() | WorkloadHealth():
                 self._on_workload(message, now)
             case PerfOutcome() if episode := self.open_episode((message.node, message.workload_id)):
@@ -184,7 +184,7 @@ class Tracker:
                 episode.add_sample(one.value, workload.offset_ms(now.monotonic))
 
     def _on_sample(self, message: AppMetrics | AppValue, now: Instant) -> None:
-        workload = self._workloads.get((message.node, self._names.name_of(message.node, message.workload_id)))
+        workload = self._workloads.get((message.node, self.names.name_of(message.node, message.workload_id)))
         if workload is None:
             return
         episode = workload.episode

@@ -139,6 +139,7 @@ def _crashed(overview: Overview, key: Key) -> bool:
 def _absent(overview: Overview, key: Key, absence: str) -> Condition:
     """A stopped container needs attention if it crashed, or holds capacity. A job that has finished does not."""
     state, code = overview.workloads[key], overview.measures.exit_code_of(key)
+    code = state.exit_code if code is None else code  # the container is gone
     told = for_people(state.message or "") if state.actual is None else ""
     told = told or (absence if code is None else f"{absence} with exit code {code}")
     if _crashed(overview, key):

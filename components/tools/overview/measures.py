@@ -18,6 +18,9 @@ class _Node:
     """Whether each container runs. None: the snapshot was cut."""
     exit_codes: dict[str, int] = field(default_factory=dict)
     """How each container last ended."""
+    stable_names: dict[str, str] = field(default_factory=dict)
+    frozen: frozenset[str] = frozenset()
+    """The containers under `podman pause`."""
 
 
 class Measures:
@@ -57,6 +60,14 @@ class Measures:
         """The name of a container that is known by its full id, or by its model of Pullpiri; else as it is."""
         return self._nodes[node].aliases.name_of(given) if node in self._nodes else given
 
+    def stable_name_of(self, key: Key) -> str | None:
+        """A container's name across deployments, if it has one."""
+        return self._nodes[key[0]].stable_names.get(key[1]) if key[0] in self._nodes else None
+
+    def is_frozen(self, key: Key) -> bool:
+        """Whether a container is under `podman pause`."""
+        return key[0] in self._nodes and key[1] in self._nodes[key[0]].frozen
+
     @property
     def unmeasured(self) -> bool:
         """Whether the first sample of some container is still to come."""
@@ -79,7 +90,9 @@ class Measures:
             known = self._nodes.get(node) or _Node()
             known.aliases.learn(snapshot)
             codes = {one.workload_id: one.exit_code for one in snapshot.containers if one.exit_code is not None}
-            self._nodes[node] = _Node(known.aliases, None if snapshot.truncated else runs, codes)
+            names = {one.workload_id: one.stable_name for one in snapshot.containers if one.stable_name}
+            frozen = frozenset(one.workload_id for one in snapshot.containers if one.paused)
+            self._nodes[node] = _Node(known.aliases, None if snapshot.truncated else runs, codes, names, frozen)
         for name in {*runs, *(name for on, name in self.uses if on == node and not snapshot.truncated)}:
             if not runs.get(name):  # no measure outlives its container
                 self.forget((node, name))

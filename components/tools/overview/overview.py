@@ -208,7 +208,7 @@ class Overview:
 
     def pause_of(self, key: Key) -> Pause | None:
         """The pause that holds back automatic scaling of a workload, as far as it is known."""
-        return pause_of(self.pauses, *key)
+        return pause_of(self.pauses, *key, self.measures.stable_name_of(key))
 
     def thresholds_of(self, key: Key) -> dict[str, float]:
         """The thresholds on a workload's own metrics, by metric."""

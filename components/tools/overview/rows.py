@@ -86,7 +86,7 @@ class WorkloadRow:
     need: dict[str, str]
     """For the kinds in `ROOMS` whose need is measured: the limit at which it is just not held back."""
     holds: str
-    """Why it is not scaled automatically: "paused" or "only observed"; empty: it is."""
+    """Why it is not scaled automatically, such as "paused" or "only observed"; empty: it is."""
 
 
 def node_rows(overview: Overview) -> Iterator[NodeRow]:
@@ -135,6 +135,7 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
     share = share_of(overview.demands.get(key), actual)
     remarks = [remark.text for remark in remarks_on(overview, key)]
     holds = "paused" if overview.pause_of(key) else "only observed" if share.observed else ""
+    holds = "frozen by podman" if overview.measures.is_frozen(key) else holds
     watched = overview.health[key].watched if key in overview.health else ()
     advice = overview.recommendations.get(key)
     need = (overview.demands[key].need if key in overview.demands else None) or Limits()
