@@ -1,5 +1,6 @@
 """The metrics of nodes, containers and applications."""
 
+from enum import StrEnum
 from typing import Annotated, Any, Final, Self
 
 from pydantic import Field, model_validator
@@ -32,6 +33,14 @@ class NodeMetrics(Message):
     write_bytes: Count = Field(0, description="written to disks since boot, bytes")
 
 
+class OomCause(StrEnum):
+    """Whose memory ran out: the container's, that of its pod, unit or slice, or the node's."""
+
+    CONTAINER = "CONTAINER"
+    PARENT = "PARENT"
+    NODE = "NODE"
+
+
 class Strain(Frozen):
     """Signs that a container's limits are too low. A value that the kernel does not report is absent, not 0."""
 
@@ -45,6 +54,7 @@ class Strain(Frozen):
         None, description="how often it reached its memory limit with no page cache left to free"
     )
     memory_refaults: Count | None = Field(None, description="pages of files that it had to read from disk again")
+    memory_fill_percent: Measure | None = Field(None, description="memory with all page cache, % of its limit")
     oom_kills: Count | None = Field(None, description="processes that were killed for lack of memory")
 
 
@@ -61,6 +71,19 @@ class ContainerUse(Strain):
     span_ms: Count | None = Field(None, description="the time that usage.cpu is the mean of, ms")
     busy_threads: Count | None = Field(None, description="threads that ran or waited for CPU much of the time")
     memory_peak: Count | None = Field(None, description="recent peak of usage.memory if it was higher, MiB")
+    memory_working_set: Count | None = Field(
+        None, description="usage.memory plus the page cache that it reads again, if that is more, MiB"
+    )
+    oom_cause: OomCause | None = Field(None, description="whose limit caused oom_kills; absent: not known")
+    oom_parent_limit: Count | None = Field(None, description="the parent's limit that caused them, MiB")
+    age_ms: Count | None = Field(None, description="time since its start, ms")
+    cpu_time_ms: Count | None = Field(None, description="CPU time since its start, ms")
+
+    @property
+    def killed_by_other_limit(self) -> bool:
+        """Whether its OOM kills are known to come from another limit than `limits.memory_limit`."""
+        by_parent = self.oom_cause is OomCause.PARENT and self.oom_parent_limit != self.limits.memory_limit
+        return by_parent or self.oom_cause is OomCause.NODE
 
 
 class ContainerMetrics(Message):

@@ -18,8 +18,13 @@ SHORTEST_SPAN_S: Final = 0.001
 SPAN_MAX_S: Final = 1.0
 """The first sample, or one after a gap, weighs as much as one at the usual rate."""
 
-_SHARES: Final = ("cpu_throttled_percent", "cpu_pressure_percent", "memory_pressure_percent")
-_COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "oom_kills")
+_SHARES: Final = (
+    "cpu_throttled_percent",
+    "cpu_pressure_percent",
+    "memory_pressure_percent",
+    "memory_fill_percent",
+)
+_COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "memory_refaults", "oom_kills")
 _strain_of: Final = attrgetter(*_SHARES, *_COUNTS)
 
 Sample = tuple[float, float, int, tuple[float | None, ...]]

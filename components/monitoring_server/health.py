@@ -12,7 +12,7 @@ from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER
 from components.monitoring_server.window import Window
 from components.monitoring_server.workload import Workload
 from schemas.codec import Cleared
-from schemas.metrics import ContainerUse
+from schemas.metrics import ContainerUse, OomCause
 from schemas.performance import Watched, WorkloadHealth
 
 _log = logging.getLogger(__name__)
@@ -36,6 +36,8 @@ class _Kills:
     at: float
     epoch_ms: int
     limit: int | None = None
+    cause: OomCause | None = None
+    """Of the last kill. `limit` is the parent's if that is the cause."""
 
 
 class _Facts(NamedTuple):
@@ -72,7 +74,8 @@ class Health:
             _log.warning("a process of %s on %s was killed for lack of memory", use.workload_id, node)
         if earlier is not None or len(self._kills) < WORKLOADS_MAX:
             number = min((earlier.number if earlier else 0) + (use.oom_kills or 0), 2**32)
-            self._kills[key] = _Kills(number, now.monotonic, now.epoch_ms, use.limits.memory_limit)
+            limit = use.oom_parent_limit if use.oom_cause is OomCause.PARENT else use.limits.memory_limit
+            self._kills[key] = _Kills(number, now.monotonic, now.epoch_ms, limit, use.oom_cause)
 
     def on_retained(self, health: WorkloadHealth, now: Instant) -> list[Output]:
         """Take over what an earlier process run left: its kills still count, the rest is replaced or cleared."""
@@ -181,10 +184,17 @@ def _watched(window: Window, now: float) -> Watched:
 
 def _of_kills(kills: _Kills, workload: Workload | None) -> str:
     count = "1 process was" if kills.number == 1 else f"{kills.number} processes were"
-    limit = f" at a limit of {kills.limit} MiB" if kills.limit else ""
+    killed, size = f"{count} killed for lack of memory (OOM)", f" of {kills.limit} MiB" if kills.limit else ""
+    if kills.cause is OomCause.NODE:
+        return f"{killed} because the node ran out: limit the memory of all that runs on it"
+    if kills.cause is OomCause.PARENT:
+        return f"{killed} at the limit{size} of its pod, unit or slice: raise that limit"
     unwatched = workload is not None and not workload.windows
     remedy = "create it with more memory" + (", or give it a threshold so that it is scaled" if unwatched else "")
-    return f"{count} killed for lack of memory (OOM){limit}: {remedy}"
+    if kills.cause is OomCause.CONTAINER:
+        return f"{killed} at its own limit{size}: {remedy}"
+    doubt = "it is not known whether its own limit, a parent's or the node's ran out"
+    return f"{killed}{size and f' at a limit{size}'}: {remedy} ({doubt})"
 
 
 def _of_silence(workload: Workload, metrics: tuple[str, ...]) -> str:

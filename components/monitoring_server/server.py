@@ -149,7 +149,9 @@ class MonitoringServer(Component):
             workload = workloads.get(use.workload_id) or self.fleet.admit(node, use.workload_id, at)
             if workload is None:
                 continue
-            if workload.runtime_id != use.runtime_id:
+            if use.oom_kills and use.killed_by_other_limit:  # a higher limit of its own would cure nothing
+                workload.add_kills(use, at, proof=False)
+            elif workload.runtime_id != use.runtime_id:
                 out += self._other_container(node, workload, use, now)
             elif workload.add_use(use, at):
                 out += self._judge(workload, now)

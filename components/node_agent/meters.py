@@ -1,5 +1,6 @@
 """The usage, recent peaks and strain of containers, computed from the kernel's counters."""
 
+import mmap
 from collections import deque
 from dataclasses import dataclass
 from typing import Final
@@ -19,8 +20,8 @@ REMEMBERED_S: Final = 60.0
 """How long an observation counts for the recent peak."""
 YOUNG_MS: Final = 5000
 """For a container this young, everything in its counters counts as recent."""
-_COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "oom_kills")
-_OF_MEMORY: Final = ("memory_pressure_percent", "memory_limit_hits")
+_COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "memory_refaults", "oom_kills")
+_OF_MEMORY: Final = ("memory_pressure_percent", "memory_limit_hits", "memory_refaults")
 
 
 @dataclass(slots=True)
@@ -89,6 +90,29 @@ class MemoryUse:
     """The reclaimable part that must go to disk first; 0 on cgroup v1, which refuses a limit and does not kill."""
     highest: int = 0
     """The most ever in use, with all that is reclaimable; 0: the kernel does not report it."""
+    cache: int = 0
+    """The page cache of files."""
+    reused: int = 0
+    """Cache that was read twice, plus cache that is mapped. A page may count as both."""
+    refaults: int | None = None
+    """Pages that were read from disk again since the cgroup was made; None: not reported."""
+
+
+class WorkingSet:
+    """The memory that one run needs: what cannot be reclaimed, plus the page cache that it reads again.
+
+    The kernel shows such a page in three ways. A second read() makes it active. A mapped page stays inactive until
+    memory is short, however often it is read. A page that came back from disk may begin as inactive again.
+    """
+
+    def __init__(self) -> None:
+        self._negated_refaults = Highest()
+
+    def measure(self, use: MemoryUse, now: float) -> int:
+        """The working set at `now` (seconds), bytes."""
+        refaults = use.refaults or 0
+        a_minute_ago = -self._negated_refaults.add(-refaults, now)
+        return use.used + min(use.cache, use.reused + (refaults - a_minute_ago) * mmap.PAGESIZE)
 
 
 class RecentPeaks:
@@ -178,6 +202,8 @@ def _since(now: Counters, before: Counters, span_us: float) -> Strain:
             _risen(now.memory_pressure_us, before.memory_pressure_us), span_us or None
         ),
         memory_limit_hits=_hits(now, before),
+        memory_refaults=_risen(now.memory_refaults, before.memory_refaults),
+        memory_fill_percent=now.memory_fill_percent,
         oom_kills=None if now.oom_kills is None else 0,
     )
 

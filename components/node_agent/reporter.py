@@ -15,6 +15,7 @@ from schemas.message import Wire
 from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.node import ContainerReport
 from schemas.resources import Fence
+from schemas.units import BYTES_PER_MIB
 
 ENVELOPE_BYTES: Final = 4096
 """Room for all fields of a message besides its containers."""
@@ -122,7 +123,7 @@ class Reporter:
     def kills(self, node: str, kills: Sequence[OomKills]) -> list[ContainerMetrics]:
         """A message for each report of OOM kills: with the limits at which they happened, and the last usage."""
         messages = []
-        for container, number, limits in kills:
+        for container, number, limits, cause, parent_limit in kills:
             usage = last.usage if (last := self._last.get(container.id)) else Amount()
             use = ContainerUse(
                 workload_id=container.name,
@@ -130,6 +131,8 @@ class Reporter:
                 usage=usage if container.alive else Amount(memory=usage.memory),
                 limits=limits,
                 oom_kills=number,
+                oom_cause=cause,
+                oom_parent_limit=parent_limit,
             )
             messages.append(ContainerMetrics(node=node, containers=(use,)))
         return messages
@@ -139,6 +142,7 @@ class Reporter:
     ) -> ContainerUse:
         strain = self._strain.strain(container, reading.counters, at, epoch_ms, reading.limits.memory_limit)
         usage, needed = self._usage.usage(container, reading, at, epoch_ms), reading.memory_needed
+        working_set = reading.working_set_bytes // BYTES_PER_MIB
         return ContainerUse(
             workload_id=container.name,
             runtime_id=container.id,
@@ -146,6 +150,9 @@ class Reporter:
             limits=reading.limits,
             cpu_peak=cpu_peak or None,
             memory_peak=needed if needed > usage.memory * PEAK_ABOVE + 1 else None,
+            memory_working_set=working_set if working_set > usage.memory else None,
+            age_ms=max(0, epoch_ms - container.started_at) if container.started_at else None,
+            cpu_time_ms=reading.cpu_time_us // 1000,
             **vars(strain),
         )
 

@@ -14,6 +14,7 @@ from schemas.enums import Reason
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits, ranges, rooms
 from schemas.message import is_name
+from schemas.metrics import OomCause
 from schemas.node import Parent
 from schemas.units import BYTES_PER_MIB
 
@@ -101,6 +102,10 @@ class Counters:
     oom_kills: int | None = None
     cache_left: bool = False
     """Whether page cache can still be freed at the limit. A container that reads files hits the limit often."""
+    memory_refaults: int | None = None
+    """Pages of files that were read from disk again."""
+    memory_fill_percent: int | None = None
+    """Memory with all page cache, as a share of the limit."""
 
 
 NOT_COUNTED: Final = Counters()
@@ -140,6 +145,8 @@ class Enforced:
     """The parent cgroups with limits that all their members share, the outermost first."""
     memory_high: int | None = None
     """Above this many MiB the kernel throttles it (`memory.high`). `limits` shows no more than this."""
+    working_set_bytes: int = 0
+    """`memory_bytes` plus the page cache that is read again; 0: not known."""
 
     @property
     def memory_needed(self) -> int:
@@ -154,6 +161,10 @@ class OomKills(NamedTuple):
     number: int
     limits: Limits
     """The limits at which it happened. Higher ones may be in force by now."""
+    cause: OomCause | None = None
+    """None: not known."""
+    parent_limit: int | None = None
+    """MiB, if a parent's limit is the cause."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,5 +1,7 @@
 """Each OOM kill is reported once, under the limit at which it happened, however short the container lived."""
 
+import os
+import signal
 import tempfile
 from dataclasses import replace
 from pathlib import Path
@@ -235,3 +237,43 @@ def test_a_death_by_sigkill_soon_after_an_oom_kill_is_not_said_to_have_another_c
     machine.kills = 8
     assert machine.dies("a") is True
     assert machine.dies("a") is None
+
+
+def causes(live, name):
+    settled(live, name, 1)
+    return [(use.oom_cause, use.oom_parent_limit) for use in told(live, name) if use.oom_kills]
+
+
+def watched(live, container):
+    wait_for(lambda: len(told(live, container.name)) >= 3, "it was watched for a while", 30)
+
+
+ON_SIGNAL = f"trap 'exec {GROW}' USR1; /bin/busybox sleep 1000 & wait"
+
+
+@pytest.mark.alone
+@pytest.mark.parametrize(("own_mib", "cause"), [(120, ("PARENT", 128)), (32, ("CONTAINER", None))])
+def test_the_real_kill_of_a_pods_member_names_the_limit_that_ran_out(live, pod, box, own_mib, cause):
+    hold = "/bin/busybox dd if=/dev/zero of=/dev/shm/f bs=1M count=48; exec /bin/busybox sleep 1000"
+    other = box(None, "sh", "-c", hold, options=["--pod", "pod"])
+    other.write_memory(128 * 2**20, above=1)
+    member = box(None, "sh", "-c", ON_SIGNAL, memory_mib=own_mib, options=["--pod", "pod"])
+    watched(live, member)
+    os.kill(member.pid, signal.SIGUSR1)
+    assert causes(live, member.name) == [cause]
+
+
+@pytest.mark.alone
+def test_a_real_container_that_is_removed_by_force_is_not_blamed_for_a_kill_at_that_time(live, box):
+    removed, victim = box(memory_mib=32), box(None, "sh", "-c", ON_SIGNAL, memory_mib=32)
+    watched(live, victim)
+    pid, monitor = victim.pid, victim.podman.inspect(victim.name)["State"]["ConmonPid"]
+    os.kill(monitor, signal.SIGSTOP)  # so Podman tells the innocent death first
+    try:
+        os.kill(pid, signal.SIGUSR1)
+        wait_for(lambda: ") Z " in Path(f"/proc/{pid}/stat").read_text(), "it is killed")
+        removed.podman.command("rm", "--force", "--time", "0", removed.name)
+    finally:
+        os.kill(monitor, signal.SIGCONT)
+    assert causes(live, victim.name) == [("CONTAINER", None)]
+    assert kills(live, removed.name) == []

@@ -21,6 +21,7 @@ from components.node_agent.podman.deaths import OomDeaths
 from components.node_agent.podman.events import EventWatcher
 from components.node_agent.podman.kernel import Kernel, put_back
 from components.node_agent.podman.kinds import CGROUP_KINDS, OwnValues, Resources
+from components.node_agent.podman.oom_causes import Machine
 from components.node_agent.podman.orphans import Orphans
 from components.node_agent.podman.reading import no_file
 from components.node_agent.podman.rest import PodmanRest, before, full_set, resources_for, version_in
@@ -72,7 +73,8 @@ class PodmanRuntime(ContainerRuntime):
         self._orphans = Orphans(url)
         self.origin = self._orphans.origin
         self._kernel = Kernel(root)
-        self._deaths = OomDeaths(self._kernel.oom_kills)
+        self._machine = Machine(self._kernel.cgroups, root)
+        self._deaths = OomDeaths(self._machine.oom_kills, witness=self._machine.witness)
         self._catalog = Catalog(self._rest, model_labels)
         self._proc = root / "proc"
         self._watcher: EventWatcher | None = None
@@ -92,6 +94,8 @@ class PodmanRuntime(ContainerRuntime):
         if self._watcher is not None:
             self._watcher.stop()
         self._kernel.watches.close()
+        self._deaths.close()
+        self._machine.close()
         self._rest.close()
 
     # An update.

@@ -2,7 +2,7 @@
 
 A living container shows its kills in its cgroup. The cgroup of a dead one is gone, and only Podman 6 says in its
 event why it died. But the machine counts all OOM kills. A kill that no living container shows is attributed to a
-container that died of SIGKILL at that time, unless Podman had sent it a signal.
+container that died of SIGKILL at that time, unless Podman had sent it a signal, or no limit over it ran out.
 """
 
 import threading
@@ -13,13 +13,13 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from components.node_agent.meters import YOUNG_MS
+from components.node_agent.podman.oom_causes import TOGETHER_S, Suspect, Witness
 from components.node_agent.runtime import NO_LIMITS, Container, ContainerState, Enforced, OomKills
 from schemas.limits import Limits
+from schemas.node import Parent
 
 KILLED: Final = 137
 """The exit code of a first process that was ended by SIGKILL."""
-TOGETHER_S: Final = 5.0
-"""A kill and the death that it caused are reported within this time of each other."""
 SIGNAL_S: Final = 1.0
 """A death this soon after Podman's signal comes from it. A later one may not: the signal can be a reload."""
 CONTAINERS_MAX: Final = 2000
@@ -38,6 +38,19 @@ class _Run:
     spared_under: int | None = None
     """Its memory limit at the last reading without a kill."""
     ended: bool = False
+    witness: Witness | None = None
+    parents: tuple[Parent, ...] | None = None
+    """The limited parents that its witness watches; None: it never had one."""
+
+    def suspects(self, at: float) -> list[Suspect] | None:
+        """The limits that may have caused a new kill at `at`; None: nobody watched them."""
+        return self.witness.suspects(at, self.kills) if self.witness else None
+
+    def dismiss_witness(self) -> None:
+        """Free the files of its witness."""
+        if self.witness is not None:
+            self.witness.close()
+        self.witness = None
 
 
 @dataclass(slots=True)
@@ -60,13 +73,19 @@ class _Death:
 class OomDeaths:
     """Counts each OOM kill once, under the limits at which it happened. Thread-safe."""
 
-    def __init__(self, machine: Callable[[], int | None], clock: Callable[[], float] = time.time) -> None:
+    def __init__(
+        self,
+        machine: Callable[[], int | None],
+        clock: Callable[[], float] = time.time,
+        witness: Callable[[Container], Witness | None] = lambda _container: None,
+    ) -> None:
         """`machine` returns how many processes were killed on the whole machine; None: nobody knows.
 
         `clock` is the wall clock, as in Podman's events.
         """
         self._machine = machine
         self._clock = clock
+        self._witness = witness
         self._began = clock()
         self._counted = machine()
         self._spare: list[float] = []
@@ -91,16 +110,34 @@ class OomDeaths:
             run = next((run for run in runs if run.container.pid == container.pid), None)
             if run is None:
                 old = container.started_at < self._began * 1000 - YOUNG_MS
+                if len(runs) == RUNS_KEPT:
+                    runs[0].dismiss_witness()
                 runs.append(run := _Run(container, reading.limits, kills if old else 0))
+                self._watch(run, reading)
             if kills > run.kills:
                 raised = (run.limits.memory_limit or 0) < (reading.limits.memory_limit or float("inf"))
                 limits = run.limits if raised and run.limits.memory_limit else reading.limits
-                self._kills.append(OomKills(container, kills - run.kills, limits))
+                self._kills.append(_attributed(container, kills - run.kills, limits, run.suspects(self._clock())))
                 self._shown += kills - run.kills
                 run.kills = kills
                 run.killed_at = self._history(container).killed_at = self._clock()
             run.limits = reading.limits
             run.spared_under = run.spared_under if kills else reading.limits.memory_limit
+            self._watch(run, reading)
+
+    def _watch(self, run: _Run, reading: Enforced) -> None:
+        if run.parents != reading.groups and not run.ended:
+            run.dismiss_witness()
+            run.witness, run.parents = self._witness(run.container), reading.groups
+        elif run.witness is not None:
+            run.witness.refresh()
+
+    def close(self) -> None:
+        """Free the files of all witnesses."""
+        with self._lock:
+            for history in self._histories.values():
+                for run in history.runs:
+                    run.dismiss_witness()
 
     def spared_under(self, container: Container) -> int | None:
         """The last memory limit that a run had before any kill; None: it had none, or was never read."""
@@ -140,7 +177,8 @@ class OomDeaths:
         )
         self._histories.move_to_end(container.id)
         if len(self._histories) > CONTAINERS_MAX:
-            self._histories.popitem(last=False)
+            for run in self._histories.popitem(last=False)[1].runs:
+                run.dismiss_witness()
         return history
 
     def _count(self) -> None:
@@ -157,13 +195,15 @@ class OomDeaths:
         """The run that ended, and whether an OOM kill ended it. A kill that no reading showed is counted now."""
         told, history = death.container, self._history(death.container)
         runs = [run for run in history.runs if not run.ended and run.container.started_at <= death.at * 1000]
-        for run in runs:
-            run.ended = True
         last = runs[-1] if runs else _Run(history.container, history.container.starts_with or NO_LIMITS)
         watched = self._counted is not None and death.at >= max(self._began, self._clock() - TOGETHER_S)
         shown = bool(told.exit_code) and last.killed_at >= death.at - TOGETHER_S
         unexplained = watched and bool(told.exit_code and self._spare)
-        inferred = told.exit_code == KILLED and unexplained and not death.by_signal
+        suspects = last.suspects(death.at) if unexplained or told.oom_killed else None
+        for run in runs:
+            run.ended = True
+            run.dismiss_witness()
+        inferred = told.exit_code == KILLED and unexplained and not death.by_signal and suspects != []
         unseen = inferred or (told.oom_killed and not last.kills)
         oom_killed = bool(unseen or shown or (told.oom_killed and told.exit_code))
         # In a crash loop, the kill may have been counted for another run.
@@ -179,5 +219,11 @@ class OomDeaths:
         if unseen:
             del self._spare[:1]
             history.killed_at = death.at
-            self._kills.append(OomKills(container, 1, last.limits))
+            self._kills.append(_attributed(container, 1, last.limits, suspects))
         return container
+
+
+def _attributed(container: Container, number: int, limits: Limits, suspects: list[Suspect] | None) -> OomKills:
+    """Kills with their cause, if only one is possible."""
+    cause, parent_limit = suspects[0] if suspects and len(suspects) == 1 else (None, None)
+    return OomKills(container, number, limits, cause, parent_limit)

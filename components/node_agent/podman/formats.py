@@ -5,6 +5,7 @@ OSError or ValueError.
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from typing import Final
 
 from components.node_agent.meters import MemoryUse
@@ -69,7 +70,8 @@ class V1:
         slab = min(machine_slab(), int(_text(f"{directory}/memory.kmem.usage_in_bytes") or 0))
         reclaimable = slab + sum(stat.get(f"total_{kind}", 0) for kind in _FILE_CACHE)
         highest = int(_text(f"{directory}/memory.max_usage_in_bytes") or 0)
-        return MemoryUse(max(0, used - reclaimable), reclaimable, highest=highest)
+        use = MemoryUse(max(0, used - reclaimable), reclaimable, highest=highest)
+        return _with_cache(use, stat, "total_", "mapped_file")
 
     def cpu_time_us(self, text: str) -> int:
         """CPU time used since the cgroup was made, from the text of `cpu_time_file`."""
@@ -144,7 +146,8 @@ class V2:
         reclaimable = sum(stat.get(kind, 0) for kind in (*_FILE_CACHE, "slab_reclaimable"))
         unwritten = sum(stat.get(kind, 0) for kind in ("file_dirty", "file_writeback"))
         highest = int(_text(f"{directory}/memory.peak") or 0)  # since Linux 5.19
-        return MemoryUse(max(0, used - reclaimable), reclaimable, unwritten, highest)
+        use = MemoryUse(max(0, used - reclaimable), reclaimable, unwritten, highest)
+        return _with_cache(use, stat, "", "file_mapped")
 
     def cpu_time_us(self, text: str) -> int:
         """CPU time."""
@@ -187,6 +190,13 @@ def throttling(levels: Sequence[str]) -> Mapping[str, int]:
     """All of `cpu.stat`, of the level that has the quota."""
     stats = [_fields(_text(f"{level}/cpu.stat") or "") for level in levels]
     return max(stats, key=lambda one: one.get("nr_periods", -1), default={})
+
+
+def _with_cache(use: MemoryUse, stat: Mapping[str, int], prefix: str, mapped_key: str) -> MemoryUse:
+    """Add what `memory.stat` says of the page cache. Mapped files include shared memory, which is no cache."""
+    active, inactive, mapped, shared = (stat.get(prefix + key, 0) for key in (*_FILE_CACHE, mapped_key, "shmem"))
+    refaults = stat.get(f"{prefix}workingset_refault_file", stat.get("workingset_refault"))  # before Linux 5.9
+    return replace(use, cache=active + inactive, reused=active + max(0, mapped - shared), refaults=refaults)
 
 
 def _text(path: str) -> str | None:
