@@ -7,10 +7,14 @@ from schemas.message import Count, Message, Name, Text
 
 
 class Recommendation(Message):
-    """The limits that a container should be created with, from its use in the present mode."""
+    """The limits that a container should be created with, from its use in the present mode.
+
+    Deleting the topic makes PolicyManager begin anew. It confirms that with a message without recommended limits.
+    """
 
     node: Name
     workload_id: Name
+    name: Text | None = Field(None, description="its name across deployments; absent: workload_id")
     observed_s: Count = Field(description="how long it was observed, seconds")
     current: Limits = Field(description="its own limits")
     recommended: Limits = Field(description="the limits to create it with")

@@ -76,15 +76,6 @@ def test_fast_samples_weigh_only_as_much_as_the_time_they_cover():
     assert app.run(HOUR, cpu=100).recommended.cpu_limit == 110
 
 
-def test_the_limits_that_cured_it_are_recommended():
-    app = Observed()
-    app.run(10)
-    app.sizing.cured("hpc-1", "app", OWN.merged(Limits(cpu_limit=2000)))
-    told = app.run(1)
-    assert told.recommended == Limits(cpu_limit=2000, memory_limit=88)
-    assert "cured by 2 CPU" in told.message
-
-
 def test_the_peak_of_a_start_counts_days_later_and_in_every_mode():
     app = Observed()
     assert app.sizing.memory_peak("hpc-1", "app") is None
@@ -115,7 +106,7 @@ def test_old_use_fades():
     busy = app.run(HOUR, cpu=800, memory=400, every_s=30).recommended
     assert 800 < busy.cpu_limit <= 880
     assert busy.memory_limit == 520
-    assert app.run(72 * HOUR, every_s=30).recommended == Limits(cpu_limit=110, memory_limit=88)
+    assert app.run(72 * HOUR, every_s=30).recommended == Limits(cpu_limit=110, memory_limit=68)
 
 
 def test_too_little_data_is_said_until_there_is_enough():
@@ -140,7 +131,7 @@ def test_each_mode_has_its_own_and_all_survive_a_restart(tmp_path):
     [again] = app.sizing.connected(app.clock.now())
     assert (again.recommended, again.current) == (driving.recommended, Limits(cpu_limit=700))
     parked = app.run(1, cpu=10, mode="parked")
-    assert parked.recommended == Limits(cpu_limit=10, memory_limit=88)
+    assert parked.recommended == Limits(cpu_limit=10, memory_limit=68)
     assert parked.observed_s > 50
 
 
@@ -160,7 +151,7 @@ def test_prometheus_has_the_recommendation_in_base_units():
     app.run(10)
     values = {one.name: one.value for family in app.sizing.samples() for one in family.samples}
     assert values["piriscale_recommended_cpu_cores"] == 0.11
-    assert values["piriscale_recommended_memory_bytes"] == 88 * 2**20
+    assert values["piriscale_recommended_memory_bytes"] == 68 * 2**20
 
 
 def test_a_short_drive_is_stored_before_the_power_is_cut_and_a_day_has_few_writes(tmp_path, monkeypatch):

@@ -78,13 +78,6 @@ class Kernel:
         rootless = f"user.slice/user-{user}.slice/user@{user}.service/user.slice"
         self.watches.add_parents(f"{top}/{parent}" for parent in ("libpod_parent", "machine.slice", rootless))
 
-    def oom_kills(self) -> int | None:
-        """Processes killed for lack of memory on the whole machine, since it started; None: not reported."""
-        try:
-            return int(read_text(f"{self._root}proc/vmstat").partition("\noom_kill ")[2].partition("\n")[0])
-        except (OSError, ValueError):
-            return None
-
     def _machine_memory(self, kind: str) -> int:
         """A line of /proc/meminfo, bytes. Raises OSError, or ValueError when there is none."""
         for line in read_text(f"{self._root}proc/meminfo").splitlines():

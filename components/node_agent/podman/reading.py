@@ -12,7 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from components.node_agent.meters import MemoryUse, RecentPeaks
+from components.node_agent.meters import MemoryUse, RecentPeaks, WorkingSet
 from components.node_agent.podman.cgroups import Levels, Placement, read_text
 from components.node_agent.podman.formats import Format, number, throttling
 from components.node_agent.podman.kinds import CGROUP_KINDS, CgroupKind, least
@@ -59,6 +59,7 @@ class RunReader:
         self._measured = bool(self._cpu and self._memory and self._counting)
         self._queue = RunQueue(proc, f"{self._cpu[0]}/{form.tasks_file}") if self._measured else None
         self._peaks, self._use = RecentPeaks(), MemoryUse(0)
+        self._working_set = WorkingSet()
         self._last: Enforced | None = None
         self._last_counter: str | None = None
         self._quick: tuple[str | None, QuickReading] = (None, QuickReading())
@@ -117,12 +118,20 @@ class RunReader:
         if waited_us is None and self._queue is not None:
             waited_us = self._queue.waited_us(now)
         left = most is not None and use.reclaimable >= CACHE_LEFT * most * BYTES_PER_MIB
+        fill = round(100 * (use.used + use.reclaimable) / (most * BYTES_PER_MIB)) if most else None
         return replace(
             seen,
             memory_bytes=use.used,
             cpu_time_us=form.cpu_time_us(self._last_counter) if self._last_counter else 0,
+            working_set_bytes=self._working_set.measure(use, now),
             peak_bytes=self._peaks.seen(use, now),
-            counters=replace(counters, cache_left=left, cpu_pressure_us=waited_us),
+            counters=replace(
+                counters,
+                cache_left=left,
+                memory_refaults=use.refaults,
+                memory_fill_percent=fill,
+                cpu_pressure_us=waited_us,
+            ),
         )
 
 

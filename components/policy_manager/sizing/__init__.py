@@ -1,7 +1,8 @@
 """Which limits a container should be created with.
 
-`need` turns samples into the CPU that was needed, `record` remembers that in bounded space, `advice` makes limits
-and their reasons of it, and `sizing` keeps the records of all workloads and publishes their recommendations.
+`need` turns samples into the CPU that was needed, and `run` into memory, with `start` and `trend`. `record`
+remembers that in bounded space, and `advice` makes limits and their reasons of it. `sizing` keeps the records of
+all workloads in the `store`, and publishes their recommendations.
 """
 
 from components.policy_manager.sizing.sizing import Sizing

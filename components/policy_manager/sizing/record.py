@@ -16,7 +16,7 @@ BUCKET: Final = 1.03
 HALF_LIFE_S: Final = 86_400
 WINDOW_S: Final = 6 * 3600
 WINDOWS: Final = 8
-"""Peaks, kills and cures count for so many windows: two days."""
+"""Peaks and kills count for so many windows: two days."""
 WEIGHT_MIN_S: Final = 0.5
 STARTING_WEIGHT_S: Final = 0.1
 """A program that starts takes any CPU it gets. So its first span counts only until there is more to go by."""
@@ -36,6 +36,12 @@ class Window:
     """A need that was only estimated, because the limit held it back."""
     cpu_cured: int = 0
     memory_cured: int = 0
+    """Limits that were granted. Only 0.2.0 wrote these two, and no advice rests on them."""
+    working_set: int = 0
+    cache_short: int = 0
+    """A limit under which it kept reading its files from disk again."""
+    foreign_kills: int = 0
+    """Kills by a parent's limit, or because the node ran out."""
 
 
 @dataclass(slots=True)
@@ -97,6 +103,28 @@ class Record:
     """The memory peak of each of its last starts, MiB. It may start in any mode."""
     seen_s: float = 0.0
     """When it last ran, in seconds for which its node was observed."""
+    name: str = ""
+    """Its name across deployments."""
+    image_id: str = ""
+    image_changed: bool = False
+    """Whether the record of an earlier image was dropped for this one."""
+    start_cpu: list[int] = field(default_factory=list)
+    """The millicores that each of the last starts needed, of those that were seen."""
+    unseen_start_cpu: int = 0
+    """The most millicores that the last start which was not seen can have needed."""
+    leak_mib: int = 0
+    leak_s: int = 0
+    """Memory that cannot be reclaimed grew steadily by `leak_mib` in a run of this length."""
+    cache_grows: bool = False
+    runtime_id: str = ""
+    started_at: int = 0
+    run_peak: int = 0
+    """The most MiB of the run with that id and start."""
+
+    def emptied(self) -> "Record":
+        """The record of the same container without anything that an advice rests on."""
+        kept = ("mode", "seen_s", "name", "image_id", "runtime_id", "started_at", "run_peak")
+        return Record(self.own, **{name: getattr(self, name) for name in kept})
 
     @property
     def usage(self) -> Usage:
@@ -106,6 +134,11 @@ class Record:
                 del self.modes[min(self.modes, key=lambda mode: self.modes[mode].observed_s)]
             self.modes[self.mode] = Usage()
         return self.modes[self.mode]
+
+    @property
+    def observed_s(self) -> float:
+        """For how long it was observed, in all modes."""
+        return sum(usage.observed_s for usage in self.modes.values())
 
     @property
     def memory_peak(self) -> int:

@@ -3,12 +3,12 @@
 import logging
 import math
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from copy import deepcopy
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
 from prometheus_client import Metric
-from pydantic import TypeAdapter, ValidationError
 
 from components.common.component import Instant, Output
 from components.common.metrics import gauges, totals
@@ -16,17 +16,17 @@ from components.common.storage import Database, StorageError
 from components.policy_manager.sizing.advice import advise
 from components.policy_manager.sizing.need import SPAN_S, Span
 from components.policy_manager.sizing.record import Record
+from components.policy_manager.sizing.run import GAP_S, Run
+from components.policy_manager.sizing.store import ALL_ROWS, MIGRATIONS, RECORD, Key, parse_rows
 from schemas.codec import Cleared
 from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
+from schemas.node import ContainerReport, NodeSnapshot
 from schemas.sizing import Recommendation
 
 _log = logging.getLogger(__name__)
 
 WORKLOADS_MAX: Final = 20_000
-GAP_S: Final = 30.0
-"""A workload without a sample for this long has stopped. Its next sample begins a start."""
-START_S: Final = 30.0
 FIRST_WRITE_S: Final = 60.0
 WRITE_S: Final = 1800.0
 """The time between two writes doubles up to this. So a short drive that ends in a power cut counts, too."""
@@ -34,20 +34,6 @@ REFRESH_S: Final = (10.0, 600.0)
 """A recommendation is published again when its observed time has grown by a tenth, within these bounds."""
 FORGET_S: Final = (3600.0, 7 * 86_400.0)
 """A workload is forgotten when its node ran without it for 100 times its observed time, within these bounds."""
-
-_MIGRATIONS: Final = ("CREATE TABLE records (node TEXT, workload TEXT, body TEXT, PRIMARY KEY (node, workload))",)
-_RECORD: Final = TypeAdapter(Record)
-Key = tuple[str, str]
-
-
-@dataclass(slots=True)
-class _Run:
-    """A container's run, as far as its samples show it. Times are monotonic."""
-
-    runtime_id: str
-    began: float
-    sampled: float
-    span: Span = field(default_factory=Span)
 
 
 class Sizing:
@@ -57,8 +43,12 @@ class Sizing:
         """`path` None: nothing is stored. `latency_ms(node, workload)` gives a workload's latency threshold."""
         self._latency_ms = latency_ms or (lambda _node, _workload: None)
         self._records: dict[Key, Record] = {}
-        self._runs: dict[Key, _Run] = {}
+        self._runs: dict[Key, Run] = {}
         self._published: dict[Key, Recommendation] = {}
+        self._namesakes: dict[Key, set[Key]] = {}
+        """The records that have had a stable name, by node and that name."""
+        self._superseded: dict[Key, str] = {}
+        """The id of the earlier image's last container, whose kill may be reported late."""
         self._outdated: set[Key] = set()
         self._unsaved: set[Key] = set()
         self._clocks: dict[str, tuple[float, float]] = {}
@@ -68,21 +58,19 @@ class Sizing:
         self._write_at: float | None = None
         self._write_s = FIRST_WRITE_S
         try:
-            self._database = Database(path, _MIGRATIONS)
+            self._database = Database(path, MIGRATIONS)
             self._load()
         except StorageError as error:
             _log.warning("recommendations will not survive a restart: %s", error)
-            self._database = Database(None, _MIGRATIONS)
+            self._database = Database(None, MIGRATIONS)
 
     def _load(self) -> None:
-        for node, workload, body in self._database.query("SELECT node, workload, body FROM records"):
-            key = (str(node), str(workload))
-            try:
-                record = self._records[key] = _RECORD.validate_json(str(body))
-            except ValidationError:
-                _log.warning("the stored use of %s on %s is unreadable; it is observed anew", workload, node)
+        for key, record in parse_rows(self._database.query(ALL_ROWS)):
+            if record is None:
                 self._unsaved.add(key)
             else:
+                self._records[key] = record
+                self._namesakes.setdefault((key[0], record.name), set()).add(key)
                 self._clocks[key[0]] = max(self._clocks.get(key[0], (0, -math.inf)), (record.seen_s, -math.inf))
 
     def sample(self, metrics: ContainerMetrics, mode: str | None, now: Instant) -> None:
@@ -122,20 +110,12 @@ class Sizing:
 
     def _learn(self, key: Key, record: Record, use: ContainerUse, at: float) -> None:
         run = self._runs.get(key)
-        if run is None or run.runtime_id != use.runtime_id or at - run.sampled > GAP_S:
-            run = self._runs[key] = _Run(use.runtime_id, at, at)
+        if use.oom_kills and use.runtime_id == self._superseded.get(key):
+            return
+        if run is None or not run.is_continued_by(use, at):
+            run = self._runs[key] = Run(use.runtime_id, at, at)
             record.started()
-        usage, memory = record.usage, max(use.usage.memory, use.memory_peak or 0)
-        window = usage.windows[-1]
-        if at - run.began <= START_S and memory > record.starts[-1]:
-            record.starts[-1] = memory
-            self._changed(key)
-        if memory > window.memory:
-            window.memory = memory
-            self._changed(key)
-        if use.oom_kills or use.memory_limit_hits:
-            window.kills += use.oom_kills or 0
-            window.memory_exhausted = max(window.memory_exhausted, use.limits.memory_limit or 0)
+        if run.learn(record, use, at):
             self._changed(key)
         if run.span.limit != use.limits.cpu_limit:  # throttling tells a need only together with its limit
             self._close_span(key, record, run)
@@ -145,7 +125,7 @@ class Sizing:
         if run.span.seconds >= SPAN_S:
             self._close_span(key, record, run)
 
-    def _close_span(self, key: Key, record: Record, run: _Run) -> None:
+    def _close_span(self, key: Key, record: Record, run: Run) -> None:
         span, run.span = run.span, Span(run.span.limit, run.span.unfinished)
         if span.seconds < SPAN_S / 3:
             return
@@ -164,13 +144,64 @@ class Sizing:
             self._changed((node, workload))
 
     def cured(self, node: str, workload: str, limits: Limits) -> None:
-        """Note the raised limits that ended a degradation."""
-        if record := self._records.get((node, workload)):
-            window = record.usage.windows[-1]
-            raised = limits.unlike(record.own)
-            window.cpu_cured = raised.cpu_limit or window.cpu_cured
-            window.memory_cured = raised.memory_limit or window.memory_cured
-            self._changed((node, workload))
+        """Does nothing: a limit that was granted is no measure of need."""
+
+    def identify(self, snapshot: NodeSnapshot) -> list[Output]:
+        """Follow workloads across deployments, and begin anew with each image. Deletes predecessors' advice."""
+        running = {one.workload_id for one in snapshot.containers if one.running}
+        out: list[Output] = []
+        for report in snapshot.containers:
+            key, name = (snapshot.node, report.workload_id), report.history_name
+            known = report.running or (report.oom_killed and key in self._records)
+            if not known or not (record := self._record(key, report.actual or Limits())):
+                continue
+            namesakes = self._namesakes.setdefault((snapshot.node, name), set())
+            others = sorted(one for one in namesakes - {key} if self._records[one].name == name)
+            if others and not record.name:
+                latest = max((self._records[one] for one in others), key=lambda one: one.seen_s)
+                if latest.observed_s >= record.observed_s:
+                    self._replace(key, replace(deepcopy(latest), own=record.own, seen_s=record.seen_s))
+            namesakes.add(key)
+            self._note_container(key, report)
+            if report.running and not snapshot.truncated:
+                out += self._forget([one for one in others if one[1] not in running])
+        return out
+
+    def _note_container(self, key: Key, report: ContainerReport) -> None:
+        record = self._records[key]
+        if report.image_id and record.image_id not in ("", report.image_id):
+            self._superseded[key] = record.runtime_id
+            self._replace(key, record := replace(record.emptied(), image_changed=True))
+        if (record.runtime_id, record.started_at) != (report.runtime_id, report.started_at):
+            record.run_peak = 0 if record.runtime_id else record.run_peak
+            record.runtime_id, record.started_at = report.runtime_id, report.started_at
+            self._changed(key)
+        record.name, record.image_id = report.history_name, report.image_id or record.image_id
+
+    def _replace(self, key: Key, record: Record) -> None:
+        self._records[key] = record
+        self._runs.pop(key, None)
+        self._changed(key)
+
+    def reset(self, node: str, workload: str) -> list[Output]:
+        """Forget what was learnt of a workload, in all modes. A recommendation without limits confirms it."""
+        key = (node, workload)
+        if key not in self._records:
+            return []
+        self._replace(key, self._records[key].emptied())
+        self._save()
+        self._published[key] = advise(*key, self._records[key])
+        return [self._published[key]]
+
+    def run_peak(self, node: str, workload: str) -> int | None:
+        """As `memory_peak`, but only of the container's present run."""
+        peak = self.memory_peak(node, workload)
+        return None if peak is None else min(peak, self._records[node, workload].run_peak) or peak
+
+    def working_set(self, node: str, workload: str) -> int:
+        """The MiB of a workload's newest working set; 0: it is not known to reread any files."""
+        run = self._runs.get((node, workload))
+        return run.working_set_mib if run else 0
 
     def memory_peak(self, node: str, workload: str) -> int | None:
         """The most MiB that a workload took in the present mode, or at a start; None: it was never sampled.
@@ -194,7 +225,7 @@ class Sizing:
             self._save()
         for key in sorted(self._outdated):
             record, last = self._records[key], self._published.get(key)
-            if record.starts and _news(new := advise(*key, record), last):
+            if (record.starts or last) and _news(new := advise(*key, record), last):
                 self._published[key] = new
                 out.append(new)
         self._outdated.clear()
@@ -213,13 +244,15 @@ class Sizing:
         return out
 
     def _gone(self, node: str, record: Record) -> bool:
-        observed_s = sum(usage.observed_s for usage in record.modes.values())
-        return self._clocks.get(node, (0, 0))[0] - record.seen_s > _within(100 * observed_s, FORGET_S)
+        return self._clocks.get(node, (0, 0))[0] - record.seen_s > _within(100 * record.observed_s, FORGET_S)
 
     def _forget(self, keys: list[Key]) -> list[Output]:
-        recommended = [key for key in keys if self._records[key].starts]
+        if not (gone := set(keys)):
+            return []
+        self._namesakes = {name: rest for name, named in self._namesakes.items() if (rest := named - gone)}
+        recommended = [key for key in keys if self._records[key].modes or key in self._published]
         for key in keys:
-            for table in (self._records, self._runs, self._published):
+            for table in (self._records, self._runs, self._published, self._superseded):
                 table.pop(key, None)
         self._outdated.difference_update(keys)
         self._unsaved.update(keys)
@@ -232,7 +265,9 @@ class Sizing:
             with self._database.transaction() as tables:
                 for key in sorted(self._unsaved):
                     if key in self._records:
-                        body = _RECORD.dump_json(self._records[key], exclude_none=True).decode()
+                        body = RECORD.dump_json(
+                            self._records[key], exclude_none=True, exclude_defaults=True
+                        ).decode()
                         tables.execute("INSERT OR REPLACE INTO records VALUES (?, ?, ?)", (*key, body))
                     else:
                         tables.execute("DELETE FROM records WHERE node = ? AND workload = ?", key)
@@ -277,7 +312,7 @@ def _aged(last: Recommendation, observed_s: float) -> bool:
 
 def _news(new: Recommendation, last: Recommendation | None) -> bool:
     """Whether a recommendation is worth a message. Figures within its reasons change all the time."""
-    if last is None or (new.recommended, new.current) != (last.recommended, last.current):
+    if last is None or (new.recommended, new.current, new.name) != (last.recommended, last.current, last.name):
         return True
     return _aged(last, new.observed_s) or _without_figures(new.message) != _without_figures(last.message)
 

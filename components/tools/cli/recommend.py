@@ -2,26 +2,38 @@
 
 import csv
 import json
+import os
 import re
+import sqlite3
 import sys
+import time
 from collections.abc import Iterator, Sequence
 from enum import StrEnum
 from itertools import groupby
+from pathlib import Path
 from typing import Annotated, Final
 
 import typer
 
+from components.common.settings import Settings
+from components.common.storage import StorageError
+from components.policy_manager.sizing.store import file_beside, read_recommendations
+from components.tools.cli.assembly import database_of
 from components.tools.cli.connection import Session, subscriptions_to
-from components.tools.cli.errors import CliError, UsageError
-from components.tools.cli.options import Configured, Json, Scope
+from components.tools.cli.errors import EXIT_TIMED_OUT, CliError, UsageError
+from components.tools.cli.journals import as_kept, belongs_to_broker
+from components.tools.cli.options import Configured, Data, Json, Scope
 from components.tools.cli.screen import console, printable, show_table
 from components.tools.overview.words import lasting
+from schemas.codec import Cleared
 from schemas.limits import ROOMS, Limits
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.sizing import Recommendation
+from schemas.topics import Role
 from schemas.units import MILLICORES_PER_CPU
 from schemas.wording import describe, describe_actual
 
+RESET_WITHIN_S: Final = 10.0
 _KEYS: Final = {"node", "workload_id", "observed_s", "current", "recommended", "message"}
 _CONVERTED: Final = re.compile(
     r"[^a-z].*|true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-. ]?[0-9.-]+", re.IGNORECASE
@@ -46,6 +58,11 @@ def recommend(
         Format | None, typer.Option("--format", case_sensitive=False, help="Print lines to paste, or CSV.")
     ] = None,
     as_json: Json = False,
+    *,
+    reset: Annotated[
+        str | None, typer.Option(metavar="WORKLOAD", help="Forget what was learnt of it, and begin anew.")
+    ] = None,
+    data: Data = None,
 ) -> None:
     """Show the limits that each container should be created with.
 
@@ -53,10 +70,14 @@ def recommend(
     """
     if as_json and form:
         raise UsageError("choose one of --json and --format")
-    with Session(settings.broker, subscriptions_to(Recommendation, NodeCapacity, ResourceState)) as session:
-        heard = list({one.topic: one.decoded for one in session.retained()}.values())
-    known = sorted((one for one in heard if isinstance(one, Recommendation)), key=_key)
-    chosen = [one for one in known if node in (None, one.node) and workload in (None, one.workload_id)]
+    if reset is not None:
+        if workload or form or as_json or data:
+            raise UsageError("--reset asks the running policy_manager, and takes only --node beside it")
+        _reset(settings, node, reset)
+        return
+    heard = _gather(settings, data)
+    known = [one for one in _choose(heard, None, None) if not one.recommended.empty]
+    chosen = _choose(known, node, workload)
     if as_json:
         print(json.dumps({"workloads": [one.model_dump(include=_KEYS, exclude_none=True) for one in chosen]}))
     elif not known:
@@ -73,6 +94,55 @@ def recommend(
     else:
         heads = ("NODE", "WORKLOAD", "NOW", "RECOMMENDED", "OBSERVED", "WHY")
         show_table(console(), "", heads, _rows(chosen, heard))
+
+
+def _gather(settings: Settings, data: Path | None) -> Sequence[object]:
+    """What the broker retains. With `data`, or without a broker, the recommendations of PolicyManager's file."""
+    path = file_beside(database_of(Role.POLICY_MANAGER, as_kept(settings, data)))
+    if data is None:
+        session = Session(settings.broker, subscriptions_to(Recommendation, NodeCapacity, ResourceState))
+        try:
+            with session:
+                return list({one.topic: one.decoded for one in session.retained()}.values())
+        except CliError:
+            if not belongs_to_broker(settings, settings.policy_manager.database) or not os.access(path, os.R_OK):
+                raise
+        print(printable(f"no connection to the broker; this is from {path}"), file=sys.stderr)
+    try:
+        return read_recommendations(path)
+    except (sqlite3.Error, StorageError) as error:
+        raise CliError(
+            f"cannot read {path}: {error}; --data takes the folder of policy_manager's files"
+        ) from error
+
+
+def _choose(heard: Sequence[object], node: str | None, workload: str | None) -> list[Recommendation]:
+    """The recommendations of a container with this name, else of all with this stable name."""
+    on_node = sorted(
+        (one for one in heard if isinstance(one, Recommendation) and node in (None, one.node)), key=_key
+    )
+    exact = [one for one in on_node if workload in (None, one.workload_id)]
+    return exact or [one for one in on_node if one.name == workload]
+
+
+def _reset(settings: Settings, node: str | None, workload: str) -> None:
+    with Session(settings.broker, subscriptions_to(Recommendation)) as session:
+        waiting = set(map(_key, _choose([one.decoded for one in session.retained()], node, workload)))
+        if not waiting:
+            raise CliError(f"no recommendation for {workload} on {node or 'any node'}: see `piriscale recommend`")
+        if len(nodes := sorted({key[0] for key in waiting})) > 1:
+            raise UsageError(f"which node? --node is one of {', '.join(nodes)}")
+        for _, name in waiting:
+            session.clear(Cleared(Recommendation, {"node": nodes[0], "workload_id": name}))
+        for delivery in session.until(time.monotonic() + RESET_WITHIN_S):
+            if isinstance(told := delivery.decoded, Recommendation) and told.recommended.empty:
+                waiting.discard(_key(told))
+            if not waiting:
+                print(printable(f"{workload} on {nodes[0]} is observed anew"))
+                return
+    raise CliError(
+        "policy_manager did not confirm the reset: it must run, in version 0.3.0 or newer", EXIT_TIMED_OUT
+    )
 
 
 def lines(form: Format, limits: Limits) -> str:

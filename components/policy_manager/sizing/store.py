@@ -1,0 +1,48 @@
+"""The file of the records."""
+
+import logging
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Final
+
+from pydantic import TypeAdapter, ValidationError
+
+from components.common.readonly import open_readonly
+from components.common.storage import StorageError
+from components.policy_manager.sizing.advice import advise
+from components.policy_manager.sizing.record import Record
+from schemas.sizing import Recommendation
+
+_log = logging.getLogger(__name__)
+
+MIGRATIONS: Final = (
+    "CREATE TABLE records (node TEXT, workload TEXT, body TEXT, PRIMARY KEY (node, workload))",
+    "SELECT 1",  # a body has more keys, and each has a default
+)
+ALL_ROWS: Final = "SELECT node, workload, body FROM records"
+RECORD: Final = TypeAdapter(Record)
+Key = tuple[str, str]
+
+
+def file_beside(journal: Path) -> Path:
+    """Where the records are, given PolicyManager's database."""
+    return journal.with_name(f"{journal.stem}-sizing.sqlite3")
+
+
+def parse_rows(rows: Iterable[Sequence[object]]) -> Iterator[tuple[Key, Record | None]]:
+    """The record of each row; None: it is unreadable, which is logged."""
+    for node, workload, body in rows:
+        try:
+            yield (str(node), str(workload)), RECORD.validate_json(str(body))
+        except ValidationError:
+            _log.warning("the stored use of %s on %s is unreadable; it must be observed anew", workload, node)
+            yield (str(node), str(workload)), None
+
+
+def read_recommendations(path: Path) -> list[Recommendation]:
+    """The recommendations that a file gives, which is not changed. Raises sqlite3.Error or StorageError."""
+    with open_readonly(path) as connection:
+        if connection.execute("PRAGMA user_version").fetchone()[0] > len(MIGRATIONS):
+            raise StorageError("a newer piriscale wrote it")
+        records = parse_rows(connection.execute(ALL_ROWS))
+        return [advise(*key, record) for key, record in records if record and record.starts]
