@@ -1,13 +1,16 @@
-"""The signs of shortage that MonitoringServer and PolicyManager must read alike. Pure.
+"""The signs of a shortage. The agent, the probe, MonitoringServer and PolicyManager all ask here. Pure.
 
 OOM kills and memory near its limit are not among them: each component has its own rule for those.
 """
 
 from dataclasses import dataclass
-from typing import NamedTuple, Self
+from typing import Final, NamedTuple, Self
 
 from components.common.policy_settings import PolicySettings
-from schemas.metrics import Strain
+from schemas.metrics import ContainerUse, Strain
+
+SATURATED_PERCENT: Final = 90.0
+"""A sample and the kernel's periods do not begin together, so a full quota can read this low."""
 
 
 class CpuSigns(NamedTuple):
@@ -17,6 +20,11 @@ class CpuSigns(NamedTuple):
     throttled: bool
     waits: bool
     """Its tasks wait for a processor: behind its limit if it is throttled, else behind its neighbours."""
+
+    @property
+    def short(self) -> bool:
+        """Whether the CPU limit may be what slows the container."""
+        return self.near_limit or self.throttled
 
 
 @dataclass(frozen=True)
@@ -32,14 +40,31 @@ class Signs:
         """The signs that a policy names."""
         return cls(policy.cpu_percent, policy.throttled_percent, policy.pressure_percent)
 
-    def cpu(self, used: int, limit: int | None, strain: Strain) -> CpuSigns:
+    def cpu(self, used: float, limit: int | None, strain: Strain) -> CpuSigns:
         """The signs that a container shows which uses `used` of `limit` millicores."""
         return CpuSigns(
-            near_limit=limit is not None and 100 * used >= self.cpu_percent * limit,
+            near_limit=self.near_limit(used, limit),
             throttled=(strain.cpu_throttled_percent or 0) >= self.throttled_percent,
             waits=(strain.cpu_pressure_percent or 0) >= self.pressure_percent,
         )
 
+    def cpu_in(self, sample: ContainerUse) -> CpuSigns:
+        """The signs in one sample."""
+        return self.cpu(sample.usage.cpu, sample.limits.cpu_limit, sample)
+
+    def near_limit(self, used: float, limit: int | None) -> bool:
+        """Whether a container uses `cpu_percent` of its CPU limit."""
+        return limit is not None and 100 * used >= self.cpu_percent * limit
+
+    def saturated(self, used: float, limit: int | None, throttled_percent: float) -> bool:
+        """Whether a container spends its whole quota and wants more. Its use then hides its need."""
+        spent = limit is not None and 100 * used >= SATURATED_PERCENT * limit
+        return spent and self.near_limit(used, limit) and throttled_percent >= self.throttled_percent
+
     def memory(self, strain: Strain) -> bool:
         """Whether a container reached its memory limit, or waited for memory."""
         return bool(strain.memory_limit_hits) or (strain.memory_pressure_percent or 0) >= self.pressure_percent
+
+
+DEFAULT_SIGNS: Final = Signs.of(PolicySettings())
+"""For those who only decide when to look closer, and know no policy."""

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from components.common.component import Instant
+from components.common.signs import DEFAULT_SIGNS
 from components.metrics_adapter.source import (
     TIMEOUT_S,
     Answer,
@@ -37,9 +38,6 @@ OVERDUE_S: Final = 0.02
 """An open request is a bad sample when it is this much beyond the threshold. Its answer may be on its way here."""
 OVERDUE_MAX: Final = 3
 """So many bad samples in a row begin an episode. Further ones must be whole times: raises are judged by them."""
-AT_LIMIT: Final = 0.8
-THROTTLED_PERCENT: Final = 10.0
-"""From this share of its CPU limit, or of throttled periods, a container may be about to slow down."""
 
 
 class Probe(Source):
@@ -123,9 +121,7 @@ class Probe(Source):
 
     def see(self, use: ContainerUse, now: Instant) -> None:
         """Hurry when the container reaches its CPU limit, or gets another one."""
-        limit = use.limits.cpu_limit
-        throttled = (use.cpu_throttled_percent or 0) >= THROTTLED_PERCENT
-        at_limit = throttled or (limit is not None and use.usage.cpu >= AT_LIMIT * limit)
+        limit, at_limit = use.limits.cpu_limit, DEFAULT_SIGNS.cpu_in(use).short
         before, self._use = self._use, (limit, at_limit)
         if self.threshold and before is not None and (limit != before[0] or at_limit > before[1]):
             self._hurry(now)

@@ -5,6 +5,7 @@ Every slow burst is at the limit while it lasts. So what counts is the time befo
 
 from typing import Final
 
+from components.common.signs import Signs
 from components.monitoring_server.pace import NEVER
 from components.monitoring_server.window import Window
 from schemas.metrics import ContainerUse
@@ -18,34 +19,34 @@ AFTER_S: Final = 0.15
 class Confirmation:
     """The CPU use of one container under its present limit, and the bad samples that wait for it."""
 
-    __slots__ = ("_at", "_busy_percent", "_percent", "_stale_s", "_waiting")
+    __slots__ = ("_at", "_limit", "_signs", "_stale_s", "_used", "_waiting")
 
-    def __init__(self, busy_percent: float, stale_s: float) -> None:
-        self._busy_percent, self._stale_s = busy_percent, stale_s
+    def __init__(self, signs: Signs, stale_s: float) -> None:
+        self._signs, self._stale_s = signs, stale_s
+        self._limit: int | None = None
         self._waiting: dict[Window, float] = {}
         """From when a container sample decides about each."""
         self.reset()
 
     def reset(self) -> None:
         """Forget what was measured under another limit."""
-        self._percent, self._at = 0.0, NEVER
+        self._used, self._at = 0.0, NEVER
         self._waiting.clear()
 
     def add_app(self, window: Window, now: float, *, suspect: bool, in_episode: bool) -> None:
         """A window has got a sample. In an episode, a bad one is known to be no single burst."""
         if not suspect:
             self._waiting.pop(window, None)
-        elif self._percent >= self._busy_percent and now - self._at <= self._stale_s:
+        elif self._signs.near_limit(self._used, self._limit) and now - self._at <= self._stale_s:
             window.fill()
         else:
             self._waiting.setdefault(window, now + (0 if in_episode else AFTER_S))
 
     def add_use(self, use: ContainerUse, now: float, span_s: float) -> None:
         """Add a container sample. `span_s` is the time since the previous one."""
-        percent = 100 * use.usage.cpu / use.limits.cpu_limit if use.limits.cpu_limit else 0.0
-        self._percent += (percent - self._percent) * min(1.0, span_s / BEFORE_S)
-        self._at = now
+        self._used += (use.usage.cpu - self._used) * min(1.0, span_s / BEFORE_S)
+        self._at, self._limit = now, use.limits.cpu_limit
         for window in [one for one, due_at in self._waiting.items() if now >= due_at]:
             del self._waiting[window]
-            if percent >= self._busy_percent:
+            if self._signs.near_limit(use.usage.cpu, self._limit):
                 window.fill()

@@ -117,8 +117,7 @@ class Workload:
         self._uses = tuple(uses.values())
         self.windows = (*self.own, *self._uses)
         self._without_cpu = tuple(one for one in self.windows if one is not self._cpu or CPU in rules.named)
-        busy_percent = rules.signs.cpu_percent
-        self._confirmation = Confirmation(busy_percent, rules.settings.stale_s) if rules.confirms else None
+        self._confirmation = Confirmation(rules.signs, rules.settings.stale_s) if rules.confirms else None
         self._recent: Recent | None = None
         """Container samples are kept only from the first bad sample on. Most workloads never have one."""
         self._growth: Growth | None = None

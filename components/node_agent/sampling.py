@@ -16,12 +16,13 @@ from typing import Final, NamedTuple
 
 from components.common.component import Instant, Output
 from components.common.settings import NodeAgentSettings
+from components.common.signs import DEFAULT_SIGNS
 from components.node_agent.meters import REMEMBERED_S, Highest
 from components.node_agent.observe import Observation, Observer
 from components.node_agent.reporter import Reporter
 from components.node_agent.runtime import Container, ContainerRuntimeError, OomKills, QuickReading
 from components.node_agent.work import Poller, Take, next_period
-from schemas.limits import ROOMS, Limits
+from schemas.limits import Limits
 from schemas.metrics import ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.units import BYTES_PER_MIB
 
@@ -38,15 +39,14 @@ CALM_S: Final = 1.0
 LONGEST_S: Final = 10.0
 """Fast sampling ends after this long, enough to judge and scale. A change of limits restarts the period."""
 REST_S: Final = 30.0
+"""The pause after that. It ends early when a container that was not saturated becomes so."""
 AT_ONCE_MAX: Final = 16
 """The most containers sampled fast at once. A node with that many in trouble has no time for more."""
 USUAL_MAX_S: Final = 10.0
 """A metrics interval longer than this turns fast sampling off."""
 
-NEAR: Final = 0.8
-"""At this share of a limit, the usage counts as near the limit."""
-SIGN_PERCENT: Final = 1.0
-"""This much throttling or memory pressure is a sign of shortage. CPU pressure needs ten times as much."""
+MEMORY_NEAR: Final = 0.8
+"""At this share of its memory limit, a container is sampled fast."""
 
 
 class _Check(NamedTuple):
@@ -62,6 +62,8 @@ class _Checked(NamedTuple):
     reading: QuickReading
     ran_at: float
     """When a check last found that it had run."""
+    saturated_at: float = -math.inf
+    """When a check last found it throttled in every period."""
 
 
 @dataclass(slots=True)
@@ -238,7 +240,11 @@ class Sampler:
         for key, reading in check.readings.items():
             last = self._checked.get(key) or _Checked(check.at, reading, check.at)
             before, memory = last.reading, self._memory.get(key)
-            self._checked[key] = _Checked(check.at, reading, last.ran_at if reading == before else check.at)
+            saturated = reading.throttled - before.throttled >= round(CHECK_S / FAST_S)
+            if saturated and check.at - last.saturated_at > ASLEEP_S:
+                self._rests.pop(key, None)
+            ran_at = last.ran_at if reading == before else check.at
+            self._checked[key] = _Checked(check.at, reading, ran_at, check.at if saturated else last.saturated_at)
             if reading != before:
                 self._check_at, self._all_sleep = min(self._check_at, at + CHECK_S), False
             fills = memory is not None and memory.fills(before.memory_bytes, reading.memory_bytes)
@@ -276,14 +282,8 @@ class Sampler:
 
 def shows_shortage(use: ContainerUse) -> bool:
     """Whether a sample shows that a limit may be too low."""
-    limits = use.limits.numbers
-    return bool(
-        any(kind.room(use.usage) >= NEAR * limits[name] for name, kind in ROOMS.items() if name in limits)
-        or (use.cpu_throttled_percent or 0) >= SIGN_PERCENT
-        or (use.cpu_pressure_percent or 0) >= 10 * SIGN_PERCENT
-        or (use.memory_pressure_percent or 0) >= SIGN_PERCENT
-        or use.memory_limit_hits
-    )
+    nearly_full = use.usage.memory >= MEMORY_NEAR * (use.limits.memory_limit or math.inf)
+    return nearly_full or DEFAULT_SIGNS.memory(use) or any(DEFAULT_SIGNS.cpu_in(use))
 
 
 @dataclass(slots=True)

@@ -1,10 +1,10 @@
 """PolicyManager: shares each node between its workloads, and answers each performance event.
 
-    events, samples, states, mode ─▶ inputs ─▶ demand() ─▶ allocate() ─▶ reconcile() ─▶ scaling/action
+    samples ─▶ signs ─▶ estimate ─▶ next_need() ─▶ demand() ─▶ allocate() ─▶ reconcile() ─▶ scaling/action
 
-Read `demand.py`, `allocate.py` and `reconcile.py` first. They are pure, and so are `need.py` (how events change a
-workload's need), `shortage.py`, `effect.py` and `claims.py`. The inputs are `record.py` (stored) and `fleet.py`
-(reported). `events.py` and `reports.py` have the handlers that edit them.
+Read `law.py`, `estimate.py`, `demand.py`, `allocate.py` and `reconcile.py` first. They are pure, and so are
+`episodes.py` (what an event changes) and `verdict.py` (whether it helped). The inputs are `record.py` (stored) and
+`fleet.py` (reported). `events.py` and `reports.py` have the handlers that edit them.
 
 It reserves nothing and touches no runtime: ResourceManager alone grants.
 """

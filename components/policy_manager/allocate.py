@@ -13,7 +13,7 @@ class Tier(IntEnum):
     KEPT = 1
     WAITING = 2
     DEMAND = 3
-    UNUSED = 4
+    SPARE = 4
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -28,22 +28,22 @@ class Claim:
     """What it needs of its baseline."""
     kept: int = 0
     """What it gives up only for the baseline of another."""
-    used: int = 0
-    """The part of its demand that it uses, or would use."""
+    need: int = 0
+    """Its demand without the spare."""
     urgent: bool = False
     """Whether its own metric calls for that. Otherwise it is only busy."""
     idle: int = 0
     """The baseline of a lender that does not need it."""
-    unused: int = 0
-    """The part of its demand that it has."""
+    spare: int = 0
+    """Its demand with the spare, as far as it has that."""
 
     def levels(self) -> Iterator[tuple[tuple[int, ...], int]]:
         """Each limit that it asks for, with its rank. A lower rank is served first."""
         yield (Tier.OWN, -self.priority), self.own
         yield (Tier.KEPT, -self.priority), self.kept
-        yield (Tier.DEMAND, -self.priority, 0 if self.urgent else 1), self.used
+        yield (Tier.DEMAND, -self.priority, 0 if self.urgent else 1), self.need
         yield (Tier.DEMAND, -self.priority, 2), self.idle
-        yield (Tier.UNUSED, -self.priority), self.unused
+        yield (Tier.SPARE, -self.priority), self.spare
 
 
 def allocate(capacity: int, claims: Iterable[Claim], waiting: Sequence[int] = ()) -> dict[str, int]:

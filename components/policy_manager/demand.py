@@ -5,10 +5,12 @@ from typing import Final, NamedTuple
 
 from components.policy_manager.facts import Facts
 from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
+from schemas.diagnosis import Bottleneck
 from schemas.enums import CauseType
 from schemas.limits import KINDS
-from schemas.units import LARGEST_QUANTITY
+from schemas.units import LARGEST_QUANTITY, MILLICORES_PER_CPU
 
+DEFAULT_WEIGHT: Final = 1024
 _TEMPORARY: Final = {CauseType.STARTUP_BOOST: "its start is over", CauseType.MODE: "the mode is over"}
 
 
@@ -20,10 +22,18 @@ class Demand(NamedTuple):
     why: str
 
 
+class Ceiling(NamedTuple):
+    """The most that automatic scaling gives, and why."""
+
+    limit: int
+    why: str
+    bottleneck: Bottleneck = Bottleneck.MAXIMUM
+
+
 def demand(facts: Facts, name: str) -> Demand:
     """The demand for one limit. Each layer may replace the one before."""
     found = _baseline(facts, name)
-    for layer in (_needed, _boosted, _bounded, _safe):
+    for layer in (_needed, _spare, _outweighed, _boosted, _bounded, _safe):
         found = layer(facts, name, found)
     return found
 
@@ -41,11 +51,23 @@ def _baseline(facts: Facts, name: str) -> Demand:
 
 
 def _needed(facts: Facts, name: str, found: Demand) -> Demand:
-    """What its episodes have shown; `need.py` keeps that up to date."""
+    """The need, which `law.py` keeps up to date."""
     account = facts.account(name)
     if account.need > max(found.limit, facts.limits[name]):
         return Demand(account.need, CauseType.PERF, account.why)
     return found._replace(limit=max(found.limit, account.need))
+
+
+def _spare(facts: Facts, name: str, found: Demand) -> Demand:
+    """Spare is kept, but never asked for."""
+    return found._replace(limit=max(found.limit, min(facts.account(name).keeps, facts.limits[name])))
+
+
+def _outweighed(facts: Facts, name: str, found: Demand) -> Demand:
+    """A lower priority never ends with the higher weight."""
+    if name != WEIGHT or facts.outweighed_by is None or found.limit >= (weight := ceiling(facts, name).limit):
+        return found
+    return Demand(weight, CauseType.PERF, f"{facts.outweighed_by}, of a lower priority, gets more weight")
 
 
 def _boosted(facts: Facts, name: str, found: Demand) -> Demand:
@@ -56,7 +78,7 @@ def _boosted(facts: Facts, name: str, found: Demand) -> Demand:
 
 
 def _bounded(facts: Facts, name: str, found: Demand) -> Demand:
-    policy, (most, why) = facts.policy, ceiling(facts, name)
+    policy, (most, why, _) = facts.policy, ceiling(facts, name)
     least = min(policy.min.number(name) or 0, facts.possible.get(name, (LARGEST_QUANTITY, ""))[0])
     if policy.mode is not None and found.limit < least:
         return Demand(least, CauseType.MODE, f"the minimum in the mode {policy.mode}")
@@ -80,18 +102,30 @@ def _safe(facts: Facts, name: str, found: Demand) -> Demand:
     return found._replace(limit=limit if stays else safe, why=f"it has taken up to {facts.memory_peak or limit}Mi")
 
 
-def ceiling(facts: Facts, name: str) -> tuple[int, str]:
+def ceiling(facts: Facts, name: str) -> Ceiling:
     """The most that automatic scaling gives, and why. Only a mode cuts a limit that piriscale has not touched."""
     policy, own, limit, show = facts.policy, facts.account(name).own, facts.limits[name], KINDS[name].show
-    bounds = [(LARGEST_QUANTITY, "")]
-    if (most := policy.max_shares if name == WEIGHT else policy.max.number(name)) is not None:
-        spared = name == WEIGHT or (policy.mode is None and limit == own)
-        bounds.append((max(most, own) if spared else most, f"its maximum is {show(most)}"))
+    bounds = [Ceiling(LARGEST_QUANTITY, "")]
+    if name == WEIGHT:
+        weight = weight_for(policy.priority, policy.max_shares)
+        return Ceiling(max(weight, own), f"the maximum weight for priority {policy.priority} is {weight}")
+    if (most := policy.max.number(name)) is not None:
+        spared = policy.mode is None and limit == own
+        bounds.append(Ceiling(max(most, own) if spared else most, f"its maximum is {show(most)}"))
     elif name == MEMORY_LIMIT and policy.max_memory_factor is not None:
         most = math.floor(own * policy.max_memory_factor)
         why = f"its maximum is {show(most)}, {policy.max_memory_factor:g} × its own memory (max_memory_factor)"
-        bounds.append((max(most, limit), why))
+        bounds.append(Ceiling(max(most, limit), why))
     if name in facts.possible:
         most, why = facts.possible[name]
-        bounds.append((max(most, own), why))
-    return min(bounds)
+        bounds.append(Ceiling(max(most, own), why))
+    if name == CPU_LIMIT and (threads := facts.usage.cpu.threads) and not facts.boosted:
+        most = threads * MILLICORES_PER_CPU
+        why = f"its {'one busy thread' if threads == 1 else f'{threads} busy threads'} can use only {show(most)}"
+        bounds.append(Ceiling(max(most, own, policy.min.cpu_limit or 0), why, Bottleneck.THREADS))
+    return min(bounds, key=lambda one: one.limit)
+
+
+def weight_for(priority: int, max_shares: int) -> int:
+    """The raised weight of a priority. By default 2048 for 0, 4096 for 50, and `max_shares` for 100."""
+    return min(max_shares, round(DEFAULT_WEIGHT * math.pow(max_shares / DEFAULT_WEIGHT, (priority + 50) / 150)))

@@ -3,12 +3,12 @@
 from dataclasses import replace
 from typing import Final
 
-from components.policy_manager import need
+from components.policy_manager import episodes
 from components.policy_manager.demand import demand
 from components.policy_manager.exposition import EVENT_TO_VERIFIED
 from components.policy_manager.facts import Facts
 from components.policy_manager.fleet import Foreign, Refused, Workload
-from components.policy_manager.messages import action_id_of, effect_of, identity_of
+from components.policy_manager.messages import action_id_of, identity_of
 from components.policy_manager.record import Record
 from components.policy_manager.state import State, Work
 from schemas.enums import ActionOutcome, CauseType, EventOutcome, Phase, Reason
@@ -30,36 +30,34 @@ def on_event(state: State, event: PerfEvent, work: Work) -> None:
     if workload is not None:
         work.edit(workload, decision.record)
         workload.at_maximum = decision.reason is Reason.AT_MAXIMUM
-    if not decision.cured_by.empty:
-        state.sizing.cured(event.node, event.workload_id, decision.cured_by)
-    if decision.judged is not None:
-        work.change.effects.append(effect_of(event, decision.judged, work.stamp()))
+        workload.event = event
     if decision.record.asks == event.event_id:
         work.change.events.append(event)
     else:
         work.answer(identity_of(event), EventOutcome.NOT_REQUIRED, decision.reason, decision.message)
 
 
-def _decide(state: State, workload: Workload | None, event: PerfEvent, at: float) -> need.Decision:
+def _decide(state: State, workload: Workload | None, event: PerfEvent, at: float) -> episodes.Decision:
     record = workload.record if workload else Record()
     if isinstance(event, PerfRecovered):
         facts = state.facts(workload, at) if workload else Facts(name=event.workload_id, now=at, limits={})
-        return need.recovered(facts, event)
+        return episodes.recovered(facts, event)
     if workload is None or (reported := workload.reported) is None:
-        return need.Decision(record, Reason.NO_DATA, f"nothing is known of {event.workload_id} on {event.node}")
+        return episodes.Decision(
+            record, Reason.NO_DATA, f"nothing is known of {event.workload_id} on {event.node}"
+        )
     if (labels := reported.state.policy) is not None and labels.untouchable:
-        return need.Decision(record, Reason.UNSUPPORTED, labels.refusal(workload.name))
+        return episodes.Decision(record, Reason.UNSUPPORTED, labels.refusal(workload.name))
     if reported.state.actual is None:
         if event.limits is None:
-            return need.Decision(record, Reason.NO_DATA, f"the limits of {workload.name} are not known")
+            return episodes.Decision(record, Reason.NO_DATA, f"the limits of {workload.name} are not known")
         workload.reported = replace(reported, last_seen=event.limits)
     # A new event is worth a new try once the cooldown is over. A crash loop cannot wait: its restarts are counted.
     cooldown_s = 0 if event.strain is not None and event.strain.oom_kills else workload.policy.cooldown_s
     for refused in workload.refusals.values():
         refused.retry_at = min(refused.retry_at, refused.at + cooldown_s)
     raises = (key for key, one in workload.actions.items() if one.target.at_most(one.replaced) != one.target)
-    neighbours = state.nodes[event.node].busiest(workload)
-    return need.degraded(state.facts(workload, at), event, neighbours=neighbours, raising=next(raises, None))
+    return episodes.degraded(state.facts(workload, at), event, raising=next(raises, None))
 
 
 def on_status(state: State, status: ScalingStatus, work: Work) -> None:
@@ -72,7 +70,7 @@ def on_status(state: State, status: ScalingStatus, work: Work) -> None:
         work.end(workload, action.action_id)
         if not action.dry_run:
             _ended(facts, workload, action, status, work)
-            _answer(state, facts, action, status, work)
+            _answer(state, facts, workload, action, status, work)
     elif action is None and status.cause.type in (CauseType.CLI, CauseType.EXTERNAL) and not status.dry_run:
         _by_hand(workload, status, work)
     else:
@@ -84,25 +82,30 @@ def _ended(facts: Facts, workload: Workload, action: ScalingAction, status: Scal
     """If an action failed, what still differs is tried again after a back-off."""
     earlier = [workload.refusals.pop(name) for name in action.target.by_name.keys() & workload.refusals.keys()]
     if status.outcome is ActionOutcome.COMPLETED:
-        work.edit(workload, need.applied(facts, action, status.generation or 0))
+        work.edit(workload, episodes.applied(facts, action, status.generation or 0))
         return
     times = max((one.times for one in earlier), default=0)
     wait_s = min(RETRY_S[0] * 2 ** min(times, 32), RETRY_S[1])
-    if facts.record.asks is not None:  # a newer event waits
+    # A newer event waits, or the episode is over, as when the container was replaced.
+    if facts.record.asks is not None or (action.cause.event_id and not facts.record.episode):
         wait_s = 0.0
     elif status.outcome is not ActionOutcome.REJECTED and action.cause.type is CauseType.PERF:
         wait_s = max(wait_s, facts.policy.cooldown_s)
-    refused = Refused(times + 1, work.at, work.at + wait_s, action, f"{status.reason}: {status.message}")
+    refused = Refused(
+        times + 1, work.at, work.at + wait_s, action, status.reason, f"{status.reason}: {status.message}"
+    )
     workload.refusals |= dict.fromkeys(action.target.by_name, refused)
 
 
-def _answer(state: State, facts: Facts, action: ScalingAction, status: ScalingStatus, work: Work) -> None:
+def _answer(
+    state: State, facts: Facts, workload: Workload, action: ScalingAction, status: ScalingStatus, work: Work
+) -> None:
     """The end of an event's own action is its outcome. Later actions only name the event."""
     event_id = action.cause.event_id or ""
     decided = state.decided(event_id) if action.action_id.startswith(action_id_of(event_id)) else None
     if decided is None or decided.outcome is not None:
         return
-    identity = {"event_id": event_id, "wire": decided.wire}
+    identity = {"event_id": event_id, "wire": decided.wire, "diagnoses": workload.diagnoses}
     identity |= action.model_dump(include={"node", "workload_id", "action_id"})
     text = status.message
     if action.cause.type is CauseType.PERF and status.outcome is ActionOutcome.COMPLETED:

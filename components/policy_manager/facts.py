@@ -1,18 +1,27 @@
 """All that the pure functions may know of one workload at one moment."""
 
 import math
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Final
+from typing import NamedTuple
 
 from components.common.settings import PolicySettings
-from components.policy_manager.record import CPU_LIMIT, Account, Record
+from components.common.signs import Signs
+from components.policy_manager import tuning
+from components.policy_manager.estimate import Interval
+from components.policy_manager.record import CPU_LIMIT, Account, Episode, Record
 from components.policy_manager.usage import Usage
+from schemas.limits import CPU
+from schemas.metrics import Strain
 
-HEADROOM: Final = 1.1
-"""A limit is enough if this multiple of the use stays below the threshold. Else any growth would degrade it."""
-BURSTS_S: Final = 10.0
-"""Bursts are watched at least this long, since a short time may have few of them."""
+
+class Neighbourhood(NamedTuple):
+    """Who else uses a workload's node."""
+
+    cpu_by_name: Mapping[str, int]
+    """The millicores that each other container uses."""
+    node_cpu: int | None
+    """The node's size in millicores."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -39,6 +48,28 @@ class Facts:
     margin_mib: int = 0
     high_memory_is_short: bool = False
     """Whether the configuration names `memory_percent` for it."""
+    neighbourhood: Callable[[], Neighbourhood] = lambda: Neighbourhood({}, None)
+    waits_for_extra: bool = False
+    """Whether it lacks capacity while others hold extra, which they may give back."""
+    keeps_others_late: bool = False
+    """Whether another application on its node is late for lack of capacity."""
+    outweighed_by: str | None = None
+    """A workload of a lower priority whose weight piriscale raises."""
+
+    @property
+    def episode(self) -> Episode:
+        """The open episode, or an empty one."""
+        return self.record.episode or Episode(episode_id="", heard_at=self.now)
+
+    @property
+    def signs(self) -> Signs:
+        """Where a shortage begins."""
+        return Signs.of(self.policy)
+
+    @property
+    def patience(self) -> int | None:
+        """The policy's `patience`, if it is set. Each step of a search then waits for the application's metric."""
+        return self.policy.patience if "patience" in self.policy.model_fields_set else None
 
     def account(self, name: str) -> Account:
         """The account of a limit. One that piriscale has not touched is as its owner set it."""
@@ -53,16 +84,28 @@ class Facts:
         startup, lasts = self.policy.startup, self.now < self.record.boost_until and CPU_LIMIT in self.limits
         return lasts and startup is not None and startup.cpu > self.account(CPU_LIMIT).own
 
-    def enough_cpu(self, over_s: float) -> int | None:
-        """The CPU limit that would have been enough lately; None: not known.
+    def cpu_use(self, seconds: float) -> Interval | None:
+        """The use of the last seconds; None: it has not been measured for so long under the present limit."""
+        cpu = self.usage.cpu
+        present = cpu.limit is not None and CPU.same(cpu.limit, self.limits.get(CPU_LIMIT, 0))
+        return cpu.last(seconds) if present and self.now - cpu.sampled_at < tuning.STALE_S else None
 
-        A bursty workload is throttled even at low use. Enough lies between what throttled it and what cured it.
-        Where its own metric decides, use that touches the threshold degrades nothing, so it needs no headroom.
-        """
-        peak, bursts = (self.usage.cpu.since(self.now - span_s) for span_s in (over_s, max(over_s, BURSTS_S)))
-        for_use = (1 if self.account(CPU_LIMIT).urgent else HEADROOM) * 100 / self.policy.cpu_percent
-        for_bursts = self.record.burstiness * math.sqrt(self.policy.factor)
-        return None if peak is None else int(max(peak * for_use, (bursts or 0) * for_bursts)) + 1
+    @property
+    def cpu_short(self) -> bool:
+        """Whether the newest samples show the CPU limit short. Bursts show only in a whole second."""
+        uses = (one for one in map(self.cpu_use, (tuning.SATURATED_S, tuning.SECOND_S)) if one)
+        limit = self.usage.cpu.limit
+        return any(
+            self.signs.cpu(one.used, limit, Strain(cpu_throttled_percent=one.throttled_percent)).short
+            for one in uses
+        )
+
+    @property
+    def cpu_need(self) -> int | None:
+        """The estimate; None: not known. It stays clear of `cpu_percent` where that would raise the limit."""
+        need = self.usage.cpu.need(self.now, self.signs)
+        clear = self.record.episode is not None or not self.account(CPU_LIMIT).urgent
+        return None if need is None else math.ceil(round(need * (tuning.NUDGE if clear else 1), 3))
 
     def safe_memory(self, own: int) -> int | None:
         """The lowest memory limit that kills nothing; None: not known. Its own limit needs no margin."""

@@ -7,13 +7,17 @@ from functools import cached_property
 from typing import Final, NamedTuple
 
 from components.common.settings import PolicySettings
-from components.policy_manager.record import CPU_LIMIT, LONG_AGO, Record
+from components.policy_manager.facts import Neighbourhood
+from components.policy_manager.record import CPU_LIMIT, LONG_AGO, WEIGHT, Record
 from components.policy_manager.usage import Usage
 from schemas.allocation import WorkloadDemand
+from schemas.diagnosis import Diagnosis
 from schemas.enums import Reason
 from schemas.labels import OwnPolicy
 from schemas.limits import CPU, KINDS, ROOMS, SCALED, Amount, Limits, parse_cpuset, rooms
+from schemas.metrics import ContainerUse
 from schemas.node import ContainerReport
+from schemas.performance import PerfEvent
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import Loan, ScalingAction
 from schemas.units import MILLICORES_PER_CPU
@@ -22,7 +26,6 @@ BEHIND_S: Final = 5.0
 """How long a state may lag behind the final status of an action. The two come from different senders."""
 FOLLOWS_S: Final = 0.5
 """A capacity follows the state that changed it within this time."""
-NEIGHBOURS_NAMED: Final = 3
 _NO_LIMITS: Final = Limits()
 _DEFAULT: Final = PolicySettings()
 
@@ -35,6 +38,7 @@ class Refused:
     at: float
     retry_at: float
     action: ScalingAction
+    reason: Reason | None
     text: str
 
 
@@ -85,26 +89,47 @@ class Workload:
     labels: OwnPolicy | None = None
     policy: PolicySettings = _DEFAULT
     high_memory_is_short: bool = False
+    has_threshold: bool = False
+    """Whether a metric of its application is watched."""
     record: Record = field(default_factory=Record)
     actions: dict[str, ScalingAction] = field(default_factory=dict)
     reported: Reported | None = None
     report: ContainerReport | None = None
     peak_at: float = LONG_AGO
     """When `report` came as the answer to a request, with its peak need of that moment."""
-    used: Amount | None = None
+    sample: ContainerUse | None = None
     usage: Usage | None = None
-    """Only once it has an account."""
+    """Only once it has been involved."""
     foreign: dict[str, Foreign] = field(default_factory=dict)
     refusals: dict[str, Refused] = field(default_factory=dict)
     at_maximum: bool = False
+    event: PerfEvent | None = None
+    """Its newest event."""
+    caller: "Workload | None" = None
+    """The late workload of the highest priority that depends on it."""
+    diagnoses: tuple[Diagnosis, ...] | None = None
+    waits_for_extra: bool = False
+    """Both as its last plan found them."""
+
+    @property
+    def used(self) -> Amount | None:
+        """The use in its newest sample."""
+        return self.sample.usage if self.sample else None
+
+    @property
+    def late(self) -> bool:
+        """Whether its own application misses a threshold."""
+        episode = self.record.episode
+        return episode is not None and episode.urgent and episode.caller is None and not self.stopped
 
     @property
     def involved(self) -> bool:
-        """Whether there may be anything to decide. The others only hold capacity."""
+        """Whether there may be anything to decide or to tell. The others only hold capacity."""
         record, policy = self.record, self.policy
-        changed = any(not one.own == one.given == one.need for one in record.accounts.values())
-        pending = record.episode or record.asks or record.growth or record.boost_until > LONG_AGO
-        return bool(changed or pending or self.actions or policy.lend or policy.mode)
+        changed = any(one.raised or not one.own == one.given == one.need for one in record.accounts.values())
+        pending = record.episode or record.asks or record.results or record.growth or record.boost_until > LONG_AGO
+        standing = policy.lend or policy.mode or policy.depends_on or policy.observe
+        return bool(changed or pending or self.actions or standing)
 
     @property
     def stopped(self) -> bool:
@@ -184,6 +209,8 @@ class Node:
     """The workload that started last."""
     asked_at: float = LONG_AGO
     """When its agent was last asked what lenders need."""
+    starved: frozenset[str] = frozenset()
+    """The applications that its last plan left late for lack of CPU."""
     demands: dict[str, WorkloadDemand] = field(default_factory=dict)
     loans: tuple[Loan, ...] = ()
     """Both as they are retained."""
@@ -244,8 +271,20 @@ class Node:
                 if target is not None and target > one.holds(name, now):
                     yield one.name, target - one.holds(name, now)
 
-    def busiest(self, beside: Workload) -> str:
-        """The neighbours that use most CPU, in words."""
-        used = [(one.used.cpu, one.name) for one in self.workloads.values() if one.used and one is not beside]
-        named = sorted(used, reverse=True)[:NEIGHBOURS_NAMED]
-        return ", ".join(f"{name} ({CPU.show(cpu)} CPU)" for cpu, name in named if cpu * 20 >= MILLICORES_PER_CPU)
+    def neighbourhood(self, beside: Workload) -> Neighbourhood:
+        """What the other containers use."""
+        others = (one for one in self.workloads.values() if one is not beside and not one.stopped)
+        used = {one.name: one.used.cpu for one in others if one.used}
+        return Neighbourhood(used, self.capacity.total.cpu if self.capacity else None)
+
+    def lowest_weighted(self) -> Workload | None:
+        """The workload of the lowest priority whose weight is raised."""
+        weights = ((one, one.record.accounts.get(WEIGHT)) for one in self.workloads.values())
+        raised = (one for one, weight in weights if weight and weight.raised and one.reported and not one.stopped)
+        return min(raised, key=self.priority_of, default=None)
+
+    def priority_of(self, workload: Workload) -> int:
+        """A workload's priority, or that of a caller for which it is raised if that is higher."""
+        names = (one.caller for one in workload.record.accounts.values() if one.caller and one.raised)
+        callers = (workload, workload.caller, *map(self.workloads.get, names))
+        return max(one.policy.priority for one in callers if one)

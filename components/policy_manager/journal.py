@@ -12,7 +12,7 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 from components.common.component import Instant
 from components.common.pauses import Pause
 from components.common.storage import Database
-from components.policy_manager.earlier import Earlier
+from components.policy_manager.migrations import Earlier
 from components.policy_manager.record import Record
 from schemas.message import Wire
 from schemas.performance import PerfEffect, PerfEvent, PerfOutcome
@@ -63,7 +63,7 @@ _MIGRATIONS: Final = (
     ) FROM standing;
     DROP TABLE standing;
     """,
-    # The rows of `history` and `lender` wait for `earlier.py`: it needs their workload's limits.
+    # The rows of `history` and `lender` wait for `migrations.py`: it needs their workload's limits.
     """
     CREATE TABLE record (node TEXT, workload TEXT, body TEXT NOT NULL, PRIMARY KEY (node, workload));
     CREATE TABLE clock (id INTEGER PRIMARY KEY, seconds REAL NOT NULL, epoch_ms INTEGER NOT NULL);
@@ -71,6 +71,13 @@ _MIGRATIONS: Final = (
     CREATE TABLE lender AS SELECT node, json_extract(value, '$.lender') AS workload, value AS body
         FROM loans, json_each(loans.body, '$.loans');
     DROP TABLE loans;
+    """,
+    # An episode has one verdict, so the raises that were found to help are done with.
+    """
+    UPDATE record SET body = json_set(body, '$.episode.steps', (
+        SELECT json_group_array(json_set(value, '$.at', json_extract(body, '$.ended_at')))
+        FROM json_each(body, '$.episode.steps') WHERE json_extract(value, '$.verdict') IS NOT 'HELPED'
+    )) WHERE CASE WHEN json_valid(body) THEN json_type(body, '$.episode.steps') = 'array' END;
     """,
 )
 _RECORD: Final = TypeAdapter(Record)
@@ -203,7 +210,7 @@ class Journal:
             )
             run(
                 "UPDATE event SET effect = ? WHERE event_id = ?",
-                [(_text(it), it.event_id) for it in change.effects],
+                [(_text(it), it.event_id) for it in reversed(change.effects)],  # its own raise is the first
             )
             run("DELETE FROM open_action WHERE action_id = ?", [*zip(change.ends)])
             run(

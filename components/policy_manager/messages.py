@@ -1,13 +1,13 @@
 """The messages that PolicyManager publishes: actions, outcomes, effects, and its retained plans."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, TypedDict
 
 from components.common.repeater import request_id
 from components.policy_manager.demand import baseline
-from components.policy_manager.effect import Step, Verdict
+from components.policy_manager.effect import Result
 from components.policy_manager.reconcile import Move, Plan
-from components.policy_manager.record import MEMORY_LIMIT
+from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT
 from schemas.allocation import WorkloadDemand
 from schemas.codec import TEXT_LENGTH_MAX, BadRequest
 from schemas.enums import CauseType, EventOutcome, OnShortage, Reason
@@ -39,7 +39,7 @@ def action_of(plan: Plan, moves: Mapping[str, Move], event_id: str | None, stamp
     action_id = action_id_of(event_id or f"{cause.type.lower()}-{stamp['id']}")
     whys = [move.cause.message or "" for move in moves.values()]
     whys += [plan.lacks[name] for name in moves if name in plan.lacks and moves[name].limit > facts.limits[name]]
-    follows = episode.event_id if episode is not None and cause.for_workload is None else None
+    follows = episode.event_id if episode is not None and cause.for_workload in (None, episode.caller) else None
     waits = any(move.waits for move in moves.values())
     return ScalingAction(
         id=action_id,
@@ -87,35 +87,37 @@ def outcome_of(
     return PerfOutcome.model_validate({**identity, **stamp, **result})
 
 
-def effect_of(event: PerfEvent, step: Step, stamp: Stamp) -> PerfEffect:
-    """Whether a raise helped, as shown by a later event of its episode."""
-    undecided = (
-        "; it uses what it got, and still has a queue: not counted" if step.verdict is Verdict.GROWS else ""
-    )
-    return PerfEffect(
-        event_id=step.event_id,
-        episode_id=event.episode_id,
-        action_id=step.action_id,
-        node=event.node,
-        workload_id=event.workload_id,
-        metric=step.before.metric,
-        before=step.before.value,
-        after=(step.after or step.before).value,
-        threshold=next((one.threshold for one in event.indicators if one.metric == step.before.metric), None),
-        helped=step.verdict is Verdict.HELPED,
-        message=f"{step}{undecided}",
-        **stamp,
-    )
+def effects_of(
+    node: str, workload: str, result: Result, stamp: Callable[[], Stamp], *, needed: bool
+) -> Iterator[PerfEffect]:
+    """The verdict of an episode, once for each of its raises."""
+    before = result.steps[0].before
+    for step in result.steps:
+        yield PerfEffect(
+            event_id=step.event_id,
+            episode_id=result.episode_id,
+            action_id=step.action_id,
+            node=node,
+            workload_id=workload,
+            metric=before.metric,
+            before=before.value,
+            after=result.after.value,
+            threshold=result.after.threshold,
+            helped=result.better and needed,
+            message=str(result) + ("; the raise was needless" if result.better and not needed else ""),
+            **stamp(),
+        )
 
 
-def demand_of(plan: Plan) -> WorkloadDemand | None:
-    """A workload's plan as people see it; None: it has its own limits, and asks for no others."""
+def demand_of(plan: Plan, unknown_dependencies: Sequence[str]) -> WorkloadDemand | None:
+    """A workload's plan as people see it; None: it is in time with its own limits, and is not observed."""
     facts, limits = plan.facts, plan.facts.limits
     own = {name: facts.account(name).own for name in limits if name in ROOMS or name in facts.record.accounts}
     wanted = {name: plan.demands[name].limit for name in own}
     changed = [name for name in own if not own[name] == limits[name] == wanted[name]]
-    attention = "; ".join(_troubles(plan))
-    if not changed and not attention:
+    unknown = (f"it depends on {name!r}, but its node has no such workload" for name in unknown_dependencies)
+    attention = "; ".join((*_troubles(plan), *unknown))
+    if not (changed or attention or (limits and (plan.workload.diagnoses or facts.policy.observe))):
         return None
     lent = (f"it lends to {who}" for name in changed if (who := facts.account(name).lent_to))
     whys = (plan.demands[name].why for name in changed if wanted[name] != own[name])
@@ -131,6 +133,10 @@ def demand_of(plan: Plan) -> WorkloadDemand | None:
         observe=facts.policy.observe,
         message=_joined([*whys, *lent, *lacks]),
         attention=attention[:TEXT_LENGTH_MAX] or None,
+        need=Limits(cpu_limit=min(facts.account(CPU_LIMIT).need, wanted[CPU_LIMIT]))
+        if CPU_LIMIT in changed
+        else None,
+        diagnoses=plan.workload.diagnoses,
     )
 
 
@@ -143,6 +149,8 @@ def _troubles(plan: Plan) -> Iterable[str]:
             f"likely a memory leak: it grew by {per}, from {growth.first_mib}Mi to {growth.last_mib}Mi, through "
             f"{len(growth.limits) - 1} raises. Mend the application, or give it more memory of its own"
         )
+    if plan.facts.episode.gave_up.spins:
+        yield "likely hung: it used all the CPU that it got, and was no better for it. Look at the application"
     if plan.facts.policy.observe and any(limits[name] < baseline(plan.facts, name) for name in limits):
         yield "it has less than its own limits, and is only observed; scale it by hand"
     mode, most, peak = plan.facts.policy.mode, plan.facts.policy.max.memory_limit, plan.facts.memory_peak

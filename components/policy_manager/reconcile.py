@@ -4,12 +4,13 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
+from components.policy_manager import tuning
 from components.policy_manager.allocate import Claim, allocate
 from components.policy_manager.claims import claim, is_idle_lender
-from components.policy_manager.demand import Demand, baseline, demand
+from components.policy_manager.demand import Demand, baseline, ceiling, demand
 from components.policy_manager.facts import Facts
 from components.policy_manager.fleet import Node, Workload
-from components.policy_manager.need import WORTHWHILE
+from components.policy_manager.record import CPU_LIMIT
 from schemas.enums import CauseType
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, ROOMS, SCALED
@@ -39,6 +40,8 @@ class Plan:
     moves: dict[str, Move] = field(default_factory=dict)
     lacks: dict[str, str] = field(default_factory=dict)
     """Why a limit stays below its demand."""
+    holders: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    """Who holds the capacity that it lacks."""
 
 
 def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float) -> list[Plan]:
@@ -58,7 +61,8 @@ def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float) -> lis
         real = {plan: wanted for plan, wanted in sharing.items() if not plan.facts.policy.observe}
         if free is not None and real != sharing:  # what the observed would get changes nothing for the others
             stand_ins = {
-                replace(plan, moves={}, lacks={}) if plan in real else plan: it for plan, it in sharing.items()
+                replace(plan, moves={}, lacks={}, holders={}) if plan in real else plan: it
+                for plan, it in sharing.items()
             }
             _share(node, name, free, stand_ins, now)
         if free is not None and real:
@@ -104,23 +108,52 @@ def _share(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: fl
     has = limits | {plan: plan.workload.holds(name, now) for plan in differs}
     waiting = sorted(node.waiting(name, now))
     capacity = free + sum(has.values())
-    by_name = allocate(capacity, _claims(name, capacity, wanted, now), [amount for _, amount in waiting])
+    claims = dict(zip(wanted, _claims(name, capacity, wanted, now), strict=True))
+    searcher = _searcher(claims, capacity) if name == CPU_LIMIT else None
+    giving_way = [plan for plan in claims if searcher and _gives_way(claims[plan], claims[searcher])]
+    claims |= {plan: replace(claims[plan], need=0, spare=0) for plan in giving_way}
+    by_name = allocate(capacity, claims.values(), [amount for _, amount in waiting])
     shares = {plan: by_name[plan.facts.name] for plan in wanted}
 
-    rising = [plan for plan in wanted if shares[plan] > limits[plan] and _worthwhile(plan, name, shares[plan])]
+    frees_much = any(shares[plan] <= limits[plan] * (1 - tuning.DEADBAND) for plan in wanted)
+    rising = [it for it in wanted if shares[it] > limits[it] and (frees_much or _worthwhile(it, name, shares[it]))]
     rising.sort(key=lambda plan: (not plan.facts.account(name).lent_to, -plan.facts.policy.priority))
     for plan in rising:
         free -= max(0, shares[plan] - has[plan])
         _move(plan, name, shares[plan], waits=free < 0)
     pays = (rising and free < 0) or any(amount > free for _, amount in waiting)
-    gainer = [*(plan.facts.name for plan in rising), *(who for who, _ in waiting), node.newest][0]
+    gainer = [
+        *(plan.facts.name for plan in (*rising, searcher) if plan),
+        *(who for who, _ in waiting),
+        node.newest,
+    ][0]
     for_lender = any(plan.facts.account(name).lent_to for plan in rising)
     for plan, share in shares.items():
         called_for = pays or wanted[plan] < limits[plan] or (free < 0 and _worthwhile(plan, name, share))
-        if share < limits[plan] and called_for:
+        if share < limits[plan] and (called_for or plan in giving_way):
             _move(plan, name, share, gainer=gainer, for_lender=for_lender)
-        if share < wanted[plan]:
-            plan.lacks[name] = _lack(node, plan, name, by_name, now)
+        if share < min(wanted[plan], max(plan.facts.account(name).need, claims[plan].own, claims[plan].need)):
+            _note_lack(node, plan, name, by_name, now)
+
+
+def _searcher(claims: Mapping[Plan, Claim], capacity: int) -> Plan | None:
+    """The most important application that searches for its need, if its next step would find the node full."""
+    searching = [
+        plan
+        for plan, one in claims.items()
+        if one.urgent and plan.facts.now - plan.facts.record.searched_at < tuning.CALM_S
+    ]
+    asked = {plan: max(one.floor, one.own, one.need) for plan, one in claims.items()}
+    for plan in searching:
+        next_step = max(asked[plan], plan.facts.limits[CPU_LIMIT]) * plan.facts.policy.factor
+        asked[plan] = min(round(next_step), ceiling(plan.facts, CPU_LIMIT).limit)
+    fits = sum(asked.values()) <= capacity
+    return None if fits else max(searching, key=lambda plan: claims[plan].priority, default=None)
+
+
+def _gives_way(job: Claim, searcher: Claim) -> bool:
+    """A job that is only busy drops to its baseline at once, so that no step of the search waits for a fall."""
+    return not job.urgent and job.priority <= searcher.priority
 
 
 def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) -> Iterator[Claim]:
@@ -130,22 +163,19 @@ def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) ->
     )
     # On an overcommitted node nobody lends: ResourceManager could not give it back.
     returnable = sum(own.values()) <= capacity
-    pressed = any(it.facts.account(name).urgent and wanted[it] > it.facts.limits[name] for it in wanted)
     for plan in wanted:
         report, fresh = plan.workload.report, now - plan.workload.peak_at < PEAK_FRESH_S
         peak = report.peak if report is not None and fresh and returnable else None
-        found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed, pressed=pressed)
+        found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed)
         yield (
-            replace(found, used=0) if plan.workload.stopped and wanted[plan] <= plan.facts.limits[name] else found
+            replace(found, need=0) if plan.workload.stopped and wanted[plan] <= plan.facts.limits[name] else found
         )
 
 
 def _worthwhile(plan: Plan, name: str, share: int) -> bool:
     limit = plan.facts.limits[name]
-    return abs(share - limit) >= WORTHWHILE * limit or share in (
-        plan.demands[name].limit,
-        baseline(plan.facts, name),
-    )
+    called_for = plan.facts.episode.urgent or share in (plan.demands[name].limit, baseline(plan.facts, name))
+    return called_for or abs(share - limit) >= tuning.DEADBAND * limit
 
 
 def _move(
@@ -155,7 +185,8 @@ def _move(
     facts, wanted = plan.facts, plan.demands[name]
     if KINDS[name].same(share, facts.limits[name]):
         return
-    cause = Cause(type=wanted.cause, message=wanted.why)
+    caller = facts.account(name).caller if wanted.cause is CauseType.PERF else None
+    cause = Cause(type=wanted.cause, for_workload=caller, message=wanted.why)
     if share > facts.limits[name] and facts.account(name).lent_to:
         why = "there is free capacity again" if is_idle_lender(facts) else "it needs what it lent"
         cause = Cause(type=CauseType.RETURN, message=why)
@@ -171,8 +202,8 @@ def _move(
     plan.moves[name] = Move(share, cause, waits)
 
 
-def _lack(node: Node, plan: Plan, name: str, shares: Mapping[str, int], now: float) -> str:
-    """Why a workload gets less than its demand. The first words are those of ResourceManager's refusals."""
+def _note_lack(node: Node, plan: Plan, name: str, shares: Mapping[str, int], now: float) -> None:
+    """Note why a workload gets less than its demand. The first words are those of ResourceManager's refusals."""
     kind, own = ROOMS[name], plan.facts.name
     held = {one.name: shares.get(one.name) or one.holds(name, now) for one in node.workloads.values()}
     holders = sorted(((-amount, who) for who, amount in held.items() if amount and who != own))[:HOLDERS_NAMED]
@@ -182,7 +213,7 @@ def _lack(node: Node, plan: Plan, name: str, shares: Mapping[str, int], now: flo
     if node.capacity is not None and sum(held.values()) > kind.room(node.capacity.grantable):
         text += ". Their limits exceed the node; allow that with [resource_manager] "
         text += f"overcommit = {{ {kind.part} = 2.0 }}"
-    return text
+    plan.lacks[name], plan.holders[name] = text, tuple(who for _, who in holders)
 
 
 def next_moves(plan: Plan) -> dict[str, Move]:

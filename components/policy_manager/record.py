@@ -2,9 +2,10 @@
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Final, Self
+from typing import Any, Final, Self
 
-from components.policy_manager.effect import Reading, Step, Verdict
+from components.policy_manager.effect import Reading, Result, Step
+from schemas.diagnosis import Diagnosis
 from schemas.enums import CauseType
 
 CPU_LIMIT: Final = "cpu_limit"
@@ -26,13 +27,15 @@ class Account:
     by_hand: bool = False
     """Whether a person set the baseline. Else that of the policy counts, from its first raise on."""
     need: int
-    """What the workload's episodes have shown it to need, less what was taken back since."""
+    """The limit that the control law calls for."""
+    keeps: int = 0
+    """The limit with its spare. It keeps that while nobody else asks for it."""
     why: str = ""
     """The reason for `need`."""
     urgent: bool = False
     """Whether the application's own metric showed the need."""
-    cure: int = 0
-    """The limit that ended its last episode."""
+    caller: str | None = None
+    """The workload whose metric that was; None: its own."""
     on_trial_from: int | None = None
     """The memory limit before a raise that no kill and no pressure has proved necessary."""
     seemed_steady_at: int | None = None
@@ -42,9 +45,28 @@ class Account:
     lent_to: str | None = None
     """The workload for which it was lowered below its baseline."""
 
-    def needing(self, need: int, why: str) -> Self:
-        """A copy with another need."""
-        return self if need == self.need else replace(self, need=need, why=why)
+    @property
+    def raised(self) -> bool:
+        """Whether piriscale has raised the limit, and the time of health that ends the raise is not over."""
+        return self.cause is not None and max(self.need, self.keeps) > self.own
+
+    def needing(self, need: int, why: str, *, has: int) -> Self:
+        """A copy with another need. What the workload `has` of the earlier need becomes spare."""
+        keeps = max(self.keeps, min(self.need, has))
+        return self if need == self.need else replace(self, need=need, keeps=keeps, why=why)
+
+
+@dataclass(frozen=True, kw_only=True)
+class GaveUp:
+    """The evidence on which raises were given up."""
+
+    at: float = LONG_AGO
+    why: str = "earlier scalings did not help"
+    reading: Reading | None = None
+    cpu: int = 0
+    """The least millicores that the workload has used since, while no limit held it back."""
+    spins: bool = False
+    """Whether the workload used all the CPU that it got."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -57,21 +79,20 @@ class Episode:
     heard_at: float
     short: frozenset[str] = frozenset()
     """The limits that its newest event found too low."""
+    diagnoses: tuple[Diagnosis, ...] = ()
+    """The evidence for each of them."""
     reading: Reading | None = None
-    """What the next raise is compared with."""
+    symptom: str = ""
+    urgent: bool = False
+    """Whether an application's metric is bad. Else the workload is only busy."""
+    about_cpu: bool = False
+    caller: str | None = None
+    """The late workload that depends on this one; None: the episode is its own."""
     steps: tuple[Step, ...] = ()
+    """The raises that have no verdict yet."""
     given_up: frozenset[str] = frozenset()
     """The limits that are not raised any more, because that did not help."""
-
-    def in_vain(self, name: str) -> list[Step]:
-        """The raises of a limit that did not help. Those before another limit helped say nothing any more."""
-        found: list[Step] = []
-        for step in self.steps:
-            if step.verdict is Verdict.HELPED and name not in step.target:
-                found = []
-            elif step.verdict is Verdict.DID_NOT and name in step.target:
-                found.append(step)
-        return found
+    gave_up: GaveUp = GaveUp()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -91,6 +112,17 @@ class Growth:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Falls:
+    """How the falls of the need for CPU have turned out."""
+
+    wrong: int = 0
+    """How many in a row were followed by a rise."""
+    came_from: int = 0
+    """The peak need when the falls began; 0: the need has risen since."""
+    at: float = LONG_AGO
+
+
+@dataclass(frozen=True, kw_only=True)
 class Record:
     """The stored inputs of one workload."""
 
@@ -101,13 +133,14 @@ class Record:
     asks: str | None = None
     """The event that the reconciler has yet to answer, by an action or an outcome."""
     calm_at: float = LONG_AGO
-    """When it recovered, or last stepped back."""
-    blame_until: float = LONG_AGO
-    """A degradation before this moment is blamed on taking its extra back."""
-    doublings: int = 0
-    """How often that happened in a row. Each time doubles the wait before extra is taken back."""
-    burstiness: float = 0.0
-    """The CPU limit that last throttled its bursts ÷ its use; 0: it does not work in bursts."""
+    """When it recovered."""
+    held_since: float = LONG_AGO
+    """When it last rose or stepped back, outside an episode."""
+    searched_at: float = LONG_AGO
+    """When a search last raised its need for CPU."""
+    falls: Falls = Falls()
+    results: tuple[Result, ...] = ()
+    """The verdicts that are not published yet."""
     growth: Growth | None = None
     needed_own_at: float = LONG_AGO
     """When it last needed its baseline, as a lender."""
@@ -123,6 +156,10 @@ class Record:
     def having(self, **accounts: Account) -> Self:
         """A copy with these accounts."""
         return replace(self, accounts={**self.accounts, **accounts})
+
+    def in_episode(self, **changes: Any) -> Self:
+        """A copy with these fields of its open episode changed."""
+        return replace(self, episode=self.episode and replace(self.episode, **changes))
 
     def renewed(self, container: str, now: float) -> "Record":
         """The record of a new container. It keeps the limits that ResourceManager gives back to it.

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import Final
 
 from components.common.pauses import after
-from components.policy_manager.earlier import adopted
+from components.common.signs import Signs
 from components.policy_manager.fleet import Reported, Workload
-from components.policy_manager.record import LONG_AGO, Record
+from components.policy_manager.migrations import adopted
+from components.policy_manager.record import CPU_LIMIT, LONG_AGO, Record
 from components.policy_manager.state import State, Work
 from components.policy_manager.usage import Usage
 from schemas.allocation import WorkloadDemand
@@ -17,9 +17,6 @@ from schemas.metrics import ContainerMetrics
 from schemas.node import ContainerReport, NodeSnapshot, StatusReply
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import NodeLoans, ScalingControl, VehicleMode
-
-YOUNG_MS: Final = 5000
-"""A container gets no boost if it is older than this when its agent reports it."""
 
 
 def on_state(state: State, reported: ResourceState, work: Work) -> None:
@@ -52,14 +49,17 @@ def on_capacity(state: State, capacity: NodeCapacity, _work: Work) -> None:
 
 
 def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
-    """Note what containers use. The reconciler looks at that each second."""
+    """Note what containers use. The reconciler looks at that each second, and at a saturation at once."""
     state.sizing.sample(metrics, state.settings.mode, work.now)
     for use in metrics.containers:
         if workload := state.known(metrics.node, use.workload_id):
-            workload.used = use.usage
-            if workload.record.accounts:
+            workload.sample = use
+            if workload.usage or workload.involved:
                 workload.usage = workload.usage or Usage()
-                workload.usage.add(use.usage, work.at)
+                workload.usage.add(use, work.at, Signs.of(workload.policy))
+                account = workload.record.accounts.get(CPU_LIMIT)
+                if workload.usage.cpu.saturated and (account is None or account.need <= account.given):
+                    state.touched(workload)
 
 
 def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
@@ -75,10 +75,10 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
         elif report.runtime_id and workload.record.container not in ("", report.runtime_id):
             work.edit(workload, workload.record.renewed(report.runtime_id, work.at))
         run, startup = f"start-{report.runtime_id[:12]}-{report.started_at}", workload.policy.startup
-        young = report.running and 0 <= (snapshot.ts or 0) - report.started_at <= YOUNG_MS
-        if young and startup is not None and run != workload.record.boosted_run:
+        age_s = ((snapshot.ts or 0) - report.started_at) / 1000
+        if startup and report.running and 0 <= age_s < startup.for_s and run != workload.record.boosted_run:
             record = workload.valid_record(work.at)
-            work.edit(workload, replace(record, boosted_run=run, boost_until=work.at + startup.for_s))
+            work.edit(workload, replace(record, boosted_run=run, boost_until=work.at + startup.for_s - age_s))
 
 
 def _with_open_actions(record: Record, named: Workload, report: ContainerReport) -> Record:
@@ -102,7 +102,7 @@ def _take(state: State, node: str, reports: Iterable[ContainerReport]) -> list[t
     for workload, report in found:
         before, workload.report = workload.report, report
         if before is not None and before.runtime_id != report.runtime_id:
-            workload.usage, workload.refusals = None, {}
+            workload.usage, workload.sample, workload.refusals = None, None, {}
         if report.policy != workload.labels:
             state.look_up(workload, report.policy)
         state.touched(workload)
@@ -142,7 +142,7 @@ def on_cleared(state: State, item: Cleared, work: Work) -> None:
     node = state.nodes.get(item.values.get("node", ""))
     if item.message is ResourceState and node and (workload := node.workloads.get(item.values["workload_id"])):
         # Its record stays: ResourceManager remembers the limits of a container that is gone, too.
-        workload.reported = workload.used = workload.usage = None
+        workload.reported = workload.sample = workload.usage = None
         state.touched(workload)
     elif item.message is NodeCapacity and node is not None:
         node.capacity = None

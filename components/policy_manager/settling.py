@@ -6,11 +6,14 @@ from typing import Final
 
 from components.common.component import Output
 from components.common.repeater import request_id
+from components.policy_manager import dependencies, episodes, law, memory_growth, spare, verdict
 from components.policy_manager.claims import is_idle_lender
-from components.policy_manager.fleet import Node
-from components.policy_manager.messages import action_of, demand_of, loans_of, would
-from components.policy_manager.need import aged
+from components.policy_manager.diagnosis import diagnose
+from components.policy_manager.facts import Facts
+from components.policy_manager.fleet import Node, Workload
+from components.policy_manager.messages import action_of, demand_of, effects_of, loans_of, would
 from components.policy_manager.reconcile import PEAK_FRESH_S, Plan, next_moves, reconcile
+from components.policy_manager.record import CPU_LIMIT, LONG_AGO
 from components.policy_manager.state import State, Work
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
@@ -24,23 +27,28 @@ SILENT_REPEATS: Final = 3
 ANSWER_S: Final = 1.0
 """How long an event waits for the agent to say what lenders need."""
 ASK_AGAIN_S: Final = 5.0
+_RULES: Final = (
+    verdict.reconsider,
+    law.next_need,
+    memory_growth.end_trial,
+    memory_growth.forget_growth,
+    spare.release,
+    spare.step_back,
+)
+"""What samples and the passing of time do to a record, in this order."""
 
 
 def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan]:
     """Plan a node, and open the actions that its plan calls for: falls first, then the most important."""
-    involved = {}
+    dependencies.propagate(state, node, work)
+    involved, weighted = {}, node.lowest_weighted()
     for workload in node.workloads.values():
         if workload.foreign:
             workload.foreign = {key: one for key, one in workload.foreign.items() if one.until > work.at}
-        if not workload.involved:
-            continue
-        facts = state.facts(workload, work.at)
-        record = (
-            aged(facts, SILENT_REPEATS * state.settings.monitoring.repeat_s) if not facts.paused else facts.record
-        )
-        if record != facts.record:
-            work.edit(workload, record)
-        involved[workload] = replace(facts, record=record)
+        outranks = weighted and workload.has_threshold and workload.policy.priority > node.priority_of(weighted)
+        if workload.involved or outranks:
+            facts = _advance(state, workload, work)
+            involved[workload] = replace(facts, outweighed_by=weighted.name) if weighted and outranks else facts
     if involved and informed:
         node.calibrate(work.at)
     plans = reconcile(node, involved, work.at) if involved else []
@@ -48,7 +56,54 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
     for plan in sorted(plans, key=lambda one: (_rises(one), -one.facts.policy.priority)):
         if not plan.workload.actions and not (asking and plan.lacks and plan.facts.record.asks):
             _act(state, plan, work)
+    _record_reasons(node, plans, work)
     return plans
+
+
+def _advance(state: State, workload: Workload, work: Work) -> Facts:
+    """Bring a workload's record up to date, and publish the verdicts that are due."""
+    facts = state.facts(workload, work.at)
+    before = facts.record
+    if not facts.paused:
+        # A restart of MonitoringServer ends an episode without a recovery.
+        if work.at - facts.episode.heard_at >= SILENT_REPEATS * state.settings.monitoring.repeat_s:
+            facts = replace(facts, record=episodes.end_episode(facts))
+        if LONG_AGO < facts.record.boost_until <= work.at:
+            facts = replace(facts, record=replace(facts.record, boost_until=LONG_AGO))
+        for rule in _RULES:
+            if (record := rule(facts)) is not facts.record:
+                facts = replace(facts, record=record)
+    while results := facts.record.results:
+        needed = verdict.was_needed(facts, results[0])
+        if needed is None and len(results) == 1:
+            break
+        work.change.effects += effects_of(
+            workload.node, facts.name, results[0], work.stamp, needed=needed is not False
+        )
+        facts = replace(facts, record=replace(facts.record, results=results[1:]))
+    if facts.record != before:
+        work.edit(workload, facts.record)
+    return facts
+
+
+def _record_reasons(node: Node, plans: Sequence[Plan], work: Work) -> None:
+    """Note what holds each workload back, and add that to the outcomes of this commit."""
+    with_extra = {
+        (name, plan.facts.name)
+        for plan in plans
+        for name, account in plan.facts.record.accounts.items()
+        if account.given > account.own
+    }
+    node.starved = frozenset(it.facts.name for it in plans if it.facts.episode.urgent and CPU_LIMIT in it.lacks)
+    found = {}
+    for plan in plans:
+        plan.workload.diagnoses = found[plan.facts.name] = diagnose(node, plan)
+        plan.workload.waits_for_extra = bool(plan.lacks) and any(
+            name in plan.lacks and holder != plan.facts.name for name, holder in with_extra
+        )
+    work.change.outcomes = [
+        one.model_copy(update={"diagnoses": found.get(one.workload_id)}) for one in work.change.outcomes
+    ]
 
 
 def _rises(plan: Plan) -> bool:
@@ -122,7 +177,11 @@ def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work)
 
 def retained(node: Node, plans: Sequence[Plan], now_ms: int) -> Iterator[Output]:
     """Publish what has changed of a node's plan. Call it when the plan's actions are stored."""
-    demands = {plan.facts.name: found for plan in plans if (found := demand_of(plan))}
+    demands = {
+        plan.facts.name: found
+        for plan in plans
+        if (found := demand_of(plan, dependencies.unknown_names(node, plan.workload)))
+    }
     yield from (one for name, one in demands.items() if one != node.demands.get(name))
     for name in sorted(node.demands.keys() - demands.keys()):
         yield Cleared(WorkloadDemand, {"node": node.name, "workload_id": name})

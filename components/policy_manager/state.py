@@ -13,16 +13,17 @@ from components.common.labelled import named_uses, policy_for, thresholds_for
 from components.common.pauses import Pause, pause_of
 from components.common.repeater import Repeater
 from components.common.settings import Settings
-from components.policy_manager.earlier import Earlier
 from components.policy_manager.exposition import Counts
 from components.policy_manager.facts import Facts
 from components.policy_manager.fleet import Node, Workload
 from components.policy_manager.journal import Change, Decided, Journal, Key
 from components.policy_manager.messages import Stamp, outcome_of
+from components.policy_manager.migrations import Earlier
 from components.policy_manager.record import Record
 from components.policy_manager.shortage import MEMORY_METRIC
 from components.policy_manager.sizing import Sizing
-from components.policy_manager.usage import STALE_S, Usage
+from components.policy_manager.tuning import STALE_S
+from components.policy_manager.usage import Usage
 from schemas.enums import EventOutcome, Reason
 from schemas.labels import OwnPolicy
 from schemas.performance import PerfOutcome
@@ -156,7 +157,9 @@ class State:
         policy = policy_for(self.settings, workload.name, labels)
         observed = {"observe": True} if self.settings.policy_manager.observe else {}
         workload.labels, workload.policy = labels, policy.model_copy(update=observed) if observed else policy
-        workload.high_memory_is_short = MEMORY_METRIC in named_uses(self.settings, workload.name)
+        workload.high_memory_is_short = MEMORY_METRIC in named_uses(self.settings, workload.name, labels)
+        thresholds = thresholds_for(self.settings, workload.name, labels)
+        workload.has_threshold = bool(thresholds and thresholds.own)
 
     def _latency_ms(self, node: str, name: str) -> float | None:
         workload = self.known(node, name)
@@ -175,20 +178,26 @@ class State:
         """All that decisions about a workload rest on."""
         pause, usage = pause_of(self.pauses, workload.node, workload.name), workload.usage or Usage()
         peaks = (self.sizing.memory_peak(workload.node, workload.name), usage.memory.since(at - STALE_S))
+        node, policy = self.nodes[workload.node], workload.policy
+        if (priority := node.priority_of(workload)) != policy.priority:
+            policy = policy.model_copy(update={"priority": priority})
         return Facts(
             name=workload.name,
             now=at,
-            policy=workload.policy,
+            policy=policy,
             record=workload.valid_record(at),
             limits=workload.limits(at),
             set_by_hand=frozenset(workload.reported.desired if workload.reported else ()),
-            possible=self.nodes[workload.node].possible(workload),
-            overcommitted=self.nodes[workload.node].overcommitted,
+            possible=node.possible(workload),
+            overcommitted=node.overcommitted,
             paused=None if pause is None else str(pause),
             usage=usage,
             memory_peak=max((peak for peak in peaks if peak is not None), default=None),
             margin_mib=self.settings.node_agent.memory_margin_mib,
             high_memory_is_short=workload.high_memory_is_short,
+            neighbourhood=partial(node.neighbourhood, workload),
+            keeps_others_late=bool(node.starved - {workload.name}),
+            waits_for_extra=workload.waits_for_extra,
         )
 
     def decided(self, event_id: str) -> Decided | None:

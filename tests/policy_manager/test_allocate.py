@@ -16,10 +16,10 @@ CLAIM = st.builds(
     floor=st.integers(1, 500),
     own=st.integers(0, 700),
     kept=st.just(0) | LEVEL,
-    used=LEVEL,
+    need=LEVEL,
     urgent=st.booleans(),
     idle=st.integers(0, 700),
-    unused=LEVEL,
+    spare=LEVEL,
 )
 NODE = {
     "capacity": st.integers(0, 8000),
@@ -64,19 +64,19 @@ def test_a_higher_priority_never_gets_less_for_it(capacity, claims, waiting, mor
 
 def test_equals_share_max_min_fairly():
     claims = [
-        Claim(name=name, priority=50, floor=100, used=used)
-        for name, used in {"a": 200, "b": 900, "c": 2000}.items()
+        Claim(name=name, priority=50, floor=100, need=need)
+        for name, need in {"a": 200, "b": 900, "c": 2000}.items()
     ]
     assert allocate(1400, claims) == {"a": 200, "b": 600, "c": 600}
 
 
 def test_the_order_of_ranks():
     claims = [
-        Claim(name="unused", priority=100, floor=0, unused=100),
-        Claim(name="less important", priority=0, floor=0, used=100, urgent=True),
+        Claim(name="spare", priority=100, floor=0, spare=100),
+        Claim(name="less important", priority=0, floor=0, need=100, urgent=True),
         Claim(name="idle lender", priority=50, floor=0, idle=100),
-        Claim(name="busy", priority=50, floor=0, used=100),
-        Claim(name="urgent", priority=50, floor=0, used=100, urgent=True),
+        Claim(name="busy", priority=50, floor=0, need=100),
+        Claim(name="urgent", priority=50, floor=0, need=100, urgent=True),
         Claim(name="not reclaimed", priority=0, floor=0, kept=100),
         Claim(name="awake lender", priority=0, floor=0, own=100),
     ]
@@ -90,5 +90,5 @@ def test_the_order_of_ranks():
         "busy",
         "idle lender",
         "less important",
-        "unused",
+        "spare",
     ]

@@ -50,7 +50,7 @@ WAITS = Strain(cpu_pressure_percent=75, cpu_throttled_percent=0)
             {"cpu_limit": 2000},
             id="throttled bursts",
         ),
-        pytest.param([SLOW], IDLE, WAITS, {}, {"cpu_shares": 2048}, id="it waits behind neighbours"),
+        pytest.param([SLOW], IDLE, WAITS, {}, {"cpu_shares": 4096}, id="it waits behind neighbours"),
         pytest.param([WORKS], FULL, WAITS, {}, {"cpu_limit": 2000}, id="a busy job gets no weight"),
         pytest.param([SLOW], IDLE, WAITS, {"max_shares": 1024}, Reason.AT_MAXIMUM, id="the most weight"),
         pytest.param([SLOW], FULL, None, {"max": {"cpu": "1500m"}}, {"cpu_limit": 1500}, id="clipped"),
@@ -86,7 +86,7 @@ def test_the_busiest_neighbours_are_named_and_the_weight_comes_back_even_with_ne
     assert driver.wait(2)[0].target == Limits(cpu_shares=1024)
 
 
-@pytest.mark.parametrize(("busy", "expected"), [(95, Limits(cpu_shares=2048)), (20, Reason.UNLIMITED)])
+@pytest.mark.parametrize(("busy", "expected"), [(95, Limits(cpu_shares=4096)), (20, Reason.UNLIMITED)])
 def test_a_container_without_limits_gets_weight_on_a_busy_node(tmp_path, busy, expected):
     driver, limits = PolicyDriver(tmp_path), Limits(cpu_shares=1024)
     driver.deliver(state(actual=limits))
@@ -116,20 +116,16 @@ def test_a_kill_under_an_earlier_limit_raises_nothing(tmp_path):
     assert driver.outcome(event).reason is Reason.NO_BOTTLENECK
 
 
-def test_weight_that_did_not_help_leaves_the_patience_for_the_limit(tmp_path):
-    driver, limits, asked = PolicyDriver(tmp_path), LIMITS, []
-    for number, (usage, strain) in enumerate([(IDLE, WAITS), (IDLE, WAITS), (Amount(cpu=950), WAITS)]):
-        driver.deliver(state(7 + number, limits))
-        driver.wait(1)
-        event = degraded(f"e-{number}", usage=usage, limits=limits, indicators=[SLOW], strain=strain)
-        pending = [one for one in driver.deliver(event) if isinstance(one, ScalingAction)]
-        while pending:
-            asked.append(pending[0].target.numbers)
-            limits = limits.merged(pending[0].target)
-            driver.deliver(state(8 + number, limits))
-            driver.deliver(final(pending[0]))
-            pending = [one for one in driver.tick() if isinstance(one, ScalingAction)]
-    assert asked == [{"cpu_shares": 2048}, {"cpu_shares": 4096}, {"cpu_shares": 1024}, {"cpu_limit": 2000}]
+@pytest.mark.parametrize(("priority", "weight"), [(0, 2048), (50, 4096), (100, 8192)])
+def test_the_weight_follows_the_priority_in_one_step(tmp_path, priority, weight):
+    driver = PolicyDriver(tmp_path, PolicySettings(priority=priority))
+    driver.deliver(state(actual=LIMITS))
+    waits = {"usage": IDLE, "indicators": [SLOW], "strain": WAITS}
+    action = driver.action(degraded("e-1", limits=LIMITS, **waits))
+    assert action.target == Limits(cpu_shares=weight)
+    driver.deliver(state(8, raised := LIMITS.merged(action.target)))
+    driver.deliver(final(action))
+    assert driver.outcome(degraded("e-2", limits=raised, **waits)).reason is Reason.AT_MAXIMUM
 
 
 def test_a_crash_loop_does_not_wait_for_the_cooldown_of_a_raise_that_it_outran(tmp_path):

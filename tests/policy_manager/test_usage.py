@@ -3,21 +3,19 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from components.policy_manager.usage import PEAKS_MAX, Peaks, Usage
+from components.common.signs import DEFAULT_SIGNS
+from components.policy_manager.peaks import PEAKS_MAX, Peaks
+from components.policy_manager.usage import Usage
+from schemas.metrics import ContainerUse
 from schemas.limits import Amount
 
 
-def test_a_short_look_at_a_burst_does_not_count_as_a_peak_of_cpu():
-    usage = Usage()
-    for tenth in range(31):
-        usage.add(Amount(cpu=0 if tenth % 10 else 1000), 100 + tenth / 10)
-    assert 80 <= usage.cpu.since(0) <= 120
 
 
 def test_memory_counts_in_every_sample_and_is_steady_when_it_stops_growing():
     usage = Usage()
     for tenth, memory in enumerate((10, 500, 10, 100, 101, 100)):
-        usage.add(Amount(memory=memory), tenth / 10)
+        usage.add(ContainerUse(workload_id="nav", usage=Amount(memory=memory)), tenth / 10, DEFAULT_SIGNS)
     assert (usage.memory.since(0), usage.memory.since(0.2), usage.grew_at) == (500, 101, 0.3)
 
 

@@ -43,10 +43,13 @@ SLOW_MS, GOOD_MS = 450.0, 50.0
 class Vehicle:
     """One node with containers that need what `needs` says, and are slow while they have less."""
 
+    runtime_class = FaultyRuntime
+
     def __init__(self, total: Amount, journal=None, **sections: Any) -> None:
         """With the path `journal`, PolicyManager can be killed."""
         self.journal = journal
         self.retained = {}
+        self._subscribed = {}
         self.latency = {}
         """Those whose latency does not follow from their CPU; None: they publish none."""
         self.seconds = 1000.0
@@ -59,7 +62,7 @@ class Vehicle:
         numbers = itertools.count(1)
         self._ids = (f"id-{number}" for number in numbers)
         clock: dict[str, Any] = {"clock": lambda: self.seconds, "epoch_ms": lambda: self.now.epoch_ms}
-        self.runtime = FaultyRuntime(total, sleep=self._sleep, **clock)
+        self.runtime = self.runtime_class(total, sleep=self._sleep, **clock)
         agent: dict[str, Any] = {"node_use": self.runtime.node_use, "clock": lambda: self.seconds}
         self.components = [
             ResourceManager(Ledger(None, EPOCH_S), settings, self.now),
@@ -217,5 +220,10 @@ class Vehicle:
             if not frame.topic.startswith("metrics/"):
                 self.said.append((self.seconds, output))
             for component in self.components:
-                if any(matches(one.filter, frame.topic) for one in component.subscriptions()):
+                if self._subscribes(component, frame.topic):
                     queue += ((component, said) for said in component.handle(heard, self.now))
+
+    def _subscribes(self, component, topic):
+        if (key := (component.role, topic)) not in self._subscribed:
+            self._subscribed[key] = any(matches(one.filter, topic) for one in component.subscriptions())
+        return self._subscribed[key]

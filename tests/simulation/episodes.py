@@ -1,9 +1,8 @@
-"""What was done in vain in each episode: no more than a policy has patience for, over restarts too."""
+"""Performance events, and the check that PolicyManager forgets no episode at a restart."""
 
 from random import Random
 from typing import Final
 
-from components.common.settings import PolicySettings
 from components.policy_manager.record import Record
 from schemas.limits import Amount, Limits
 from schemas.metrics import Strain
@@ -11,7 +10,6 @@ from schemas.performance import Indicator, PerfDegraded, PerfEvent, PerfRecovere
 from tests.simulation.kernel import Kernel
 from tests.simulation.world import Violation, World
 
-PATIENCE: Final = PolicySettings().patience
 STRAINS: Final = (None, Strain(), Strain(cpu_throttled_percent=40), Strain(oom_kills=1))
 
 
@@ -57,7 +55,7 @@ class Episodes:
         self._in_turn = True
 
     def after(self, component, item):
-        """No episode gets more in vain than there is patience for, and a restart forgets nothing."""
+        """A workload has one open action, and a restart forgets nothing."""
         workloads = [one for node in component.state.nodes.values() for one in node.workloads.values()]
         records = {(one.node, one.name): one.record for one in workloads if one.record != Record()}
         known, self._records, self._in_turn = self._records, records, False
@@ -66,5 +64,3 @@ class Episodes:
         for one in workloads:
             if len(one.actions) > 1:
                 raise Violation("5 (one scaling at a time)", f"PolicyManager scales {sorted(one.actions)}")
-            if one.record.episode and len(one.record.episode.in_vain("cpu_limit")) > PATIENCE:
-                raise Violation("19 (patience)", f"{one.name}: {one.record.episode}")

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from components.common.component import Instant
-from components.policy_manager.effect import Reading, Step, Verdict
+from components.policy_manager.effect import Reading, Step
 from components.policy_manager.record import LONG_AGO, Account, Episode, Record
 from schemas.allocation import WorkloadDemand
 from schemas.enums import CauseType
@@ -25,7 +25,7 @@ class Earlier:
     def record(self, limits: Mapping[str, int], now: Instant, at: float) -> Record:
         """The record of the workload, which has `limits` now. `at` is `now` on the journal's clock."""
         history = {key: value for key, value in json.loads(self.history).items() if value is not None}
-        boost, restoring = history.get("temporary", {}), history.get("restoring", {})
+        boost = history.get("temporary", {})
 
         def moment(epoch_ms: int | None) -> float:
             return LONG_AGO if epoch_ms is None else at - max(0, now.epoch_ms - epoch_ms) / 1000
@@ -35,8 +35,6 @@ class Earlier:
             episode=_episode(history["episode"], at) if "episode" in history else None,
             calm_at=moment(history.get("recovered", (0, now.epoch_ms))[1]),
             ended_at=moment(history.get("ended", (0, None))[1]),
-            doublings=restoring.get("doublings", 0),
-            burstiness=restoring.get("held_up", 0.0),
             boosted_run=boost.get("run", ""),
             boost_until=moment(boost["since"]) + boost["for_ms"] / 1000 if boost else LONG_AGO,
         )
@@ -70,13 +68,12 @@ def _episode(stored: Mapping[str, Any], at: float) -> Episode:
             action_id=one["action_id"],
             event_id=one["event_id"],
             before=reading(one, one["before"]),
-            after=None if one.get("after") is None else reading(one, one["after"]),
             came_from=one["came_from"],
             target=one["target"],
-            verdict=Verdict(one["verdict"]) if one.get("verdict") else None,
+            at=at,
         )
         for one in stored.get("steps", ())
-        if one.get("in_force")
+        if one.get("in_force") and one.get("verdict") != "HELPED"
     )
     given_up = frozenset(SCALED if stored.get("given_up") else ())
     return Episode(episode_id=stored["episode_id"], heard_at=at, steps=tuple(steps), given_up=given_up)

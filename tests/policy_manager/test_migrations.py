@@ -1,4 +1,4 @@
-"""A journal of either release opens whole. The rows are as those releases wrote them."""
+"""A journal of each release opens whole. The rows are as those releases wrote them."""
 
 import json
 import sqlite3
@@ -13,7 +13,7 @@ from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.limits import Amount, Limits
 from schemas.performance import Indicator, PerfOutcome
 from schemas.scaling import Cause, ScalingAction, VehicleMode
-from tests.policy_manager.driver import PolicyDriver, degraded, final, state
+from tests.policy_manager.driver import PolicyDriver, degraded, final, recovered, state
 
 NOW_MS = 1_700_000_100_000
 
@@ -103,9 +103,9 @@ def test_an_episode_goes_on_with_the_patience_that_is_left(tmp_path):
     step |= {"used": {"cpu": 250, "memory": 100}, "came_from": {"cpu_limit": 250}, "target": {"cpu_limit": 500}}
     second = step | {"came_from": {"cpu_limit": 500}, "target": {"cpu_limit": 1000}}
     episode = {"episode_id": "episode", "steps": [step | {"after": 450.0, "verdict": "DID_NOT"}, second]}
-    driver = opened(tmp_path, 7, history(baseline={"cpu_limit": 250}, episode=episode), 1000)
+    driver = opened(tmp_path, 7, history(baseline={"cpu_limit": 250}, episode=episode), 1000, PolicySettings(patience=2))
     driver.wait(1)
-    _, outcome, undo = driver.deliver(
+    *_, outcome, undo = driver.deliver(
         degraded("e", indicators=[Indicator(metric="latency_ms", value=450, threshold=300)])
     )
     assert (outcome.reason, undo.target) == (Reason.NO_EFFECT, Limits(cpu_limit=250))
@@ -137,3 +137,21 @@ def test_the_baseline_survives_a_final_status_that_comes_before_the_state(tmp_pa
     driver.deliver(state(actual=Limits(cpu_limit=2000)))
     driver.wait(3)
     assert driver.retained["scaling/demand/hpc-1/nav"].baseline == Limits(cpu_limit=500)
+
+
+def test_an_episode_of_version_8_gets_a_verdict_for_its_open_raises_and_returns_to_its_baseline(tmp_path):
+    before = {"metric": "latency_ms", "value": 450.0, "used": {"cpu": 250, "memory": 100}, "at": 0.0}
+    steps = [
+        {"action_id": name, "event_id": name, "before": before, "after": None, "verdict": verdict}
+        | {"came_from": {"cpu_limit": limit}, "target": {"cpu_limit": 2 * limit}}
+        for name, limit, verdict in (("judged", 250, "HELPED"), ("open", 500, None))
+    ]
+    account = {"own": 250, "given": 1000, "need": 1000, "urgent": True, "cure": 500, "cause": "PERF"}
+    record = {"accounts": {"cpu_limit": account}, "doublings": 1, "burstiness": 0.0, "ended_at": 0.0}
+    record["episode"] = {"episode_id": "episode", "heard_at": 0.0, "steps": steps, "given_up": []}
+    driver = opened(tmp_path, 8, {"record": ("hpc-1", "nav", record)}, 1000)
+    well = {"indicators": (Indicator(metric="latency_ms", value=50, threshold=300),), "usage": Amount(cpu=700)}
+    effect, _ = driver.deliver(recovered("e").model_copy(update=well))
+    assert (effect.action_id, effect.helped) == ("open", True)
+    assert next_action(driver, 65).target == Limits(cpu_limit=500)
+    assert driver.retained["scaling/demand/hpc-1/nav"].baseline.cpu_limit == 250

@@ -1,0 +1,43 @@
+"""What brings the need for CPU to rest: a deadband, and a memory of falls that proved wrong. Pure."""
+
+from dataclasses import replace
+
+from components.policy_manager import tuning
+from components.policy_manager.facts import Facts
+from components.policy_manager.record import CPU_LIMIT, Falls
+
+
+def damped(facts: Facts, estimate: int) -> int:
+    """The need that an estimate leads to. An uneven load falls only with its peaks, unless others are late."""
+    account = facts.account(CPU_LIMIT)
+    if estimate < account.need and _standing(facts).wrong >= tuning.WRONG_FALLS and not facts.keeps_others_late:
+        estimate = max(estimate, _peak(facts))
+        if estimate > account.need * (1 - tuning.CLEAR_DROP):
+            return account.need
+    if estimate <= account.own:
+        return account.own
+    return account.need if abs(estimate - account.need) < tuning.DEADBAND * account.need else estimate
+
+
+def rise_shows_uneven_load(facts: Facts) -> bool:
+    """Whether the load counts as uneven if the need rises now."""
+    return falls_after(facts, facts.account(CPU_LIMIT).need + 1).wrong >= tuning.WRONG_FALLS
+
+
+def falls_after(facts: Facts, need: int) -> Falls:
+    """The record of falls once the workload has this need. A rise proves the fall before it wrong."""
+    falls, before = _standing(facts), facts.account(CPU_LIMIT).need
+    if need < before:
+        return replace(falls, came_from=falls.came_from or _peak(facts), at=facts.now)
+    return Falls(wrong=min(falls.wrong + 1, tuning.WRONG_FALLS)) if need > before and falls.came_from else falls
+
+
+def _standing(facts: Facts) -> Falls:
+    """The count begins anew when the last fall has held, or the peaks have halved since."""
+    falls = facts.record.falls
+    right = facts.now - falls.at > tuning.FALL_HOLDS_S or _peak(facts) < falls.came_from / 2
+    return Falls() if falls.came_from and right else falls
+
+
+def _peak(facts: Facts) -> int:
+    return facts.usage.cpu.peak_needs.since(facts.now - tuning.PEAKS_S) or 0

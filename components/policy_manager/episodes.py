@@ -1,0 +1,181 @@
+"""How performance events begin, continue and end an episode. Pure: facts in, a new record out."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from components.policy_manager import law, memory_growth, verdict
+from components.policy_manager.demand import baseline, ceiling
+from components.policy_manager.effect import Step, reading_of, symptom_of
+from components.policy_manager.facts import Facts
+from components.policy_manager.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT, Episode, Record
+from components.policy_manager.shortage import (
+    Finding,
+    findings,
+    has_application_metric,
+    is_about_cpu,
+    memory_ran_out,
+)
+from schemas.enums import CauseType, Reason
+from schemas.limits import KINDS
+from schemas.performance import PerfEvent
+from schemas.scaling import ScalingAction
+
+STEPS_MAX: Final = 64
+
+
+class Decision(NamedTuple):
+    """What an event leads to. If `record.asks` names the event, the reconciler answers it."""
+
+    record: Record
+    reason: Reason | None = None
+    message: str = ""
+
+
+def degraded(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> Decision:
+    """Decide what a degradation asks for. `raising` is the open action that raises a limit, if there is one.
+
+    The event is the workload's own, or that of a caller with this workload's use.
+    """
+    if facts.record.asks is not None or (raising is not None and not _killed_at_requested_limit(facts, event)):
+        text = f"action {raising or 'for its last event'} has not ended yet"
+        return Decision(_record_event(facts, event), Reason.COOLDOWN, text)
+    lends = any(
+        facts.account(name).lent_to and limit < baseline(facts, name) for name, limit in facts.limits.items()
+    )
+    if lends and (facts.paused is not None or not memory_ran_out(facts, event)):
+        return Decision(replace(facts.record, needed_own_at=facts.now, asks=event.event_id))
+    if facts.paused is not None:  # its need is noted, so that it is met when the pause ends
+        noted, text = degraded(replace(facts, paused=None), event), f"automatic scaling is paused {facts.paused}"
+        return Decision(replace(noted.record, asks=None), Reason.PAUSED, text)
+    previous = facts.episode.reading
+    facts = replace(facts, record=_record_event(facts, event))
+    if event.usage is None:
+        return Decision(facts.record, Reason.NO_DATA, f"the use of {facts.name} on {event.node} is not known")
+    left_s = facts.record.ended_at + facts.policy.cooldown_s - facts.now
+    if left_s > 0 and not _measured_under(facts.limits, event) and not memory_ran_out(facts, event):
+        return Decision(facts.record, Reason.COOLDOWN, f"{left_s:.1f} s of {facts.policy.cooldown_s:g} s are left")
+    found = findings(facts, event)
+    short = frozenset(name for name, one in found.items() if one.short)
+    diagnoses = tuple(found[name].diagnosis(name) for name in sorted(short))
+    record = facts.record.in_episode(short=short, diagnoses=diagnoses)
+    record = _cap_needs(record, {name: limit for name, limit in facts.limits.items() if name not in short})
+    if MEMORY_LIMIT in short:
+        record = memory_growth.noted(facts, record, event)
+    record = verdict.while_late(replace(facts, record=record), previous)
+    return _answer(replace(facts, record=record), event, found)
+
+
+def _answer(facts: Facts, event: PerfEvent, found: Mapping[str, Finding]) -> Decision:
+    """The first rule that applies wins."""
+    record, episode, seen = facts.record, facts.episode, "; ".join(one.text for one in found.values())
+    if not episode.short and not facts.limits.keys() & {CPU_LIMIT, MEMORY_LIMIT}:
+        return Decision(record, Reason.UNLIMITED, f"nothing to raise: {seen}")
+    proven = {MEMORY_LIMIT} if memory_ran_out(facts, event) else set()
+    short = episode.short - (episode.given_up - proven)
+    if not short and episode.given_up:
+        return Decision(record, Reason.NO_EFFECT, f"{episode.gave_up.why}; now {seen}")
+    if not short:
+        return Decision(record, Reason.NO_BOTTLENECK, f"neither is short: {seen}")
+    if facts.boosted and not (short := short - {CPU_LIMIT}):
+        return Decision(record, Reason.COOLDOWN, "it has just started, and has more for a while")
+    below = [name for name in sorted(short) if facts.limits[name] < ceiling(facts, name).limit]
+    if not below:
+        text = "; ".join(f"{found[name].text}; {ceiling(facts, name).why}" for name in sorted(short))
+        return Decision(record, Reason.AT_MAXIMUM, text)
+    for name in below:
+        record = _raised(replace(facts, record=record), event, name, found[name].text)
+    return Decision(replace(record, asks=event.event_id))
+
+
+def _raised(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
+    """The record that asks for more of one limit. A weight follows the priority, so it needs no search."""
+    if name == WEIGHT:
+        return law.require(facts, name, ceiling(facts, name).limit, evidence)
+    if name == CPU_LIMIT:
+        return law.search(facts, name, evidence)
+    rolled_back_from = (event.limits and event.limits.memory_limit) or 0
+    return memory_growth.on_trial(facts, law.search(facts, name, evidence, rolled_back_from), event)
+
+
+def _record_event(facts: Facts, event: PerfEvent) -> Record:
+    """The record with the event's episode. Raises that have no verdict yet go on into it."""
+    record, episode = facts.record, facts.record.episode
+    if episode is None or episode.episode_id != event.episode_id:
+        episode = Episode(episode_id=event.episode_id, heard_at=facts.now, steps=episode.steps if episode else ())
+    episode = replace(
+        episode,
+        event_id=event.event_id,
+        heard_at=facts.now,
+        reading=reading_of(event, facts.now, facts.signs),
+        symptom=symptom_of(event, facts.name),
+        urgent=has_application_metric(event),
+        about_cpu=is_about_cpu(event),
+        caller=None if event.workload_id == facts.name else event.workload_id,
+    )
+    return replace(record, episode=episode, needed_own_at=facts.now)
+
+
+def _killed_at_requested_limit(facts: Facts, event: PerfEvent) -> bool:
+    """Whether the container was OOM-killed although it had its requested memory. No later event comes in time."""
+    account, then = facts.record.accounts.get(MEMORY_LIMIT), event.limits and event.limits.memory_limit
+    return bool(account and then and event.strain and event.strain.oom_kills and then >= account.need)
+
+
+def _measured_under(limits: Mapping[str, int], event: PerfEvent) -> bool:
+    """Whether the event shows at least these limits. Else it says nothing about them."""
+    sampled = event.limits.numbers if event.limits is not None else {}
+    both = sampled.keys() & limits.keys()
+    return bool(both) and not any(KINDS[name].exceeds(limits[name], sampled[name]) for name in both)
+
+
+def _cap_needs(record: Record, limits: Mapping[str, int]) -> Record:
+    """A record that asks for no more than these limits."""
+    accounts = {name: one for name, one in record.accounts.items() if name in limits}
+    return record.having(
+        **{name: replace(one, need=min(one.need, max(limits[name], one.own))) for name, one in accounts.items()}
+    )
+
+
+def recovered(facts: Facts, event: PerfEvent) -> Decision:
+    """End the episode. Only the application's own metric ends a boost."""
+    own_episode = facts.record.episode is not None and facts.record.episode.caller is None
+    record = end_episode(facts, event) if own_episode else facts.record
+    if not event.indicators or any(one.own for one in event.indicators):
+        record = replace(record, boost_until=LONG_AGO)
+    return Decision(record, None, "recovered, nothing to do")
+
+
+def end_episode(facts: Facts, recovery: PerfEvent | None = None) -> Record:
+    """The record after its episode. Without a recovery nobody knows how that ended, and there is no verdict."""
+    record = verdict.at_recovery(facts, recovery) if recovery else facts.record
+    return replace(_cap_needs(record, facts.limits), episode=None, calm_at=facts.now, proposed={})
+
+
+def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
+    """The record after an action came into force."""
+    record, cause, before, target = facts.record, action.cause, action.replaced.numbers, action.target.numbers
+    for name in before:
+        account = replace(facts, limits=before).account(name)
+        lent_to = cause.for_workload if cause.type is CauseType.LEND else account.lent_to
+        lends = cause.type in (CauseType.LEND, CauseType.RETURN) and target[name] < account.own
+        keeps = target[name] if cause.type is CauseType.PERF else account.keeps
+        account = replace(
+            account, given=target[name], keeps=keeps, cause=cause.type, lent_to=lent_to if lends else None
+        )
+        record = record.having(**{name: account})
+    shrinks = record.growth is not None and 0 < target.get(MEMORY_LIMIT, 0) < record.growth.limits[-1]
+    record = replace(record, ended_at=facts.now, generation=generation, growth=None if shrinks else record.growth)
+    if cause.type is not CauseType.PERF:
+        return record
+    if (episode := record.episode) is None or episode.reading is None:
+        return replace(record, held_since=facts.now)
+    step = Step(
+        action_id=action.action_id,
+        event_id=cause.event_id or episode.event_id,
+        before=episode.reading,
+        came_from=before,
+        target=target,
+        at=facts.now,
+    )
+    return record.in_episode(steps=(*episode.steps, step)[:STEPS_MAX])

@@ -1,0 +1,135 @@
+"""The estimator: the CPU limit that a container needs, from the kernel's counters. Pure.
+
+    need = max(mean use ÷ cpu_percent, what its bursts take)      over the last two seconds
+
+A limit counts in each period of 100 ms, so the mean alone says little: 20 ms of work once a second use 20m, and
+take the whole second under that limit. `law.py` acts on the estimate, and `sizing/` turns it into advice.
+"""
+
+import math
+from collections import deque
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from components.common.signs import Signs
+from components.policy_manager import tuning
+from components.policy_manager.peaks import Peaks
+from schemas.metrics import ContainerUse
+from schemas.units import MILLICORES_PER_CPU
+
+
+def burst_need(mean: float, peak: float, periods: float = 1) -> float:
+    """The millicores with which a burst is done in so many CFS periods. `peak` is a sample's `cpu_peak`."""
+    return max(mean, peak, (peak - mean) * tuning.PEAK_PERIODS / periods)
+
+
+class Interval(NamedTuple):
+    """CPU use over some time, in millicores."""
+
+    seconds: float
+    used: float
+    peak: float = 0.0
+    throttled_percent: float = 0.0
+    throttled_ms: float = 0.0
+
+
+def merged(parts: Sequence[Interval]) -> Interval:
+    """Consecutive intervals as one."""
+    seconds = sum(one.seconds for one in parts)
+    return Interval(
+        seconds,
+        sum(one.used * one.seconds for one in parts) / seconds,
+        max(one.peak for one in parts),
+        sum(one.throttled_percent * one.seconds for one in parts) / seconds,
+        sum(one.throttled_ms for one in parts),
+    )
+
+
+class CpuEstimator:
+    """The recent CPU use of one container. Times are seconds of the journal's clock."""
+
+    def __init__(self) -> None:
+        self.limit: int | None = None
+        """The limit in the newest sample."""
+        self.sampled_at = self.saturated_since = self.saturated_at = -math.inf
+        """The newest sample, and the beginning and the end of the last saturation."""
+        self.threads: int | None = None
+        """How many threads wanted a processor at once, when it was last saturated."""
+        self.peak_needs, self.peak_uses = Peaks(), Peaks()
+        self._under_limit: deque[Interval] = deque(maxlen=round(2 * tuning.SECOND_S / tuning.PERIOD_S))
+        """The newest samples that were taken wholly under `limit`."""
+        self._open_second: Interval | None = None
+        self._seconds: deque[Interval] = deque(maxlen=round(tuning.CALM_S))
+
+    def add(self, sample: ContainerUse, now: float, signs: Signs) -> None:
+        """Add what the container used since the last sample."""
+        if (seconds := now - self.sampled_at) <= 0:
+            return
+        was_saturated, self.sampled_at = now - self.saturated_at < tuning.CALM_S, now
+        seconds = seconds if seconds < tuning.STALE_S else tuning.PERIOD_S
+        throttling = (sample.cpu_throttled_percent or 0, sample.cpu_throttled_ms or 0)
+        interval = Interval(seconds, sample.usage.cpu, sample.cpu_peak or 0, *throttling)
+        self.peak_uses.add(max(sample.usage.cpu, sample.cpu_peak or 0), now)
+        if sample.limits.cpu_limit == self.limit:
+            self._under_limit.append(interval)
+        else:
+            self.limit = sample.limits.cpu_limit
+            self._under_limit.clear()
+        last = self.last(tuning.SATURATED_S)
+        if self.limit and last and self.threads and self.limit >= self.threads * MILLICORES_PER_CPU:
+            self.threads = (
+                None
+                if (_threads(last._replace(used=self.limit), self.limit) or 0) > self.threads
+                else self.threads
+            )
+        if self.limit and last and signs.saturated(last.used, self.limit, last.throttled_percent):
+            self.saturated_at, self.threads = now, _threads(last, self.limit)
+            self.saturated_since = self.saturated_since if was_saturated else now
+        self._open_second = merged((self._open_second, interval)) if self._open_second else interval
+        # Only the agent's regular sample has a peak, so the second ends with it.
+        if self._open_second.seconds >= (tuning.SECOND_S / 2 if sample.cpu_peak else tuning.SECOND_S):
+            self._close_second(self._open_second, signs)
+            self._open_second = None
+
+    def last(self, seconds: float) -> Interval | None:
+        """The use of at least the last seconds; None: `limit` has not been sampled for so long."""
+        parts = []
+        for one in reversed(self._under_limit):
+            parts.append(one)
+            if (seconds := seconds - one.seconds) <= 0:
+                return merged(parts)
+        return None
+
+    @property
+    def saturated(self) -> bool:
+        """Whether the newest samples show the container saturated."""
+        return self.saturated_at == self.sampled_at > -math.inf
+
+    def need(self, now: float, signs: Signs) -> float | None:
+        """The millicores at which the container is just not held back; None: not known."""
+        if not self._seconds or now - self.sampled_at > tuning.STALE_S:
+            return None
+        headroom = 100 / signs.cpu_percent
+        # A burst counts if each second has one: the second in which a load ends looks like one, too.
+        bursts = min(burst_need(one.used, one.peak) for one in self._seconds)
+        need = max(merged(self._seconds).used * headroom, bursts)
+        if now - self.saturated_at > tuning.CALM_S:
+            return need
+        last = self.last(tuning.SECOND_S / 2)  # the whole seconds may be from before the load rose
+        return max(need, last.used * headroom) if last else None
+
+    def _close_second(self, second: Interval, signs: Signs) -> None:
+        self._seconds.append(second)
+        last = self.last(second.seconds - tuning.PERIOD_S / 2)
+        reached = self.limit if self.limit and last and last.throttled_percent else 0
+        need = max(second.used * 100 / signs.cpu_percent, burst_need(second.used, second.peak), reached)
+        self.peak_needs.add(math.ceil(need), self.sampled_at)
+
+
+def _threads(saturated: Interval, limit: int) -> int | None:
+    """The kernel adds up throttled time over processors. With the use, that is how many were wanted at once."""
+    if not saturated.throttled_ms:
+        return None
+    wanted = min(saturated.used, limit) + saturated.throttled_ms / saturated.seconds / 2
+    # Half of the throttled time counts: a thread that moves is throttled on two processors.
+    return max(1, math.ceil(wanted / MILLICORES_PER_CPU - tuning.DEADBAND / 2))

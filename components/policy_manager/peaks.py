@@ -1,0 +1,24 @@
+"""The highest value since any moment."""
+
+from typing import Final
+
+PEAKS_MAX: Final = 64
+
+
+class Peaks:
+    """The highest value since any moment. It keeps only values that no later one has reached."""
+
+    def __init__(self) -> None:
+        self._falling: list[tuple[float, int]] = []
+
+    def add(self, value: int, now: float) -> None:
+        """Add a value."""
+        while self._falling and self._falling[-1][1] <= value:
+            self._falling.pop()
+        self._falling.append((now, value))
+        if len(self._falling) > PEAKS_MAX:  # the oldest peak stands in for the next one, which errs upwards
+            self._falling[:2] = [(self._falling[1][0], self._falling[0][1])]
+
+    def since(self, moment: float) -> int | None:
+        """The peak; None: no value came since."""
+        return next((value for at, value in self._falling if at >= moment), None)

@@ -1,0 +1,133 @@
+"""Whether the raises of an episode helped, and giving up on those that did not. Pure.
+
+While a queue grows, each single step looks useless. So all raises of an episode get one verdict.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from components.policy_manager import tuning
+from components.policy_manager.demand import ceiling
+from components.policy_manager.effect import Reading, Result, Step, used_by
+from components.policy_manager.facts import Facts
+from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, GaveUp, Record
+from schemas.performance import USE_METRICS, PerfEvent
+
+
+def at_recovery(facts: Facts, event: PerfEvent) -> Record:
+    """The record with the result of the episode that a recovery ends."""
+    steps = facts.episode.steps
+    found = next((one for one in event.indicators if steps and one.metric == steps[0].before.metric), None)
+    if found is None:
+        return facts.record
+    after = replace(steps[0].before, value=found.value, used=used_by(event), at=facts.now)
+    return _with_result(facts, after, better=not found.over or after.gain(steps[0].before) >= tuning.DEADBAND)
+
+
+def while_late(facts: Facts, previous: Reading | None) -> Record:
+    """The record after an event of an episode that goes on. `previous` is the reading of the event before."""
+    record, episode = facts.record, facts.episode
+    if (now := episode.reading) is None or not episode.steps:
+        return _resumed(record) if now and _worse_since_giving_up(episode.gave_up, now) else record
+    if not _out_of_patience(facts, now) and _may_still_help(facts, now, previous):
+        return record
+    first = episode.steps[0].before
+    if now.metric != first.metric:  # such as a metric that fell silent; the raises wait for its return
+        return record
+    better = now.metric in USE_METRICS or now.gain(first) >= tuning.DEADBAND
+    record = _with_result(facts, now, better=better)
+    if better and not _out_of_patience(facts, now):
+        return record
+    return _give_up(replace(facts, record=record), record.results[-1], undo=facts.policy.undo and not better)
+
+
+def _may_still_help(facts: Facts, now: Reading, previous: Reading | None) -> bool:
+    """Whether more is to come, or the workload is still working on its queue."""
+    episode = facts.episode
+    for name in episode.short - episode.given_up:
+        can_have = facts.account(name).need <= facts.limits[name] or facts.waits_for_extra
+        if can_have and facts.limits[name] < ceiling(facts, name).limit:
+            return True
+    queue_moves = CPU_LIMIT in episode.short and previous is not None and not now.same(previous)
+    return queue_moves or facts.now - _last_new_high(episode.steps) < tuning.DRAIN_S
+
+
+def _last_new_high(steps: Sequence[Step]) -> float:
+    """When a limit last rose to where it had not been in the episode."""
+    names = {name for step in steps for name in step.target}
+    return max(max(steps, key=lambda step: step.target.get(name, 0)).at for name in names)
+
+
+def _out_of_patience(facts: Facts, now: Reading) -> bool:
+    """Whether `patience` is set, and so many raises in a row have left the application's metric as it was."""
+    if facts.patience is None or now.metric in USE_METRICS:
+        return False
+    last = facts.episode.steps[-facts.patience :]
+    return len(last) == facts.patience and all(now.same(step.before) for step in last)
+
+
+def _with_result(facts: Facts, after: Reading, *, better: bool) -> Record:
+    result = Result(episode_id=facts.episode.episode_id, steps=facts.episode.steps, after=after, better=better)
+    return replace(facts.record.in_episode(steps=()), results=(*facts.record.results, result))
+
+
+def was_needed(facts: Facts, result: Result) -> bool | None:
+    """Whether the earlier limits held the workload back; None: a memory raise is still on trial.
+
+    A metric can recover by itself, as after a backlog of old samples. The raise has not helped then.
+    """
+    first, names = result.steps[0], result.came_from.keys()
+    if CPU_LIMIT in names:
+        used = max(result.after.used.cpu, facts.usage.cpu.peak_uses.since(first.at) or 0)
+        if first.before.throttled or used > result.came_from[CPU_LIMIT]:
+            return True
+    memory = facts.record.accounts.get(MEMORY_LIMIT)
+    if MEMORY_LIMIT not in names or memory is None:
+        return names != {CPU_LIMIT}
+    if max(memory.need, memory.keeps) <= result.came_from[MEMORY_LIMIT]:
+        return False
+    outgrown = (facts.safe_memory(memory.own) or 0) > result.came_from[MEMORY_LIMIT]
+    return True if memory.on_trial_from is None or outgrown else None
+
+
+def _give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
+    """No more raises of the result's limits. With `undo` they go back to where they came from."""
+    record, count = facts.record, len(result.steps)
+    why = f"{'one scaling' if count == 1 else f'{count} scalings'} did not help"
+    why += f"{' enough' if result.better else ''}: {result}"
+    names = result.came_from.keys() & facts.limits.keys()
+    for name in names:
+        need = facts.limits[name]
+        if undo:
+            need = min(need, max(result.came_from[name], facts.policy.min.number(name) or 0))
+        account = replace(facts.account(name), need=need, keeps=need, why=why, urgent=False)
+        record = record.having(**{name: account})
+    used = result.after.used.cpu
+    gave_up = GaveUp(at=facts.now, why=why, reading=result.after, cpu=used, spins=CPU_LIMIT in facts.episode.short)
+    return record.in_episode(given_up=facts.episode.given_up | names, gave_up=gave_up)
+
+
+def _worse_since_giving_up(gave_up: GaveUp, now: Reading) -> bool:
+    """Whether the metric has become half as good. So the raises had helped after all."""
+    then = gave_up.reading
+    return (
+        then is not None and then.metric == now.metric and now.gain(then) <= (-0.5 if now.lower_is_worse else -1)
+    )
+
+
+def reconsider(facts: Facts) -> Record:
+    """Giving up ends when the evidence changes: the workload is saturated, and was seen to need less."""
+    record, last = facts.record, facts.cpu_use(tuning.SECOND_S)
+    if record.episode is None or not record.episode.given_up:
+        return record
+    gave_up = record.episode.gave_up
+    needs_more = facts.usage.cpu.saturated and not facts.signs.near_limit(gave_up.cpu, facts.usage.cpu.limit)
+    if needs_more or (gave_up.spins and facts.now - gave_up.at >= tuning.RETRY_S):
+        return _resumed(record)
+    if last and not facts.cpu_short and last.used < gave_up.cpu * (1 - tuning.CLEAR_DROP):
+        return record.in_episode(gave_up=replace(gave_up, cpu=int(last.used), spins=False))
+    return record
+
+
+def _resumed(record: Record) -> Record:
+    return record.in_episode(given_up=frozenset(), gave_up=GaveUp())
