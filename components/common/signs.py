@@ -11,6 +11,8 @@ from schemas.metrics import ContainerUse, Strain
 
 SATURATED_PERCENT: Final = 90.0
 """A sample and the kernel's periods do not begin together, so a full quota can read this low."""
+SATURATED_PERIODS_PERCENT: Final = 75.0
+"""A container that is throttled in fewer of its periods empties its queue in between."""
 
 
 class CpuSigns(NamedTuple):
@@ -59,7 +61,8 @@ class Signs:
     def saturated(self, used: float, limit: int | None, throttled_percent: float) -> bool:
         """Whether a container spends its whole quota and wants more. Its use then hides its need."""
         spent = limit is not None and 100 * used >= SATURATED_PERCENT * limit
-        return spent and self.near_limit(used, limit) and throttled_percent >= self.throttled_percent
+        throttled = throttled_percent >= max(SATURATED_PERIODS_PERCENT, self.throttled_percent)
+        return spent and throttled and self.near_limit(used, limit)
 
     def memory(self, strain: Strain) -> bool:
         """Whether a container reached its memory limit, or waited for memory."""

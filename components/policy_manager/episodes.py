@@ -159,7 +159,7 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
         account = replace(facts, limits=before).account(name)
         lent_to = cause.for_workload if cause.type is CauseType.LEND else account.lent_to
         lends = cause.type in (CauseType.LEND, CauseType.RETURN) and target[name] < account.own
-        keeps = target[name] if cause.type is CauseType.PERF else account.keeps
+        keeps = max(account.keeps, target[name] if cause.type is CauseType.PERF else 0)
         account = replace(
             account, given=target[name], keeps=keeps, cause=cause.type, lent_to=lent_to if lends else None
         )
@@ -170,6 +170,10 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
         return record
     if (episode := record.episode) is None or episode.reading is None:
         return replace(record, held_since=facts.now)
+    if not episode.urgent and all(
+        target[name] <= replace(facts, limits=before).account(name).keeps for name in before
+    ):
+        return record  # a job has only got back what it had
     step = Step(
         action_id=action.action_id,
         event_id=cause.event_id or episode.event_id,

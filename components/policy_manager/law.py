@@ -29,7 +29,7 @@ def next_need(facts: Facts) -> Record:
         return record
 
     if last and cpu.saturated:
-        why = f"it uses all of {CPU.show(limit)} CPU and is throttled in {last.throttled_percent:.0f} % of its periods"
+        why = f"it is throttled at {CPU.show(limit)} CPU in {last.throttled_percent:.0f} % of its periods"
         if late and facts.patience is None:
             return search(facts, CPU_LIMIT, why)
         # One that stays saturated and in time only soaks up what it gets.

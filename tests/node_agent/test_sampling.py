@@ -178,7 +178,7 @@ def test_what_a_sign_is() -> None:
     assert not shows_shortage(use())
     assert not shows_shortage(ContainerUse(workload_id="app", usage=BUSY)), "unlimited"
     assert shows_shortage(use(cpu=160)) and shows_shortage(use(memory=80))
-    assert shows_shortage(use(cpu_throttled_percent=2)) and shows_shortage(use(memory_pressure_percent=2))
+    assert shows_shortage(use(cpu_throttled_percent=10)) and shows_shortage(use(memory_pressure_percent=10))
     assert shows_shortage(use(memory_limit_hits=1))
 
 

@@ -103,7 +103,9 @@ def test_an_episode_goes_on_with_the_patience_that_is_left(tmp_path):
     step |= {"used": {"cpu": 250, "memory": 100}, "came_from": {"cpu_limit": 250}, "target": {"cpu_limit": 500}}
     second = step | {"came_from": {"cpu_limit": 500}, "target": {"cpu_limit": 1000}}
     episode = {"episode_id": "episode", "steps": [step | {"after": 450.0, "verdict": "DID_NOT"}, second]}
-    driver = opened(tmp_path, 7, history(baseline={"cpu_limit": 250}, episode=episode), 1000, PolicySettings(patience=2))
+    driver = opened(
+        tmp_path, 7, history(baseline={"cpu_limit": 250}, episode=episode), 1000, PolicySettings(patience=2)
+    )
     driver.wait(1)
     *_, outcome, undo = driver.deliver(
         degraded("e", indicators=[Indicator(metric="latency_ms", value=450, threshold=300)])

@@ -6,10 +6,8 @@ from hypothesis import strategies as st
 from components.common.signs import DEFAULT_SIGNS
 from components.policy_manager.peaks import PEAKS_MAX, Peaks
 from components.policy_manager.usage import Usage
-from schemas.metrics import ContainerUse
 from schemas.limits import Amount
-
-
+from schemas.metrics import ContainerUse
 
 
 def test_memory_counts_in_every_sample_and_is_steady_when_it_stops_growing():

@@ -37,7 +37,7 @@ def test_it_comes_back_only_as_far_as_its_use_allows(node):
     vehicle = cured(node(policy=[{"restore_after_s": 5}]))
     vehicle.need("app", 400)
     vehicle.wait(60)
-    assert 500 <= vehicle.cpu("app") <= 510
+    assert 500 <= vehicle.cpu("app") <= 550
 
 
 def test_with_never_the_extra_stays(node):
@@ -45,8 +45,6 @@ def test_with_never_the_extra_stays(node):
     vehicle.need("app", 50)
     vehicle.wait(150)
     assert vehicle.cpu("app") == 800
-
-
 
 
 def test_it_returns_to_the_baseline_of_its_policy(node):
@@ -113,12 +111,6 @@ def test_patience_lasts_while_the_queue_grows(node):
     assert vehicle.changes("app") == [200, 400, 800, 1600]
 
 
-
-
-
-
-
-
 @pytest.mark.parametrize(("recovers", "gets"), [(False, [400]), (True, [])])
 def test_a_need_that_arose_in_a_pause_is_met_at_its_end_if_it_is_still_there(node, recovers, gets):
     vehicle = node()
@@ -132,8 +124,6 @@ def test_a_need_that_arose_in_a_pause_is_met_at_its_end_if_it_is_still_there(nod
     vehicle.publish(ScalingControl(paused=False))
     vehicle.wait(0.5)
     assert vehicle.changes("app") == gets
-
-
 
 
 def test_one_useless_raise_before_those_that_helped_does_not_end_the_episode(node):

@@ -36,8 +36,6 @@ def test_the_important_application_gets_cpu_that_a_job_uses_and_the_job_gets_it_
     assert vehicle.plan("camera") is None
 
 
-
-
 def test_nobody_falls_below_their_own_limits_and_the_event_says_who_holds_the_node(node):
     vehicle = held_by_a_job(node())
     vehicle.need("camera", 1750)
