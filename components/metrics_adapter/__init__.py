@@ -1,7 +1,8 @@
 """metrics_adapter: turns what applications already offer into `metrics/{node}/app/{workload}`. One on each node.
 
 `adapter` is the component. `discovery` says which sources the node has, and `source` what all have in common.
-Each kind has a module: `probe`, `prometheus` (with `scrape`), `topic` (with `payloads`) and `pullpiri`.
+Each kind has a module: `probe`, `prometheus`, `topic` (with `payloads` and `worst`) and `pullpiri`.
+For `prometheus`, `scrape` parses, `selection` chooses by the `catalog`, and `histogram` computes.
 `offers` tells people what an endpoint has. Only `http` does I/O.
 """
 

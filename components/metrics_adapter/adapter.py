@@ -4,6 +4,7 @@ import logging
 import math
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final
 
 from prometheus_client import Metric
@@ -178,7 +179,7 @@ class MetricsAdapter(Component):
         return outputs
 
     def _request(self, source: Polled | Probe, now: Instant) -> list[Output]:
-        if (ask := source.request(self._get, now)) is None:
+        if (ask := source.request(partial(self._get, ca_file=source.settings.ca_file), now)) is None:
             return []
 
         def run() -> Returned:

@@ -12,9 +12,9 @@ from components.common.labelled import thresholds_for
 from components.common.settings import Settings
 from components.common.settings_lookup import names_workload
 from components.common.source_settings import SourceKind, SourceSettings
-from components.metrics_adapter.source import FPS, LATENCY, THROUGHPUT, Spec, Threshold, ms_per_unit
+from components.metrics_adapter.catalog import known_unit
+from components.metrics_adapter.source import FPS, LATENCY, THROUGHPUT, Spec, Threshold, published_as
 from schemas.labels import OwnPolicy
-from schemas.message import is_name
 from schemas.node import ContainerReport
 from schemas.sources import SourceStatus
 
@@ -27,18 +27,21 @@ def discover(
 ) -> Iterator[Spec | SourceStatus]:
     """The sources of this node with these running containers. A label that gives none yields its error.
 
-    The configuration comes first: a label adds no second source of a metric. A paused container has no source.
+    Exact names come first: a pattern or a label adds no second source of a metric. A paused container has none.
     """
     taken = set()
-    for entry in settings.source:
+    for entry in sorted(settings.source, key=lambda entry: entry.is_pattern):
         for name in workloads_of(entry, settings.node_agent.node, containers, aliases):
             container = containers.get(name)
             if container is not None and container.paused:
                 continue
             thresholds = _thresholds(settings, name, container.policy if container else None)
             started_at = container.started_at if container else 0
-            yield Spec(entry.model_copy(update={"workload": name}), thresholds, started_at)
-            taken.add((name, entry.as_ or (LATENCY if _gives_latency(entry) else "")))
+            spec = Spec(entry.model_copy(update={"workload": name}), thresholds, started_at)
+            given = (name, _metric_of(spec))
+            if not (entry.is_pattern and given in taken):
+                yield spec
+            taken.add(given)
     for name, container in containers.items():
         for kind in _DEFAULT_PATHS:
             if (own := container.policy) and getattr(own, kind) and not container.paused:
@@ -54,15 +57,18 @@ def workloads_of(
     """The workloads of a node that a `[[source]]` is for. One that names its node needs no container."""
     if entry.node not in (None, node):
         return []
-    if not is_name(entry.workload):
+    if entry.is_pattern:
         return [name for name, one in containers.items() if names_workload(entry.workload, name, one.stable_name)]
     name = aliases.name_of(entry.workload)
     return [name] if entry.node or name in containers else []
 
 
-def _gives_latency(entry: SourceSettings) -> bool:
-    name = entry.metric or entry.path
-    return entry.topic is None if name is None else name.endswith(("_seconds", LATENCY))
+def _metric_of(spec: Spec) -> str:
+    """The metric that a source will publish, as far as its keys tell."""
+    entry = spec.settings
+    name = entry.metric or (entry.path or entry.topic or LATENCY).rpartition("/")[2].rpartition(".")[2]
+    is_rate = entry.metric and name.endswith(("_total", "_sum")) and not entry.per
+    return published_as(spec, name, None if is_rate else known_unit(name))
 
 
 def _labelled(
@@ -104,7 +110,7 @@ def _purpose(own: OwnPolicy, thresholds: Mapping[str, Threshold]) -> str:
         wanted.remove(LATENCY)
     if name in thresholds:
         return name
-    if ms_per_unit(name):
+    if known_unit(name):
         return LATENCY
     if FPS in wanted and re.search("fps|frame", name):
         return FPS

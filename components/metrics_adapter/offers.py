@@ -3,11 +3,13 @@
 import contextlib
 from typing import Final, NamedTuple
 
-from components.metrics_adapter.prometheus import candidates, own_first
+from components.metrics_adapter.catalog import candidates, look_up, own_first, well_known
 from components.metrics_adapter.pullpiri import entries_in
 from components.metrics_adapter.scrape import Scrape
-from components.metrics_adapter.source import FPS, LATENCY, THROUGHPUT, SourceError, ms_per_unit
+from components.metrics_adapter.selection import DISTRIBUTIONS, unit_of
+from components.metrics_adapter.source import FPS, LATENCY, MS_PER_UNIT, THROUGHPUT, SourceError, some
 
+UNCHOSEN: Final = "METRIC"
 _READ_AS: Final = {"histogram": "quantile", "summary": "mean", "counter": "rate", "gauge": "value"}
 
 Entry = dict[str, str | float]
@@ -21,29 +23,53 @@ class Offer(NamedTuple):
     type: str
     read_as: str
     labels: tuple[str, ...] = ()
+    unit: str = ""
 
 
-def offers_of(url: str, body: bytes) -> tuple[list[Offer], Entry]:
+class Offers(NamedTuple):
+    """The metrics of an endpoint, and the source that reads it."""
+
+    metrics: list[Offer]
+    entry: Entry
+    remark: str = ""
+    """What the source reads, or what a person must still decide."""
+
+
+def offers_of(url: str, body: bytes) -> Offers:
     """The metrics in an answer, and the most promising source. An answer without metrics can still be probed."""
     with contextlib.suppress(SourceError):
         if processes := sorted({entry["process_name"] for entry in entries_in(body)}):
             offers = [Offer(name, "process", "latency_ms, fps") for name in processes]
-            return offers, {"pullpiri": url, "process": processes[0]}
+            return Offers(offers, {"pullpiri": url, "process": processes[0]})
     scrape = Scrape(body)
     if not (metrics := scrape.metrics()):
-        return [], {"probe": url}
+        return Offers([], {"probe": url})
     offers = [_offer(scrape, name, metrics[name]) for name in own_first(metrics)]
-    for purpose in (LATENCY, FPS, THROUGHPUT):
-        if found := candidates(metrics, purpose):
-            entry: Entry = {"prometheus": url, "metric": found[0], "as": purpose}
-            unit = ms_per_unit(found[0]) if purpose == LATENCY else None
-            return offers, entry | ({"scale": unit} if unit not in (None, 1, 1000) else {})
-    return offers, {"prometheus": url, "metric": offers[0].name}
+    entry, remark = _suggest(scrape, metrics)
+    return Offers(offers, {"prometheus": url, **entry}, remark)
+
+
+def _suggest(scrape: Scrape, metrics: dict[str, str]) -> tuple[Entry, str]:
+    purpose = next((one for one in (LATENCY, FPS, THROUGHPUT) if well_known(metrics, one)), LATENCY)
+    known = well_known(metrics, purpose)
+    found = known or candidates(metrics, purpose)
+    if len(found) != 1:
+        return {"metric": UNCHOSEN}, f"replace {UNCHOSEN} with one of: {some(found or own_first(metrics))}"
+    offer = _offer(scrape, found[0], metrics.get(found[0], "counter"))
+    entry: Entry = {"metric": offer.name, "as": purpose}
+    remark = f"the {offer.read_as} of {offer.name}" + (f", which is in {offer.unit}" if offer.unit else "")
+    if purpose == LATENCY and offer.unit not in MS_PER_UNIT:
+        remark += "; add scale: 1000 for seconds, 1 for milliseconds"
+    elif purpose == LATENCY and MS_PER_UNIT[offer.unit] < 1:
+        entry["scale"] = MS_PER_UNIT[offer.unit]
+    return entry, remark + ("" if known else "; it is the only candidate, so check that it times the requests")
 
 
 def _offer(scrape: Scrape, name: str, kind: str) -> Offer:
     labels: set[str] = set()
     with contextlib.suppress(SourceError):  # the source that reads this metric says what is wrong with it
-        every = scrape.series(f"{name}_count" if kind in ("histogram", "summary") else name, {})
+        every = scrape.series(f"{name}_count" if kind in DISTRIBUTIONS else name, {})
         labels = {key for series in every for key, _ in series}
-    return Offer(name, kind, _READ_AS.get(kind, "value"), tuple(sorted(labels)))
+    known = look_up(name)
+    read_as = "ratio" if kind == "counter" and known and known.name == name else _READ_AS.get(kind, "value")
+    return Offer(name, kind, read_as, tuple(sorted(labels)), unit_of(name, scrape) or "")

@@ -17,8 +17,12 @@ from components.metrics_adapter.source import SourceError
 SERIES_MAX: Final = 10_000
 """The most lines that one metric may have."""
 LABELS_LENGTH_MAX: Final = 2048
-_TYPE: Final = re.compile(rf"\n# TYPE ({METRIC_PATTERN}) (\w+)")
-_NAME: Final = re.compile(rf"\n({METRIC_PATTERN})(?:\{{|[ \t]+[-+\dN])")
+_PLAIN: Final = re.compile(METRIC_PATTERN)
+_ANY_NAME: Final = rf'{METRIC_PATTERN}|"[^"\\\n]{{1,512}}+"'
+_TYPE: Final = re.compile(rf"\n# TYPE ({_ANY_NAME}) (\w+)")
+_NAME: Final = re.compile(rf"\n({_ANY_NAME})(?:\{{|[ \t]+[-+\dN])")
+_QUOTED: Final = re.compile(r'\n\{ *+"([^"\\\n]++)" *+(?:, *+|(?=\}))')
+"""A UTF-8 name stands inside the braces. It is moved before them, where all other names are."""
 _REST: Final = r'[ \t]*+(\{(?:[^"}\n]++|"(?:[^"\\\n]++|\\.)*+")*+\})?[ \t]*+(\S*+)'
 """The labels and the value, which follow a name. A time stamp or an exemplar may follow them."""
 _PARTS: Final = ("_bucket", "_sum", "_count")
@@ -34,12 +38,15 @@ class Scrape:
         self._text = "\n" + body.decode("utf-8-sig", errors="replace")
         if "\n " in self._text:  # the format allows it
             self._text = re.sub(r"\n +", "\n", self._text)
+        if "\n{" in self._text:
+            self._text = _QUOTED.sub(lambda quoted: f"\n{_written(quoted[1])}{{", self._text)
 
     def metrics(self) -> dict[str, str]:
         """The type of each metric that has samples, by name."""
-        declared = dict(_TYPE.findall(self._text))
+        declared = {name.strip('"'): kind for name, kind in _TYPE.findall(self._text)}
         found: dict[str, str] = {}
-        for name in dict.fromkeys(_NAME.findall(self._text)):
+        for written in dict.fromkeys(_NAME.findall(self._text)):
+            name = written.strip('"')
             stem = name.rpartition("_")[0]
             if name.endswith("_bucket") or (
                 name.endswith(_PARTS) and declared.get(stem) in ("histogram", "summary")
@@ -57,13 +64,19 @@ class Scrape:
         if not self._has(name) and self._has(f"{name}_total"):
             return f"{name}_total", "counter"
         for declared in (name, f"{name}_total"):
-            if kind := re.search(rf"\n# TYPE {declared} (\w+)", self._text):
+            if kind := re.search(rf'\n# TYPE "?{re.escape(declared)}"? (\w+)', self._text):
                 return declared, _type_of(declared, kind[1])
         return (name, _type_of(name, None)) if self._has(name) else None
 
+    def unit(self, name: str) -> str | None:
+        """What `# UNIT` says of a metric."""
+        stem = re.escape(name.removesuffix("_total").removesuffix("_sum"))
+        unit = re.search(rf'\n# UNIT "?{stem}(?:_total)?"? +(\S{{1,32}})', self._text)
+        return unit[1] if unit else None
+
     def series(self, name: str, wanted: Mapping[str, str]) -> Series:
         """The values of the samples that have this name and these labels. Raises SourceError."""
-        lines = re.findall(rf"\n{name}(?=[{{ \t]){_REST}", self._text)
+        lines = re.findall(rf"\n{re.escape(_written(name))}(?=[{{ \t]){_REST}", self._text)
         if len(lines) > SERIES_MAX:
             raise SourceError(f"{name} has more than {SERIES_MAX} series; choose a smaller metric")
         found: Series = {}
@@ -76,15 +89,19 @@ class Scrape:
         return {key: value for key, value in found.items() if wanted.items() <= set(key)} if wanted else found
 
     def _has(self, name: str) -> bool:
-        return re.search(rf"\n{name}[{{ \t]", self._text) is not None
+        return re.search(rf"\n{re.escape(_written(name))}[{{ \t]", self._text) is not None
 
 
 def lines_about(body: bytes, names: Iterable[str]) -> bytes:
     """The part of an answer from the first to the last line with one of these names. Searching it is quicker."""
-    stems = [name.removesuffix("_bucket").removesuffix("_total").encode() for name in names]
+    stems = [re.sub("_(bucket|total|sum)$", "", name).encode() for name in names]
     first = min(body.find(stem) for stem in stems)
     end = body.find(b"\n", max(body.rfind(stem) for stem in stems))
     return body if first < 0 else body[body.rfind(b"\n", 0, first) + 1 : end if end >= 0 else None]
+
+
+def _written(name: str) -> str:
+    return name if _PLAIN.fullmatch(name) else f'"{name}"'
 
 
 def _type_of(name: str, declared: str | None) -> str:

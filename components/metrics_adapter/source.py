@@ -1,10 +1,14 @@
 """What all sources have in common: what they are asked for, what they give, and their status."""
 
+import gzip
+import io
 import math
 import re
+import zlib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple
+from pathlib import Path
+from typing import Any, Final, NamedTuple, Protocol
 
 from components.common.component import Instant
 from components.common.source_settings import SourceSettings
@@ -19,8 +23,21 @@ MEASURES: Final = (LATENCY, THROUGHPUT, FPS)
 TIMEOUT_S: Final = 5.0
 """The longest that a request may take, from the connect to the last byte."""
 TEXT_MAX: Final = 600
-_MS_PER_UNIT: Final = {"seconds": 1e3, "milliseconds": 1.0, "ms": 1.0, "microseconds": 1e-3, "us": 1e-3}
-_UNIT: Final = re.compile(rf"_({'|'.join(_MS_PER_UNIT)})(_total|_sum|_bucket)?$")
+ANSWER_MAX: Final = 2 * 2**20
+"""The largest answer, bytes, also when it is unpacked."""
+TOO_LARGE: Final = f"the answer is larger than the limit of {ANSWER_MAX // 2**20} MiB; name a smaller one"
+MS_PER_UNIT: Final = {"s": 1e3, "ms": 1.0, "us": 1e-3, "ns": 1e-6}
+_SPELLINGS: Final = {
+    "s": ("seconds", "secs", "sec"),
+    "ms": ("milliseconds", "millis", "msecs", "msec"),
+    "us": ("microseconds", "micros", "usecs", "usec", "\N{MICRO SIGN}s"),
+    "ns": ("nanoseconds", "nanos", "nsecs", "nsec"),
+}
+_UNITS: Final = {word: unit for unit, words in _SPELLINGS.items() for word in (unit, *words)}
+_UNIT: Final = re.compile(
+    rf"(?<!_per)[_.]({'|'.join(word for word in _UNITS if word not in ('s', 'sec'))})(_total|_sum|_bucket)?$"
+)
+"""`_s` and `_sec` also end rates, such as `requests_sec`."""
 
 
 class SourceError(ValueError):
@@ -37,6 +54,7 @@ class Answer(NamedTuple):
     status: int
     body: bytes
     took_s: float
+    encoding: str = ""
 
     def content(self) -> bytes:
         """The body. Raises SourceError if the answer is not what was asked for."""
@@ -44,11 +62,31 @@ class Answer(NamedTuple):
             raise SourceError(f"HTTP {self.status}: redirects are not followed; name the path that it leads to")
         if self.status != 200:
             raise SourceError(f"HTTP {self.status}; check the path, and that it needs no login")
+        if self.encoding == "gzip" or self.body.startswith(b"\x1f\x8b"):
+            return _unzipped(self.body)
+        if self.encoding in ("br", "compress", "deflate", "snappy", "zstd"):
+            raise SourceError(
+                f"the answer is compressed with {self.encoding}; let the server send gzip or plain text"
+            )
         return self.body
 
 
-Get = Callable[[str, float], Answer]
-"""Makes one GET request to a URL, and blocks for at most so many seconds. Raises SourceError."""
+def _unzipped(body: bytes) -> bytes:
+    try:
+        with gzip.GzipFile(fileobj=io.BytesIO(body)) as file:
+            content = file.read(ANSWER_MAX + 1)
+    except (OSError, EOFError, zlib.error) as error:
+        raise SourceError(f"the answer is damaged gzip: {error}; let the server send plain text") from error
+    if len(content) > ANSWER_MAX:
+        raise SourceError(TOO_LARGE)
+    return content
+
+
+class Get(Protocol):
+    """How sources reach their endpoints."""
+
+    def __call__(self, url: str, timeout_s: float, ca_file: Path | None = None) -> Answer:
+        """Make one GET request, and block for at most `timeout_s`. Raises SourceError."""
 
 
 class Threshold(NamedTuple):
@@ -80,10 +118,23 @@ class Reading(NamedTuple):
     """The sender's own time stamp."""
 
 
-def ms_per_unit(name: str) -> float | None:
-    """The milliseconds in the unit that ends a metric's name; None: it is no duration."""
-    unit = _UNIT.search(name)
-    return _MS_PER_UNIT[unit[1]] if unit else None
+def unit_named(word: str) -> str | None:
+    """The key of `MS_PER_UNIT` that a word spells; None: it is no unit of time."""
+    return _UNITS.get(word.lower())
+
+
+def unit_in(name: str) -> str | None:
+    """The unit of time that ends a metric's name; None: there is none."""
+    word = _UNIT.search(name)
+    return _UNITS[word[1]] if word else None
+
+
+def published_as(spec: Spec, name: str, unit: str | None) -> str:
+    """The metric that a value becomes. Without `as` a duration is the latency, unless a threshold has its name."""
+    own = re.sub(r"[^A-Za-z0-9._-]", "_", name)[:NAME_LENGTH_MAX] or "value"
+    chosen_as_latency = spec.settings.prometheus and not spec.settings.metric
+    latency = chosen_as_latency or (unit in MS_PER_UNIT and own not in spec.thresholds)
+    return spec.settings.as_ or (LATENCY if latency else own)
 
 
 def some(names: list[str], most: int = 6) -> str:
@@ -99,6 +150,10 @@ class Source:
         self.settings = spec.settings
         self.metric = self.settings.as_ or LATENCY
         """The name under which its value is published."""
+        self.reads: str | None = None
+        self.unit: str | None = None
+        """The application's own name and unit of the value."""
+        self.statistic: str | None = None
         self.schedule = Schedule(self.settings.interval_s)
         self.error: str | None = None
         self.note: str | None = None
@@ -112,6 +167,11 @@ class Source:
         return self.spec.thresholds.get(self.metric)
 
     @property
+    def lower_is_worse(self) -> bool:
+        """Whether its metric degrades downwards."""
+        return self.threshold.below if self.threshold else self.metric in (THROUGHPUT, FPS)
+
+    @property
     def has_value(self) -> bool:
         """Whether it has given a value yet."""
         return self._last[0] is not None
@@ -123,31 +183,38 @@ class Source:
             kind=self.settings.kind,
             address=self.settings.address,
             metric=self.metric,
+            reads=self.reads and self.reads[:TEXT_MAX],
+            unit=self.unit if self.settings.scale is None else f"scale {self.settings.scale:g}",
+            statistic=self.statistic,
             value=self._last[0],
             at=self._last[1],
             error=self.error and self.error[:TEXT_MAX],
             note=self.note and self.note[:TEXT_MAX],
         )
 
-    def name_after(self, name: str, *, duration: bool = True) -> None:
-        """Without `as`, publish under the value's own `name`; a `duration` in seconds is the latency."""
-        latency = duration and ms_per_unit(name) == _MS_PER_UNIT["seconds"]
-        own = re.sub(r"[^A-Za-z0-9._-]", "_", name)[:NAME_LENGTH_MAX] or "value"
-        self.metric = self.settings.as_ or (LATENCY if latency else own)
+    def name_after(self, name: str, unit: str | None) -> None:
+        """Note which value is read, and name the metric after it."""
+        self.reads, self.unit, self.metric = name, unit, published_as(self.spec, name, unit)
 
-    def factor(self, name: str = "") -> float:
-        """What a value of this name is multiplied by."""
+    def factor(self) -> float:
+        """What its values are multiplied by."""
         if self.settings.scale is not None:
             return self.settings.scale
-        unit = ms_per_unit(name) if self.metric == LATENCY else None
-        return unit if unit and (self.spec.labelled or unit == _MS_PER_UNIT["seconds"]) else 1.0
+        return MS_PER_UNIT.get(self.unit or "", 1.0) if self.metric == LATENCY else 1.0
 
     def worst(self, values: list[float]) -> float:
         """The worst of several series. One slow route or camera must not hide behind the others."""
-        below = self.threshold.below if self.threshold else self.metric in (THROUGHPUT, FPS)
-        if len(values) > 1:
-            self.note = f"the {'lowest' if below else 'highest'} of {len(values)} series; choose one with labels"
-        return min(values) if below else max(values)
+        self.note_series(len(values))
+        return min(values) if self.lower_is_worse else max(values)
+
+    def note_series(self, count: int) -> None:
+        """Say that the value is the worst of `count` series."""
+        if count > 1:
+            self.add_note(f"the {'lowest' if self.lower_is_worse else 'highest'} of {count} series")
+
+    def add_note(self, text: str) -> None:
+        """Add to the note of the present value."""
+        self.note = f"{self.note}; {text}" if self.note else text
 
     def reading(self, value: float, now: Instant, stamp_ms: int | None = None) -> Reading:
         """Note a value, and make its sample. Raises SourceError."""

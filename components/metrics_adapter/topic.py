@@ -1,15 +1,17 @@
 """Any MQTT topic: one number out of each message."""
 
 import math
+from collections.abc import Hashable
 from typing import Final
 
 from broker.bus import Delivery
 from components.common.component import Instant
 from components.metrics_adapter.payloads import Record, plain_paths, records_in
-from components.metrics_adapter.source import Reading, Source, SourceError, Spec, some
+from components.metrics_adapter.source import Reading, Source, SourceError, Spec, some, unit_in
+from components.metrics_adapter.worst import SILENCE_S, WorstSeries
 
-SILENCE_S: Final = 150.0
-"""A topic without a value for this long has an error. Frigate publishes once a minute."""
+METRICS_MAX: Final = 64
+"""Without `as`, each last level under a wildcard is a metric. The series of so many are remembered."""
 
 
 class Topic(Source):
@@ -17,31 +19,42 @@ class Topic(Source):
 
     def __init__(self, spec: Spec) -> None:
         super().__init__(spec)
-        self.name_after(_last(self.settings.path or self.settings.address.rpartition("/")[2]))
+        name = _last(self.settings.path or self.settings.address.rpartition("/")[2])
+        self.name_after(name, unit_in(name))
+        self.statistic = "value"
+        self._worst: dict[str, WorstSeries] = {}
         self.note = "no message yet"
         self._found_at = -math.inf
         self._silent_from: float | None = None
 
     def take(self, delivery: Delivery, now: Instant) -> Reading | None:
-        """The newest value in a message. Raises SourceError, unless other messages have the value."""
+        """The worst series, if its value is new. Raises SourceError, unless other messages have the value."""
         if delivery.retained:
             self.note = "a retained message is of unknown age; waiting for the next one"
         if delivery.retained or not delivery.payload:
             return None
         try:
-            name, series = self._series(records_in(delivery.payload, delivery.topic))
+            name, series = self._series(records_in(delivery.payload, delivery.topic), delivery.topic)
         except SourceError:
             if now.monotonic - self._found_at > SILENCE_S:
                 raise
             return None
+        if not series:
+            self.note = self.note if self.has_value else "exclude has left out every line so far"
+            return None
         self._found_at = self._silent_from = now.monotonic
         self.error = self.note = None
-        self.name_after(name)
-        if not (known := [value for value, _ in series if not math.isnan(value)]):
+        self.name_after(name, unit_in(name))
+        worst = self._worst.pop(self.metric, None) or WorstSeries(lower_is_worse=self.lower_is_worse)
+        self._worst[self.metric] = worst
+        if len(self._worst) > METRICS_MAX:
+            del self._worst[next(iter(self._worst))]
+        value = worst.sample({key: value * self.factor() for key, (value, _) in series.items()}, now.monotonic)
+        self.note_series(worst.compared)
+        if not worst.compared:
             self.note = "its last message measured nothing"
-            return None
-        stamp_ms = max((stamp for _, stamp in series if stamp), default=None)
-        return self.reading(self.worst(known) * self.factor(name), now, stamp_ms)
+        stamp_ms = max((stamp for _, stamp in series.values() if stamp), default=None)
+        return None if value is None else self.reading(value, now, stamp_ms)
 
     def check_silence(self, now: Instant) -> None:
         """Report a topic on which nothing arrives."""
@@ -50,23 +63,27 @@ class Topic(Source):
         if self.error is None and now.monotonic - self._silent_from > SILENCE_S:
             self.error = f"no value for over {SILENCE_S:g} s; check the topic, the publisher and the access rules"
 
-    def _series(self, records: list[Record]) -> tuple[str, list[tuple[float, int | None]]]:
+    def _series(self, records: list[Record], topic: str) -> tuple[str, dict[Hashable, tuple[float, int | None]]]:
         """The name of the wanted number, and its newest value and stamp in each series."""
         wanted = self.settings.labels
         chosen = [one for one in records if all(str(one.tags.get(key)) == wanted[key] for key in wanted)]
         if not chosen:
             there = some(sorted({f"{key}={value}" for one in records for key, value in one.tags.items()}))
             raise SourceError(f"no line has these labels; there are {there or 'no tags'}")
+        unwanted = self.settings.exclude
+        chosen = [one for one in chosen if not any(str(one.tags.get(key)) in unwanted[key] for key in unwanted)]
+        if not chosen:
+            return "", {}
         path = self.settings.path or _only_path(chosen)
-        newest = {}
+        newest: dict[Hashable, tuple[float, int | None]] = {}
         for one in sorted(chosen, key=lambda one: one.stamp_ms or 0):
             if (value := one.find(path)) is not None:
-                newest[one.name, repr(one.tags)] = (value, one.stamp_ms)
+                newest[hash((topic, one.name, repr(sorted(one.tags.items()))))] = (value, one.stamp_ms)
         if not newest:
             raise SourceError(
                 f"there is no number at {path}; set path to one of: {some(_paths(chosen)) or 'none'}"
             )
-        return _last(path), list(newest.values())
+        return _last(path), newest
 
 
 def _paths(records: list[Record]) -> list[str]:

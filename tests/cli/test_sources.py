@@ -55,13 +55,21 @@ def test_each_source_shows_its_value_or_its_error(tmp_path):
 
     with serving(ok(PAGE)) as (url, _):
         with settings.path.open("a", encoding="utf-8") as file:
-            for workload, metric in (("sim-1", "go_goroutines"), ("sim-2", "go_routines"), ("typo", "m")):
+            for workload, metric in (
+                ("s?m-1", "go_goroutines"),
+                ("sim-2", "go_routines"),
+                ("typo", "m"),
+                ("ty*", "m"),
+            ):
                 file.write(f'[[source]]\nworkload = "{workload}"\nprometheus = "{url}"\nmetric = "{metric}"\n')
         with settings.child("up") as child:
             until(lambda: "value" in listed().get("sim-1", {}), "a value")
             until(lambda: "error" in listed()["sim-2"], "an error")
             found, table = listed(), settings.cli("sources", "--workload", "sim-2").stdout
+            whole = settings.cli("sources").stdout
             assert child.end() == 0
     assert (found["sim-1"]["node"], found["sim-1"]["value"]) == (NODE, 7)
+    assert "no container named ty*" in found["ty*"]["error"] and "s?m-1" not in found
+    assert "value of go_goroutines" in whole
     assert "no container named typo" in found["typo"]["error"]
     assert "no metric go_routines, but go_goroutines" in table and "sim-1" not in table

@@ -45,7 +45,7 @@ class AdapterDriver(Driver):
         self.start(MetricsAdapter(Settings.model_validate(body), self._get))
         self.runs(*(containers or [container()]))
 
-    def _get(self, url, timeout_s):
+    def _get(self, url, timeout_s, ca_file=None):
         self.asked.append(url)
         if isinstance(self.answer, Exception):
             raise self.answer

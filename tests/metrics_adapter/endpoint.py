@@ -14,7 +14,7 @@ def ok(body):
 
 
 @contextlib.contextmanager
-def serving(answer):
+def serving(answer, tls=None):
     """Yields its URL and the request lines so far. `answer` is bytes, or makes the pieces to send."""
     requests = []
 
@@ -28,8 +28,10 @@ def serving(answer):
                     self.wfile.write(piece)
 
     with _Server(("127.0.0.1", 0), Handler) as server:
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         try:
-            yield f"http://127.0.0.1:{server.server_address[1]}", requests
+            yield f"http{'s' if tls else ''}://127.0.0.1:{server.server_address[1]}", requests
         finally:
             server.shutdown()

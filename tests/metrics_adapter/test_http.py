@@ -31,6 +31,14 @@ def test_the_time_includes_the_body():
         assert get(url, 30).took_s >= 0.1
 
 
+def test_an_unknown_compression_is_named():
+    with (
+        serving(b"HTTP/1.0 200 OK\r\nContent-Encoding: zstd\r\n\r\nx") as (url, _),
+        pytest.raises(SourceError, match="compressed with zstd"),
+    ):
+        get(url, 30).content()
+
+
 def test_a_redirect_is_not_followed():
     with serving(b"HTTP/1.1 302 Found\r\nLocation: /b\r\nContent-Length: 0\r\n\r\n") as (url, requests):
         assert get(url, 30).status == 302

@@ -1,5 +1,7 @@
 """A Prometheus endpoint, written by the real prometheus_client, becomes samples."""
 
+import gzip
+
 import pytest
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, Summary, generate_latest
 from prometheus_client.openmetrics.exposition import generate_latest as open_metrics
@@ -33,22 +35,54 @@ def test_a_histogram_gives_the_quantile_of_the_last_interval_in_ms(registry, wri
     assert adapter.poll(text(registry, write)) == []
     observe(histogram.labels("/a"), 0.05, 90)
     observe(histogram.labels("/b"), 0.3, 10)
-    assert adapter.poll(text(registry, write)) == [{"latency_ms": approx(300)}]
+    assert adapter.poll(text(registry, write)) == [{"latency_ms": approx(300, rel=1e-4)}]
     assert adapter.poll(text(registry, write)) == [], "no requests is no sample"
     assert adapter.status.error is None
 
 
-@pytest.mark.parametrize(
-    ("threshold", "seconds", "expected", "mean"),
-    [(50, 0.02, 20, True), (5000, 7, 7000, True), (500, 7, 7000, False), (500, 0.02, 95, False)],
-)
-def test_a_threshold_outside_the_buckets_is_judged_by_the_mean(registry, threshold, seconds, expected, mean):
-    histogram = Histogram("request_seconds", "", buckets=(0.1, 1), registry=registry)
-    adapter = AdapterDriver(prometheus=URL, metric="request_seconds", thresholds={"latency_ms": threshold})
+def sample_of(seconds, buckets=(0.1, 0.3, 1.5, 10), **keys):
+    registry = CollectorRegistry()
+    histogram = Histogram("request_seconds", "", buckets=buckets, registry=registry)
+    adapter = AdapterDriver(prometheus=URL, metric="request_seconds", **keys)
     adapter.poll(text(registry))
-    observe(histogram, seconds, 10)
-    assert adapter.poll(text(registry)) == [{"latency_ms": approx(expected)}]
-    assert ("the mean" in (adapter.status.note or "")) == mean
+    for one in seconds:
+        histogram.observe(one)
+    (sample,) = adapter.poll(text(registry))
+    return sample["latency_ms"]
+
+
+@pytest.mark.parametrize("buckets", [(0.1, 0.3, 1.5, 10), (0, 5, 10)])
+@pytest.mark.parametrize("ms", [0, 2, 100, 318, 700, 1400, 70_000])
+def test_the_sum_places_a_latency_inside_its_bucket(ms, buckets):
+    assert sample_of([ms / 1000] * 10, buckets) == approx(ms)
+
+
+@pytest.mark.parametrize("ms", [80, 150, 270, 300, 330, 600, 1400, 1600, 3000])
+def test_a_latency_that_scatters_across_bounds_is_met_and_its_halving_shows(ms):
+    seconds = [ms / 1000 * (0.7 + step * 0.006) for step in range(100)]
+    assert sample_of(seconds) == approx(1000 * seconds[94], rel=1 / 3)
+    assert sample_of([one / 2 for one in seconds]) < 0.75 * sample_of(seconds)
+
+
+def test_fast_requests_hide_no_slow_tail_and_one_outlier_is_none():
+    assert 300 < sample_of([0.01] * 90 + [0.5] * 10) < sample_of([0.01] * 90 + [1.4] * 10)
+    assert sample_of([0.01] * 95 + [60] * 5) <= 100
+    assert sample_of([0.01] * 99 + [60], quantile=1) > 10_000
+
+
+@pytest.mark.parametrize(
+    ("total", "expected"), [("m_ms_sum 0", 10), ("m_ms_sum 1e300", 30), ("m_ms_sum 200", 30), ("", 20)]
+)
+def test_a_wrong_or_missing_sum_leaves_the_sample_in_its_bucket(total, expected):
+    adapter = AdapterDriver(prometheus=URL, metric="m_ms")
+    adapter.poll("# TYPE m_ms histogram")
+    body = f'm_ms_bucket{{le="10"}} 0\nm_ms_bucket{{le="30"}} 4\nm_ms_bucket{{le="+Inf"}} 4\n{total}'
+    assert adapter.poll(body) == [{"latency_ms": approx(expected)}]
+
+
+def test_a_gzipped_answer_is_read():
+    adapter = AdapterDriver(prometheus=URL, metric="depth")
+    assert adapter.poll(Answer(200, gzip.compress(b"depth 7"), 0)) == [{"depth": 7}]
 
 
 def test_a_summary_gives_its_mean(registry):
@@ -129,6 +163,8 @@ def test_the_text_format_is_read_as_programs_write_it(body):
         ("depth 1,5\n", {}, "depth 1,5"),
         ("depth{a=b} 1\n", {}, "text format"),
         ("depth -1\n", {"as": "fps"}, "-1 cannot be"),
+        (Answer(200, gzip.compress(b"depth 7")[:-9], 0), {}, "damaged gzip"),
+        (Answer(200, gzip.compress(bytes(2**22)), 0), {}, "limit of 2 MiB"),
         (Answer(302, b"", 0), {}, "redirects are not followed"),
         (Answer(401, b"depth 1", 0), {}, "HTTP 401"),
         (SourceError("connection refused"), {}, "refused"),
@@ -147,7 +183,7 @@ def test_two_labels_find_the_duration_of_requests_by_themselves(registry):
     adapter = AdapterDriver(container(latency_ms=60, prometheus=":9100"))
     adapter.poll(text(registry))
     observe(served, 0.05, 5)
-    assert adapter.poll(text(registry)) == [{"latency_ms": approx(95.5)}]
+    assert adapter.poll(text(registry)) == [{"latency_ms": approx(50)}]
     assert set(adapter.asked) == {URL}
 
 

@@ -118,3 +118,54 @@ def test_a_topic_that_falls_silent_has_an_error_until_it_speaks_again():
     assert "no value for" in adapter.status.error
     adapter.receive("t", "1")
     assert adapter.status.error is None
+
+
+def rounds(adapter, message, *each_round, interval_s=10):
+    """The samples of each round. In a round, each series sends a message of its own."""
+    found = []
+    for took in each_round:
+        adapter.clock.sleep(interval_s)
+        sent = [[part.format(series=series, value=value) for part in message] for series, value in enumerate(took)]
+        found.append([value for one in sent for sample in adapter.receive(*one) for value in sample.values()])
+    return found
+
+
+COLLECTD = ("t/curl-{series}/response_time", "1798268879:{value}\0")
+TELEGRAF = ("t/http", "http,server={series} took={value}")
+
+
+@pytest.mark.parametrize("interval_s", [1, 10, 60])
+@pytest.mark.parametrize("message", [COLLECTD, TELEGRAF])
+@pytest.mark.parametrize(("metric", "took"), [("latency_ms", [5, 6, 90, 7]), ("fps", [99, 98, 90, 97])])
+def test_good_series_in_other_messages_do_not_hide_the_bad_one(message, metric, took, interval_s):
+    adapter = AdapterDriver(topic="t/#", as_=metric)
+    assert rounds(adapter, message, *[took] * 5, interval_s=interval_s)[2:] == [[90]] * 3
+    assert "of 4 series" in adapter.status.note
+
+
+def test_one_spike_is_one_sample_and_every_round_of_a_recovery_has_one():
+    found = rounds(AdapterDriver(topic="t/#"), TELEGRAF, [900, 50, 50], [45, 40, 40], [35, 30, 30])
+    assert found == [[900], [50], [40]]
+
+
+def test_a_bad_series_that_ends_stops_counting():
+    assert rounds(AdapterDriver(topic="t/#"), TELEGRAF, [5, 900], [5, 900], *[[5]] * 4)[2:] == [[], [], [], [5]]
+    assert rounds(AdapterDriver(topic="t/#"), COLLECTD, [5, 900], [5, "nan"])[1] == [5]
+
+
+def test_a_flood_of_series_does_not_push_out_the_bad_one():
+    assert rounds(AdapterDriver(topic="t/#"), TELEGRAF, [900] + [5] * 300) == [[900]]
+
+
+def test_different_metrics_under_a_wildcard_are_not_compared():
+    assert rounds(AdapterDriver(topic="t/#"), ("t/{series}", "{value}"), [900, 5]) == [[900, 5]]
+
+
+def test_exclude_leaves_out_lines():
+    adapter = AdapterDriver(topic="t/#", exclude={"server": [0, 2]})
+    assert rounds(adapter, TELEGRAF, [900, 5, 900]) == [[5]]
+    assert adapter.status.error is None
+
+
+def test_the_name_of_a_field_gives_its_unit():
+    assert AdapterDriver(topic="t").receive("t", '{"took_us": 4000}') == [{"latency_ms": 4}]

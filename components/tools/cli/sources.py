@@ -3,6 +3,7 @@
 import json
 import re
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Annotated, Any
 
 import typer
@@ -11,7 +12,8 @@ from rich.text import Text
 from components.common.aliases import Aliases
 from components.common.presence import away
 from components.common.settings import Settings
-from components.common.source_settings import check_url
+from components.common.source_settings import SourceSettings, check_url
+from components.metrics_adapter.discovery import workloads_of
 from components.metrics_adapter.http import get
 from components.metrics_adapter.offers import offers_of
 from components.metrics_adapter.source import TIMEOUT_S, SourceError
@@ -19,7 +21,7 @@ from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.options import Configured, Json, Scope
 from components.tools.cli.screen import ago, console, printable, show_table
-from schemas.node import NodeSnapshot
+from schemas.node import ContainerReport, NodeSnapshot
 from schemas.operations import ComponentStatus
 from schemas.sources import NodeSources, SourceStatus
 from schemas.topics import Role
@@ -33,10 +35,11 @@ def sources(
     node: Scope = None,
     workload: Scope = None,
     as_json: Json = False,
+    ca_file: Annotated[Path | None, typer.Option(help="The CA of an https URL.")] = None,
 ) -> None:
     """Show where metrics are read, or what a URL offers."""
     if url is not None:
-        _show_offers(url, workload or "CONTAINER", as_json=as_json)
+        _show_offers(url, workload or "CONTAINER", ca_file, as_json=as_json)
         return
     with Session(settings.broker, subscriptions_to(NodeSources, NodeSnapshot, ComponentStatus)) as session:
         nodes = _Nodes([delivery.decoded for delivery in session.retained()])
@@ -51,7 +54,7 @@ def sources(
         print(json.dumps({"sources": listed, "warnings": warnings}))
         return
     screen = console()
-    heads = ("NODE", "WORKLOAD", "METRIC", "VALUE", "AGE", "KIND", "ADDRESS", "REMARK")
+    heads = ("NODE", "WORKLOAD", "METRIC", "VALUE", "AGE", "READS", "KIND", "ADDRESS", "REMARK")
     show_table(screen, "", heads, [_row(*row) for row in rows], none=_NONE)
     for warning in warnings:
         screen.print(warning, style="yellow")
@@ -75,14 +78,17 @@ class _Nodes:
             yield from ((node, source.model_copy(update=stopped)) for source in report.sources)
             read |= {(source.workload_id, source.address) for source in report.sources}
         for entry in settings.source:
-            names = {entry.workload, *self._containers(entry.workload)}
-            if any((name, entry.address) in read for name in names):
+            found = dict(self._containers(entry))
+            if any((name, entry.address) in read for name in (entry.workload, *found)):
                 continue
-            why = "no metrics_adapter reads it; start one with this configuration, or run `piriscale reload`"
-            if entry.node is None and not any(self._containers(entry.workload)):
-                why = f"no container named {entry.workload} runs; start it, or correct workload"
-            where = {"workload_id": entry.workload, "kind": entry.kind, "address": entry.address}
-            yield entry.node or "", SourceStatus(**where, metric=entry.as_ or "", error=why)
+            status = SourceStatus(
+                workload_id="-",
+                kind=entry.kind,
+                address=entry.address,
+                metric=entry.as_ or "",
+                **_why_unread(entry, found),
+            )
+            yield entry.node or "", status.model_copy(update={"workload_id": entry.workload})  # may be a pattern
 
     def warnings(self, only: str | None) -> Iterator[str]:
         """Why the list may not be whole."""
@@ -96,12 +102,22 @@ class _Nodes:
             if node in self._reports and (more := self._reports[node].unlisted):
                 yield f"{node}: {more} more sources are not listed"
 
-    def _containers(self, workload: str) -> Iterator[str]:
+    def _containers(self, entry: SourceSettings) -> Iterator[tuple[str, ContainerReport]]:
         for snapshot in self._snapshots.values():
             aliases = Aliases()
             aliases.learn(snapshot)
-            name = aliases.name_of(workload)
-            yield from (name for one in snapshot.containers if one.running and one.workload_id == name)
+            running = {one.workload_id: one for one in snapshot.containers if one.running}
+            names = workloads_of(entry, snapshot.node, running, aliases)
+            yield from ((name, running[name]) for name in names if name in running)
+
+
+def _why_unread(entry: SourceSettings, containers: dict[str, ContainerReport]) -> dict[str, Any]:
+    if containers and all(one.paused for one in containers.values()):
+        return {"note": "not read while the container is paused"}
+    if not containers and (entry.node is None or entry.is_pattern):
+        return {"error": f"no container named {entry.workload} runs; start it, or correct workload"}
+    why = "no metrics_adapter reads it; start one with this configuration, or run `piriscale reload`"
+    return {"error": f"another entry gives its metric, or {why}" if entry.is_pattern else why}
 
 
 def _row(node: str, source: SourceStatus) -> tuple[str | Text, ...]:
@@ -110,27 +126,35 @@ def _row(node: str, source: SourceStatus) -> tuple[str | Text, ...]:
     )
     remark = Text(printable(source.error), "red") if source.error else source.note or ""
     age = ago(source.at or 0, now_ms())
-    return node, source.workload_id, source.metric, value, age, source.kind, source.address, remark
+    reads = " of ".join(filter(None, (source.statistic, source.reads))) + (
+        f" ({source.unit})" if source.unit else ""
+    )
+    return node, source.workload_id, source.metric, value, age, reads.strip(), source.kind, source.address, remark
 
 
-def _show_offers(url: str, workload: str, *, as_json: bool) -> None:
+def _show_offers(url: str, workload: str, ca_file: Path | None, *, as_json: bool) -> None:
     if "://" not in url:
         url = f"http://{'127.0.0.1' if url.startswith(':') else ''}{url}"
+    if ca_file and not url.lower().startswith("https://"):
+        raise UsageError("--ca-file belongs to a URL that begins with https://")
     try:
-        answer = get(check_url(url), TIMEOUT_S)
-        offers, keys = offers_of(url, answer.content())
+        answer = get(check_url(url), TIMEOUT_S, ca_file)
+        offers, keys, remark = offers_of(url, answer.content())
     except SourceError as error:
         raise CliError(printable(f"{url}: {error}")) from error
     except ValueError as error:
         raise UsageError(f"URL: {error}") from error
     entry: dict[str, Any] = {"workload": workload, **keys}
+    if ca_file:
+        entry["ca_file"] = str(ca_file.absolute())
     if as_json:
-        print(json.dumps({"metrics": [offer._asdict() for offer in offers], "source": entry}))
+        print(json.dumps({"metrics": [offer._asdict() for offer in offers], "source": entry, "remark": remark}))
         return
-    rows = [(offer.name, offer.type, offer.read_as, ", ".join(offer.labels)) for offer in offers]
+    rows = [(offer.name, offer.type, offer.unit, offer.read_as, ", ".join(offer.labels)) for offer in offers]
     probed = f"no metrics there, but it can be probed: it answered in {1000 * answer.took_s:.1f} ms"
-    show_table(console(), "", ("METRIC", "TYPE", "READ AS", "LABELS"), rows, none=probed)
-    print("\n[[source]]", *(f"{key} = {_toml(value)}" for key, value in entry.items()), sep="\n")
+    show_table(console(), "", ("METRIC", "TYPE", "UNIT", "READ AS", "LABELS"), rows, none=probed)
+    print(f"\n# {printable(remark)}" if remark else "")
+    print("[[source]]", *(f"{key} = {_toml(value)}" for key, value in entry.items()), sep="\n")
 
 
 def _toml(value: str | float) -> str:

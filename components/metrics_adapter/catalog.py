@@ -1,0 +1,139 @@
+"""The well-known metrics of a server's requests. Outside this table no request metric is chosen. Pure."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Final
+
+from components.metrics_adapter.source import FPS, LATENCY, THROUGHPUT, unit_in
+
+
+@dataclass(frozen=True)
+class RequestMetric:
+    """How long a server took for its requests."""
+
+    name: str
+    unit: str | None
+    """None: it differs between exporters, so `# UNIT` must say it."""
+    protocol: str = "http"
+    counter: str | None = None
+    """Counts the requests. None: the metric's own `_count`."""
+    exclude: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """Series that are no requests of the application: streams, and scrapes that no path shows."""
+
+
+_UPGRADED: Final = {"code": ("101",), "protocol": ("websocket", "sse")}
+_STREAMS: Final = {
+    "grpc_type": (
+        "client_stream",
+        "server_stream",
+        "bidi_stream",
+        "CLIENT_STREAMING",
+        "SERVER_STREAMING",
+        "BIDI_STREAMING",
+    ),
+    "grpc_service": ("grpc.health.v1.Health",),
+}
+
+CATALOG: Final = (
+    # Proxies
+    RequestMetric("caddy_http_request_duration_seconds", "s", exclude=_UPGRADED | {"handler": ("metrics",)}),
+    RequestMetric(
+        "envoy_http_downstream_rq_time",
+        "ms",
+        counter="envoy_http_downstream_rq_total",  # histograms move only at each flush
+        exclude={"envoy_http_conn_manager_prefix": ("admin",)},
+    ),
+    RequestMetric(
+        "traefik_entrypoint_request_duration_seconds",
+        "s",
+        exclude=_UPGRADED | {"entrypoint": ("traefik", "metrics")},
+    ),
+    RequestMetric("traefik_service_request_duration_seconds", "s", exclude=_UPGRADED),
+    RequestMetric("kong_request_latency_ms", "ms"),
+    RequestMetric("nginx_http_request_duration_seconds", "s"),
+    RequestMetric("nginx_ingress_controller_request_duration_seconds", "s"),
+    # Servers
+    RequestMetric("nv_inference_request_duration_us", "us", counter="nv_inference_request_success"),  # Triton
+    RequestMetric("ts_inference_latency_microseconds", "us", counter="ts_inference_requests_total"),  # TorchServe
+    RequestMetric("vllm:e2e_request_latency_seconds", "s"),
+    RequestMetric("coredns_dns_request_duration_seconds", "s", "dns"),
+    RequestMetric("etcd_server_request_duration_seconds", "s", "rpc"),
+    RequestMetric("grafana_http_request_duration_seconds", "s"),
+    RequestMetric("prometheus_http_request_duration_seconds", "s"),
+    # Frameworks
+    RequestMetric("http_server_requests_seconds", "s"),  # Micrometer: Spring Boot, Quarkus, Micronaut
+    RequestMetric("ktor_http_server_requests_seconds", "s"),
+    RequestMetric(
+        "django_http_requests_latency_seconds_by_view_method",
+        "s",
+        exclude={"view": ("prometheus-django-metrics",)},
+    ),
+    RequestMetric("flask_http_request_duration_seconds", "s"),
+    RequestMetric("litestar_request_duration_seconds", "s"),
+    RequestMetric("starlette_request_duration_seconds", "s"),
+    RequestMetric("rails_request_duration_seconds", "s"),
+    RequestMetric("axum_http_requests_duration_seconds", "s"),
+    RequestMetric("echo_request_duration_seconds", "s"),
+    RequestMetric("gin_request_duration_seconds", "s"),
+    RequestMetric("http_request_duration_seconds", "s"),  # FastAPI, Express, Fastify, ASP.NET Core
+    RequestMetric("grpc_server_handling_seconds", "s", "rpc", exclude=_STREAMS),
+    # OpenTelemetry's conventions, the newer first. Some exporters append the unit.
+    RequestMetric("http_server_request_duration_seconds", "s"),
+    RequestMetric("http_server_request_duration", "s"),
+    RequestMetric("http_server_duration_milliseconds", "ms"),
+    RequestMetric("http_server_duration_seconds", "s"),
+    RequestMetric("http_server_duration", None),
+    RequestMetric("rpc_server_call_duration_seconds", "s", "rpc"),
+    RequestMetric("rpc_server_duration_milliseconds", "ms", "rpc"),
+)
+"""Of one protocol, the first that an endpoint has counts. Consul is missing: no label shows its long polls."""
+REQUESTS_TOTAL: Final = "http_requests_total"
+"""The throughput of an endpoint that has no duration."""
+
+_BY_NAME: Final = {name: one for one in CATALOG for name in (one.name, one.counter or f"{one.name}_count")}
+_OF_THE_RUNTIME: Final = re.compile(r"(go|jvm|nodejs|process|promhttp|python|scrape)_")
+_NOT_SERVED: Final = re.compile(r"_(active|client|gc|bytes)(_|$)")
+
+
+def look_up(name: str) -> RequestMetric | None:
+    """The entry that a duration or its counter belongs to."""
+    return _BY_NAME.get(name.replace(".", "_"))
+
+
+def known_unit(name: str) -> str | None:
+    """A metric's unit of time, by its name or the catalog."""
+    known = look_up(name)
+    return unit_in(name) or (known.unit if known and known.name == name.replace(".", "_") else None)
+
+
+def well_known(metrics: Mapping[str, str], purpose: str) -> list[str]:
+    """The metrics known to serve as `purpose`, such as `latency_ms`. If there is only one, it is taken."""
+    if purpose == FPS:
+        found = [name for name in metrics if re.search(r"(^|_)fps($|_)|frames_(\w+_)?total$", name)]
+        return [name for name in found if not re.search("drop|skip|lost|err|fail|http", name)]
+    written = {name.replace(".", "_"): name for name in metrics}
+    first = {one.protocol: one for one in reversed(CATALOG) if one.name in written}.values()
+    if purpose == THROUGHPUT:
+        counters = sorted(one.counter or f"{written[one.name]}_count" for one in first)
+        return counters or [name for name in metrics if name == REQUESTS_TOTAL]
+    return sorted(written[one.name] for one in first) if purpose == LATENCY else []
+
+
+def candidates(metrics: Mapping[str, str], purpose: str) -> list[str]:
+    """The metrics among which a person could choose, the likeliest first."""
+
+    def fits(name: str) -> bool:
+        if purpose != LATENCY:
+            return metrics[name] in ("counter", "gauge")
+        return metrics[name] in ("histogram", "summary") or bool("latency" in name and unit_in(name))
+
+    found = [
+        name for name in metrics if fits(name) and not (_OF_THE_RUNTIME.match(name) or _NOT_SERVED.search(name))
+    ]
+    return sorted(found, key=lambda name: not re.search("request|http|rpc", name))
+
+
+def own_first(metrics: Mapping[str, str]) -> list[str]:
+    """The names of the metrics; those of the language's runtime come last."""
+    return sorted(metrics, key=lambda name: bool(_OF_THE_RUNTIME.match(name)))

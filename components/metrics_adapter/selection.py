@@ -1,0 +1,100 @@
+"""Which metric of an endpoint a source reads, in which unit, and which of its series. Pure."""
+
+import difflib
+import re
+from collections.abc import Iterator
+from typing import Final, NamedTuple, NoReturn
+from urllib.parse import urlsplit
+
+from components.common.source_settings import SourceSettings
+from components.metrics_adapter.catalog import candidates, known_unit, look_up, own_first, well_known
+from components.metrics_adapter.scrape import Labels, Scrape, Series, lines_about
+from components.metrics_adapter.source import LATENCY, SourceError, Spec, some, unit_named
+
+DISTRIBUTIONS: Final = ("histogram", "summary")
+_ROUTE_LABEL: Final = re.compile(r"(^|[_.])(path|route|uri|url|handler|endpoint|target|rule)$")
+_NO_METRICS: Final = "the answer has no Prometheus metrics; check the path"
+
+
+class Scraped(NamedTuple):
+    """What one answer says of the wanted metric."""
+
+    name: str
+    kind: str
+    unit: str | None
+    values: Series
+    """A histogram's or summary's sum; else the metric itself."""
+    counts: Series
+    """What `values` are divided by."""
+    buckets: Series
+    left_out: list[str]
+    """The labels by which series were left out."""
+
+
+def choose_metric(body: bytes, spec: Spec) -> str:
+    """The metric of a source that names none. Raises SourceError, which lists the candidates."""
+    metrics, purpose = Scrape(body).metrics(), spec.settings.as_ or LATENCY
+    found = well_known(metrics, purpose)
+    if len(found) == 1:
+        return found[0]
+    if not metrics:
+        raise SourceError(_NO_METRICS)
+    key = "the label piriscale.metric" if spec.labelled else "metric"
+    why = f"several metrics could be {purpose}" if found else f"no well-known metric for {purpose} is there yet"
+    raise SourceError(
+        f"{why}; name one with {key}: {some(found or candidates(metrics, purpose) or own_first(metrics))}"
+    )
+
+
+def unit_of(name: str, scrape: Scrape) -> str | None:
+    """A metric's unit: from `# UNIT`, its name or the catalog."""
+    declared = scrape.unit(name)
+    return (unit_named(declared) or declared) if declared else known_unit(name)
+
+
+def select(body: bytes, name: str, settings: SourceSettings, *, as_latency: bool) -> Scraped:
+    """Pick the wanted series out of an answer. Raises SourceError."""
+    labels, known = settings.labels, look_up(name)
+    divisor = known.counter if known and as_latency and known.name == name else None
+    scrape = Scrape(lines_about(body, filter(None, (name, settings.per or divisor))))
+    name, kind = scrape.find(name) or _missing(name, body, settings.address)
+    if kind in DISTRIBUTIONS and "quantile" in labels:  # the application's own quantile of a summary
+        kind = "gauge"
+    summed = f"{name}_sum" if kind in DISTRIBUTIONS else name
+    values, counts, buckets = scrape.series(summed, labels), Series(), Series()
+    if per := settings.per or (divisor if kind == "counter" else None):
+        per, per_kind = scrape.find(per) or _missing(per, body, settings.address)
+        every = scrape.series(f"{per}_count" if per_kind in DISTRIBUTIONS else per, {})
+        # A label that the divisor does not have does not narrow it: errors per all requests.
+        counts = {key: count for key, count in every.items() if all(labels.get(k, v) == v for k, v in key)}
+        kind = "ratio"
+    elif kind in DISTRIBUTIONS:
+        counts, buckets = scrape.series(f"{name}_count", labels), scrape.series(f"{name}_bucket", labels)
+    if labels and not (values or buckets) and (others := scrape.series(summed, {})):
+        there = some(sorted({f"{key}={value}" for series in others for key, value in series}))
+        raise SourceError(f"no series of {name} has these labels; there are {there or 'no labels'}")
+    if unwanted := set(_unwanted([*(values or buckets), *counts], name, settings)):
+        values, counts, buckets = (
+            {key: value for key, value in part.items() if unwanted.isdisjoint(key)}
+            for part in (values, counts, buckets)
+        )
+    left_out = sorted(f"{key}={value}" for key, value in unwanted)
+    return Scraped(name, kind, unit_of(name, scrape), values, counts, buckets, left_out)
+
+
+def _unwanted(series: list[Labels], name: str, settings: SourceSettings) -> Iterator[tuple[str, str]]:
+    """The labels of `exclude`, and those of scrapes and streams unless `labels` asks for them."""
+    known = look_up(name)
+    own_path = urlsplit(settings.address).path.strip("/")  # empty: a port of its own, and / is the application's
+    for key, value in {label for labels in series for label in labels}:
+        scraped = own_path and value.removeprefix("GET ").strip("/") == own_path and _ROUTE_LABEL.search(key)
+        no_request = scraped or (known and value in known.exclude.get(key, ()))
+        if value in settings.exclude.get(key, ()) or (no_request and key not in settings.labels):
+            yield key, value
+
+
+def _missing(name: str, body: bytes, url: str) -> NoReturn:
+    if not (metrics := Scrape(body).metrics()):
+        raise SourceError(_NO_METRICS)
+    near = difflib.get_close_matches(name, list(metrics)[:1000]) or own_first(metrics)
+    raise SourceError(f"there is no metric {name}, but {some(near)}; `piriscale sources {url}` lists all")

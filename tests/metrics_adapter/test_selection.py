@@ -1,0 +1,131 @@
+"""Which metric is read, in which unit, of which series, and for which workloads."""
+
+import pytest
+
+from broker.access import ApplicationTopics, Principal, SourceTopic
+from components.metrics_adapter.offers import UNCHOSEN, offers_of
+from tests.metrics_adapter.driver import URL, AdapterDriver, container
+
+
+def summary(name, *series):
+    """Each series is its labels and the time of its one request."""
+    lines = (f"{name}_sum{{{labels}}} {took}\n{name}_count{{{labels}}} 1\n" for labels, took in series)
+    return f"# TYPE {name} summary\n{''.join(lines)}"
+
+
+def first_sample(adapter, body):
+    adapter.poll("\n".join(line for line in body.splitlines() if line.startswith("#")))
+    return adapter.poll(body)
+
+
+def labelled(**more):
+    return AdapterDriver(container(latency_ms=60, prometheus=":9100", **more))
+
+
+@pytest.mark.parametrize(
+    ("name", "unit", "took"),
+    [
+        ("a_us", "", 5e5),
+        ("a_milliseconds", "", 500),
+        ("a_ns", "", 5e8),
+        ("a", "s", 0.5),
+        ("a", "milliseconds", 500),
+        ("http_server_request_duration", "ms", 500),
+    ],
+)
+def test_the_unit_is_declared_or_ends_the_name(name, unit, took):
+    body = f"# UNIT {name} {unit}\n" + summary(name, ("", took))
+    for adapter in (AdapterDriver(prometheus=URL, metric=name), labelled(metric=name)):
+        assert first_sample(adapter, body) == [{"latency_ms": 500}]
+
+
+@pytest.mark.parametrize(
+    ("body", "said"),
+    [(summary("a", ("", 1)), "scale: 1000"), ("# UNIT a bytes\na 1", "scale: 1000"), ("a_total 1", " per, ")],
+)
+def test_what_is_no_known_duration_gives_no_latency(body, said):
+    for adapter in (AdapterDriver(prometheus=URL, metric="a", as_="latency_ms"), labelled(metric="a")):
+        assert first_sample(adapter, body) == []
+        assert said in adapter.status.error
+
+
+def test_scale_stands_for_the_unit():
+    adapter = AdapterDriver(prometheus=URL, metric="a", as_="latency_ms", scale=10)
+    assert first_sample(adapter, summary("a", ("", 4))) == [{"latency_ms": 40}]
+
+
+def test_only_a_source_can_say_that_a_plain_gauge_is_in_ms():
+    adapter = AdapterDriver(prometheus=URL, metric="lag", as_="latency_ms")
+    assert adapter.poll("lag 7") == [{"latency_ms": 7}] and "set scale" in adapter.status.note
+    assert labelled(metric="lag").poll("lag 7") == []
+
+
+def test_a_duration_keeps_the_name_and_unit_that_its_threshold_has():
+    adapter = AdapterDriver(prometheus=URL, metric="lag_us", thresholds={"above": {"lag_us": 5}})
+    assert adapter.poll("lag_us 7") == [{"lag_us": 7}]
+
+
+def test_spring_boots_running_requests_are_never_its_latency():
+    adapter, active = labelled(), summary("http_server_requests_active_seconds", ("", 9))
+    assert first_sample(adapter, active) == []
+    assert offers_of(URL, active.encode()).entry["metric"] == UNCHOSEN
+    body = active + summary("http_server_requests_seconds", ('uri="/a"', 0.25))
+    assert first_sample(adapter, body) == [{"latency_ms": 250}]
+
+
+@pytest.mark.parametrize(
+    "names", [["db_seconds"], ["grpc_server_handling_seconds", "http_request_duration_seconds"]]
+)
+def test_neither_an_unknown_metric_nor_one_of_two_protocols_is_guessed(names):
+    adapter = labelled()
+    assert first_sample(adapter, "".join(summary(name, ("", 1)) for name in names)) == []
+    assert adapter.status.error.endswith(", ".join(names))
+
+
+def test_a_stream_is_no_request():
+    body = summary("grpc_server_handling_seconds", ('grpc_type="unary"', 1), ('grpc_type="bidi_stream"', 600))
+    assert first_sample(labelled(), body) == [{"latency_ms": 1000}]
+
+
+@pytest.mark.parametrize(
+    ("keys", "mean", "note"),
+    [
+        ({}, 50, "without path=/metrics"),
+        ({"exclude": {"path": "/poll", "code": [404, 101]}}, 10, "without path=/metrics, path=/poll"),
+        ({"labels": {"path": "/metrics"}}, 2, None),
+        ({"prometheus": "http://127.0.0.1:9100/"}, 34, None),
+    ],
+)
+def test_scrapes_and_excluded_series_are_left_out(keys, mean, note):
+    adapter = AdapterDriver(**{"prometheus": URL, "metric": "a_ms"} | keys)
+    body = summary("a_ms", ('path="/",job="metrics"', 10), ('path="/poll"', 90), ('path="/metrics"', 2))
+    assert first_sample(adapter, body) == [{"latency_ms": mean}]
+    assert adapter.status.note == note
+
+
+def test_quoted_names_are_read():
+    body = '# TYPE "N" histogram\n{"N_bucket","http.route"="/a",le="1"} 2\n{"N_sum", "http.route"="/a"} 0.5\n'
+    sample = first_sample(labelled(), body.replace("N", "http.server.request.duration"))
+    assert sample == [{"latency_ms": pytest.approx(250)}]
+    assert AdapterDriver(prometheus=URL, metric="온도", as_="heat").poll('{"온도"} 3\n{"지연"} 9\n') == [
+        {"heat": 3}
+    ]
+
+
+def test_a_pattern_follows_its_containers_and_yields_to_an_exact_name():
+    entries = [{"workload": "nav.*", "topic": "all/took_ms"}, {"workload": "nav.b", "topic": "b/took_us"}]
+    adapter = AdapterDriver(*map(container, ("nav.a", "nav.b", "media")), sections={"source": entries})
+    assert [(one.workload_id, one.address) for one in adapter.report.sources] == [
+        ("nav.a", "all/took_ms"),
+        ("nav.b", "b/took_us"),
+    ]
+    adapter.runs(container("nav.c"))
+    assert adapter.status.workload_id == "nav.c"
+
+
+def test_a_locked_broker_lets_only_the_matching_applications_publish():
+    named = ApplicationTopics(sources=(SourceTopic("t", "nav.*"),))
+    assert [named.sources_of(Principal.parse(f"application/a/{name}")) for name in ("nav.a", "media")] == [
+        ("t",),
+        (),
+    ]
