@@ -5698,6 +5698,18 @@ components:
           description: the name under which its value is published
           maxLength: 4096
           type: string
+        reads:
+          maxLength: 4096
+          type: string
+          description: the application's own name of what is read
+        unit:
+          maxLength: 4096
+          type: string
+          description: the unit in which the application gives it, or its `scale`
+        statistic:
+          maxLength: 4096
+          type: string
+          description: value, rate, ratio, mean, or a percentile such as p95
         value:
           type: number
           description: 'absent: none yet'
