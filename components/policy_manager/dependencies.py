@@ -45,8 +45,8 @@ def propagate(state: State, node: Node, work: Work) -> None:
     for workload in node.workloads.values():
         workload.caller = callers.get(workload)
         episode = workload.record.episode
-        if episode is not None and episode.caller is not None and workload.caller is None:
-            former = node.workloads.get(episode.caller)
+        former = node.workloads.get(episode.caller) if episode and episode.caller else None
+        if episode and episode.caller and (workload.caller is None or former not in late):
             recovery = former.event if former and isinstance(former.event, PerfRecovered) else None
             recovery = recovery and recovery.model_copy(update={"usage": workload.used})
             work.edit(workload, episodes.end_episode(state.facts(workload, work.at), recovery))

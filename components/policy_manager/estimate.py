@@ -20,7 +20,9 @@ from schemas.units import MILLICORES_PER_CPU
 
 def burst_need(mean: float, peak: float, periods: float = 1) -> float:
     """The millicores with which a burst is done in so many CFS periods. `peak` is a sample's `cpu_peak`."""
-    return max(mean, peak, (peak - mean) * tuning.PEAK_PERIODS / periods)
+    peak_s = tuning.PEAK_PERIODS * tuning.PERIOD_S
+    burst_work = (peak - mean) * peak_s / (1 - peak_s)  # one burst a second is part of the mean, too
+    return max(mean, peak, burst_work / (periods * tuning.PERIOD_S))
 
 
 class Interval(NamedTuple):
@@ -51,8 +53,10 @@ class CpuEstimator:
     def __init__(self) -> None:
         self.limit: int | None = None
         """The limit in the newest sample."""
-        self.sampled_at = self.saturated_since = self.saturated_at = -math.inf
-        """The newest sample, and the beginning and the end of the last saturation."""
+        self.sampled_at = self.saturated_at = -math.inf
+        """The newest sample, and the newest that showed a saturation."""
+        self.saturated_since = math.inf
+        """When the present saturation began. Another limit does not end it."""
         self.threads: int | None = None
         """How many threads wanted a processor at once, when it was last saturated."""
         self.peak_needs, self.peak_uses = Peaks(), Peaks()
@@ -65,7 +69,7 @@ class CpuEstimator:
         """Add what the container used since the last sample."""
         if (seconds := now - self.sampled_at) <= 0:
             return
-        was_saturated, self.sampled_at = now - self.saturated_at < tuning.CALM_S, now
+        self.sampled_at = now
         seconds = seconds if seconds < tuning.STALE_S else tuning.PERIOD_S
         throttling = (sample.cpu_throttled_percent or 0, sample.cpu_throttled_ms or 0)
         interval = Interval(seconds, sample.usage.cpu, sample.cpu_peak or 0, *throttling)
@@ -75,21 +79,24 @@ class CpuEstimator:
         else:
             self.limit = sample.limits.cpu_limit
             self._under_limit.clear()
-        last = self.last(tuning.SATURATED_S)
-        if self.limit and last and self.threads and self.limit >= self.threads * MILLICORES_PER_CPU:
-            self.threads = (
-                None
-                if (_threads(last._replace(used=self.limit), self.limit) or 0) > self.threads
-                else self.threads
-            )
-        if self.limit and last and signs.saturated(last.used, self.limit, last.throttled_percent):
-            self.saturated_at, self.threads = now, _threads(last, self.limit)
-            self.saturated_since = self.saturated_since if was_saturated else now
+        if self.limit and (last := self.last(tuning.SATURATED_S)):
+            self._note_saturation(last, self.limit, signs)
         self._open_second = merged((self._open_second, interval)) if self._open_second else interval
         # Only the agent's regular sample has a peak, so the second ends with it.
         if self._open_second.seconds >= (tuning.SECOND_S / 2 if sample.cpu_peak else tuning.SECOND_S):
             self._close_second(self._open_second, signs)
             self._open_second = None
+
+    def _note_saturation(self, last: Interval, limit: int, signs: Signs) -> None:
+        if signs.saturated(last.used, limit, last.throttled_percent):
+            self.saturated_at, self.saturated_since = self.sampled_at, min(self.saturated_since, self.sampled_at)
+            self.threads = _threads(min(last.used, limit), last)
+            return
+        self.saturated_since = math.inf
+        if (_threads(limit, last) or 0) > (self.threads or 0) and limit >= (
+            self.threads or 0
+        ) * MILLICORES_PER_CPU:
+            self.threads = None  # so few threads could not have reached this limit
 
     def last(self, seconds: float) -> Interval | None:
         """The use of at least the last seconds; None: `limit` has not been sampled for so long."""
@@ -112,8 +119,8 @@ class CpuEstimator:
         headroom = 100 / signs.cpu_percent
         # A burst counts if each second has one: the second in which a load ends looks like one, too.
         bursts = min(burst_need(one.used, one.peak) for one in self._seconds)
-        need = max(merged(self._seconds).used * headroom, bursts)
-        if now - self.saturated_at > tuning.CALM_S:
+        need = max(merged(self._seconds).used * headroom, min(bursts, self.limit or bursts))
+        if now - self.saturated_at > tuning.CALM_S and self.saturated_since > now:
             return need
         last = self.last(tuning.SECOND_S / 2)  # the whole seconds may be from before the load rose
         return max(need, last.used * headroom) if last else None
@@ -126,10 +133,10 @@ class CpuEstimator:
         self.peak_needs.add(math.ceil(need), self.sampled_at)
 
 
-def _threads(saturated: Interval, limit: int) -> int | None:
+def _threads(used: float, throttled: Interval) -> int | None:
     """The kernel adds up throttled time over processors. With the use, that is how many were wanted at once."""
-    if not saturated.throttled_ms:
+    if not throttled.throttled_ms:
         return None
-    wanted = min(saturated.used, limit) + saturated.throttled_ms / saturated.seconds / 2
+    wanted = used + throttled.throttled_ms / throttled.seconds / 2
     # Half of the throttled time counts: a thread that moves is throttled on two processors.
     return max(1, math.ceil(wanted / MILLICORES_PER_CPU - tuning.DEADBAND / 2))

@@ -19,6 +19,8 @@ from schemas.wording import compared
 
 RETRY_S: Final = (0.25, 30.0)
 """The first and the longest delay after a refusal. It doubles each time."""
+ROUNDED_S: Final = 0.001
+"""An action's stamp is in whole milliseconds."""
 FOREIGN_S: Final = 15.0
 """ActionController reports on an open action at least this often."""
 
@@ -86,8 +88,9 @@ def _ended(facts: Facts, workload: Workload, action: ScalingAction, status: Scal
         return
     times = max((one.times for one in earlier), default=0)
     wait_s = min(RETRY_S[0] * 2 ** min(times, 32), RETRY_S[1])
-    # A newer event waits, or the episode is over, as when the container was replaced.
-    if facts.record.asks is not None or (action.cause.event_id and not facts.record.episode):
+    began_at = work.at - (work.now.epoch_ms - (action.ts or 0)) / 1000
+    # A newer event waits, or the action is from an earlier episode or container.
+    if facts.record.asks is not None or (action.cause.event_id and facts.record.calm_at >= began_at - ROUNDED_S):
         wait_s = 0.0
     elif status.outcome is not ActionOutcome.REJECTED and action.cause.type is CauseType.PERF:
         wait_s = max(wait_s, facts.policy.cooldown_s)

@@ -104,7 +104,8 @@ class Facts:
     def cpu_need(self) -> int | None:
         """The estimate; None: not known. It stays clear of `cpu_percent` where that would raise the limit."""
         need = self.usage.cpu.need(self.now, self.signs)
-        clear = self.record.episode is not None or not self.account(CPU_LIMIT).urgent
+        stays_late = self.record.episode is not None and self.now - self.record.searched_at > tuning.PEAKS_S
+        clear = stays_late or not self.account(CPU_LIMIT).urgent
         return None if need is None else math.ceil(round(need * (tuning.NUDGE if clear else 1), 3))
 
     def safe_memory(self, own: int) -> int | None:

@@ -25,7 +25,8 @@ def next_need(facts: Facts) -> Record:
         return record
     account, limit, last = facts.account(CPU_LIMIT), facts.limits[CPU_LIMIT], facts.cpu_use(tuning.SATURATED_S)
     late = record.episode is not None and record.episode.about_cpu
-    if not (late or account.raised) or (last is None and (late or cpu.saturated)):
+    in_want = late or account.need > limit
+    if not (late or account.raised) or (last is None and (in_want or cpu.saturated)):
         return record
 
     if last and cpu.saturated:
@@ -33,10 +34,10 @@ def next_need(facts: Facts) -> Record:
         if late and facts.patience is None:
             return search(facts, CPU_LIMIT, why)
         # One that stays saturated and in time only soaks up what it gets.
-        sudden = not late and cpu.saturated_since > max(record.calm_at, facts.now - tuning.CALM_S)
+        sudden = not late and cpu.saturated_since > max(record.calm_at, facts.now - tuning.SECOND_S)
         step = tuning.NUDGE if damping.rise_shows_uneven_load(facts) else math.sqrt(facts.policy.factor)
         need = max(account.need, math.ceil(limit * step) if sudden else limit)
-    elif (estimate := facts.cpu_need) is None or (late and facts.cpu_short):
+    elif (estimate := facts.cpu_need) is None or (in_want and facts.cpu_short):
         return record
     else:
         need = damping.damped(facts, estimate)

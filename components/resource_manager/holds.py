@@ -26,7 +26,7 @@ def note_demand(work: UnitOfWork, plan: WorkloadDemand) -> None:
     key, bottlenecks = (plan.node, plan.workload_id), {one.bottleneck for one in plan.diagnoses or ()}
     work.live.late.pop(key, None)
     if bottlenecks and Bottleneck.PAUSED not in bottlenecks and not plan.observe and key in work.ledger.workloads:
-        work.live.late[key] = amount_of(plan.demand.numbers)
+        work.live.late[key] = amount_of(plan.demand.only(ROOMS).numbers)
 
 
 def yield_to_late(work: UnitOfWork) -> None:

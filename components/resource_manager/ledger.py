@@ -6,7 +6,7 @@ no row changes: by the version an older release knows that it cannot read the fi
 
 import sqlite3
 from collections import UserDict, defaultdict
-from collections.abc import Collection, ItemsView, Mapping, ValuesView
+from collections.abc import Callable, Collection, ItemsView, Mapping, ValuesView
 from enum import StrEnum
 from pathlib import Path
 from types import MappingProxyType
@@ -17,7 +17,7 @@ from pydantic import TypeAdapter
 from components.common.repeater import request_id
 from components.common.storage import Database
 from components.resource_manager.records import ActionRow, Key, NodeRecord, WorkloadRecord
-from components.resource_manager.room import Share, share, together
+from components.resource_manager.room import Share, share, together, without_outranked_use
 from schemas.limits import Amount
 
 _MIGRATIONS: Final = (
@@ -202,13 +202,16 @@ class Ledger:
         """The one open row of a workload."""
         return next((row for row in self.active_rows(key) if row.open), None)
 
-    def taken(self, node: str, trial: Mapping[str, Share] = _NO_TRIAL) -> tuple[Amount, tuple[str, ...]]:
+    def taken(
+        self, node: str, trial: Mapping[str, Share] = _NO_TRIAL, priority_of: Callable[[str], int] = lambda _: 0
+    ) -> tuple[Amount, tuple[str, ...]]:
         """The capacity that a node's workloads take, and the names of unlimited ones. `trial` overrides shares."""
         for key in self._uncounted:
             self.by_node[key[0]][key[1]] = share(self.workloads[key], self.active_rows(key))
         self._uncounted.clear()
         shares = {**self.by_node.get(node, {}), **trial}
-        return together(shares.values()), tuple(sorted(name for name, one in shares.items() if one.unlimited))
+        taken = together(without_outranked_use(shares, priority_of))
+        return taken, tuple(sorted(name for name, one in shares.items() if one.unlimited))
 
     def reconcile_id(self, record: WorkloadRecord) -> str:
         """The next reconcile's id. It includes the start time, as counts repeat in a rebuilt or old ledger."""

@@ -4,7 +4,7 @@ available = total × overcommit − allocated − reserved, per node, for CPU an
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from components.common.component import Refusal
@@ -12,7 +12,7 @@ from components.common.settings import OvercommitSettings
 from components.resource_manager.records import ActionRow, WorkloadRecord
 from schemas.enums import Reason
 from schemas.kinds import Kind
-from schemas.limits import ROOMS, Amount, Limits, amount_of
+from schemas.limits import CPU, ROOMS, Amount, Limits, amount_of
 from schemas.message import LARGEST_INTEGER
 from schemas.node import Parent
 from schemas.resources import NodeCapacity
@@ -30,6 +30,8 @@ class Share(NamedTuple):
     """Whether the workload runs without a limit of its own, and is therefore counted by its usage."""
     parents: tuple[Parent, ...] = ()
     """The pods or slices whose limits the workload shares with others, the outermost first."""
+    cpu_by_use: bool = False
+    """Whether all of its CPU is measured use, and no limit."""
 
 
 def allocated(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Amount:
@@ -60,7 +62,28 @@ def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
         sources.append(_counted(row.rollback, record, row.rollback_unlimited))
     taken = tuple(map(max, zip(*sources, strict=True)))
     unlimited = record.running and record.actual is not None and bool(unset or record.unlimited)
-    return Share(taken, unlimited, record.parents if any(taken) else ())
+    asked = (record.in_force, record.desired or Limits(), *(row.target for row in active))
+    cpu_by_use = unlimited and all(limits.cpu_limit is None for limits in asked)
+    return Share(taken, unlimited, record.parents if any(taken) else (), cpu_by_use)
+
+
+def without_outranked_use(shares: Mapping[str, Share], priority_of: Callable[[str], int]) -> Iterable[Share]:
+    """The shares, less the CPU use of containers without a CPU limit that a limited one outranks.
+
+    Such a container uses whatever is left. If that counted, it would take capacity from a higher priority.
+    """
+    if not any(one.cpu_by_use for one in shares.values()):
+        return shares.values()
+    limited = (name for name, one in shares.items() if any(one.taken) and not one.cpu_by_use)
+    highest = max(map(priority_of, limited), default=0)
+    return (
+        one._replace(
+            taken=[0 if kind is CPU else part for kind, part in zip(ROOMS.values(), one.taken, strict=True)]
+        )
+        if one.cpu_by_use and priority_of(name) < highest
+        else one
+        for name, one in shares.items()
+    )
 
 
 def _counted(limits: Limits, record: WorkloadRecord, by_use: frozenset[str]) -> list[int]:

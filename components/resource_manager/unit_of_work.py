@@ -111,7 +111,9 @@ class UnitOfWork:
     def capacity(self, node: NodeRecord, trial: Mapping[str, Share] = _NO_TRIAL) -> NodeCapacity:
         """The node's current capacity. `trial` overrides the shares of some workloads."""
         total, reserved = node.total or Amount(), self.reserved(node)
-        taken, unlimited = self.ledger.taken(node.node, trial)
+        taken, unlimited = self.ledger.taken(
+            node.node, trial, lambda name: self.policy(self.ledger.workloads[node.node, name]).priority
+        )
         allocatable = overcommitted(total, self.rules.overcommit).less(reserved)
         return NodeCapacity(
             node=node.node,

@@ -39,6 +39,8 @@ class Service:
     periods: int = 0
     throttled: int = 0
     throttled_s: float = 0.0
+    queued_at: float = 0.0
+    """When its queue was last not empty for a whole period."""
     late: set = field(default_factory=set)
     """The quarters of a second in which somebody waited too long."""
 
@@ -46,7 +48,7 @@ class Service:
         self._rng, self._queue = random.Random(self.seed), deque()
         self._slices = itertools.count(self._rng.randrange(SLICES_A_PERIOD))
         self._at = self.sampled_at = None
-        self._due = self._spent = 0.0
+        self._due = self._empty_at = self._spent = 0.0
         self._held, self._waits = False, []
 
     def advance(self, now, limit):
@@ -78,6 +80,9 @@ class Service:
         self._spent, self.cpu_s = self._spent + granted - left, self.cpu_s + granted - left
         if self._queue and granted < wanted - 1e-9:
             self._held, self.throttled_s = True, self.throttled_s + wanted - granted
+        self._empty_at = self._empty_at if self._queue else self._at
+        if self._at - self._empty_at > SLICE_S * SLICES_A_PERIOD:
+            self.queued_at = self._at
         if self._queue and 1000 * (self._at - self._queue[0][0]) > (self.threshold_ms or math.inf):
             self.late.add(math.floor(self._at * 4) / 4)
 

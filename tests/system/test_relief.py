@@ -64,7 +64,8 @@ def test_a_load_that_steps_up_has_eight_times_its_limit_within_seconds(
     client.state(NODE, step.name, lambda body: "actual" in body)
     private_podman.command("exec", step.name, "/bin/busybox", "touch", "/go")
     until(step, 40_000)
-    client.await_message("perf/effect", lambda body: body["workload_id"] == step.name and body["helped"])
+    first = client.await_message("scaling/action", lambda body: body["workload_id"] == step.name)
+    assert first["target"] == {"cpu_limit": 100}
 
 
 def test_a_burst_that_the_average_hides_is_seen_and_cured(client: ForeignClient, box: MakeBox) -> None:

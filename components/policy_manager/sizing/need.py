@@ -1,28 +1,23 @@
 """The CPU limit that a container needed in the last few seconds. Pure.
 
-A limit counts in each period of 100 ms, so the mean use says little: 20 ms of work once a second use 20m, and take
-the whole second under that limit. What counts is the size of a burst, and how many periods it may take.
+Where the limit held nothing back, that is the estimator's need. Else the size of a burst is inferred from how it
+was throttled: a workload that is only observed gets no search.
 """
 
 from dataclasses import dataclass
 from typing import Final
 
+from components.common.signs import DEFAULT_SIGNS, SATURATED_PERCENT
+from components.policy_manager.estimate import burst_need
+from components.policy_manager.tuning import PEAK_PERIODS, PERIOD_S
 from schemas.metrics import ContainerUse
 
 SPAN_S: Final = 3.0
 """Samples are judged together over this time."""
-PERIOD_S: Final = 0.1
-PEAK_PERIODS: Final = 2
-"""`cpu_peak` is the mean of so many periods. Without a latency threshold, a burst may take as long."""
-ONE_PERIOD_FACTOR: Final = 2.25
-"""One burst a second exceeds the mean by so much more within its period than it does as `cpu_peak`."""
 IDLE_PERIODS: Final = 2
 """After a burst, the kernel counts so many more periods before it stops its timer."""
 FAST_S: Final = 0.5
 """A shorter sample shows a part of a burst, a longer one whole bursts."""
-THROTTLED: Final = 0.1
-"""From this share of throttled work on, the limit hid the need."""
-SATURATED: Final = 0.9
 BURST_PERIODS_MAX: Final = 10
 """Throttling for longer is no burst, but more load than the limit carries. How much more is not known."""
 SATURATED_FACTOR: Final = 2
@@ -53,7 +48,7 @@ class Span:
         if self.limit is None or not (throttled or self.unfinished):
             return
         quota, whole = self.limit * PERIOD_S, seconds > FAST_S
-        if throttled == 1 or (throttled and whole and use.usage.cpu >= SATURATED * self.limit):
+        if throttled == 1 or (throttled and whole and 100 * use.usage.cpu >= SATURATED_PERCENT * self.limit):
             self.unfinished += work
             self.saturated |= self.unfinished > BURST_PERIODS_MAX * quota
             return
@@ -68,15 +63,13 @@ class Span:
     @property
     def held(self) -> bool:
         """Whether the limit held the container back."""
-        return self.limit is not None and self.throttled_work > THROTTLED * self.work
+        return self.limit is not None and 100 * self.throttled_work > DEFAULT_SIGNS.throttled_percent * self.work
 
     def need(self, latency_ms: float | None) -> float:
         """The millicores with which this work would have been done within the latency threshold."""
         mean = self.work / self.seconds
         periods = PEAK_PERIODS if latency_ms is None else max(1, (latency_ms + 50) // 100)
-        seen = max(mean, self.peak)
-        if periods < PEAK_PERIODS:
-            seen = mean + ONE_PERIOD_FACTOR * (seen - mean)
+        seen = burst_need(mean, self.peak, periods)
         if self.limit is None:
             return seen
         if not self.held:

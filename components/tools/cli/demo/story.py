@@ -80,14 +80,10 @@ reserved = {{ cpu = "{reserved}" }}
 workload = "{application.workload}"
 priority = 100
 cpu_percent = {application.cpu_percent}
-cooldown_s = 3
-patience = 9             # on a busy machine one step may seem not to help
-undo = false
 [[policy]]
 workload = "{application.job}"
 priority = 0
 cpu_percent = 40         # on a busy machine it cannot use all that it has
-patience = 9
 [metrics]
 port = 0
 [dashboard]

@@ -1,0 +1,67 @@
+"""What the control law promises, over random nodes and loads. A seed is one node."""
+
+import random
+from contextlib import closing
+
+import pytest
+
+from tests.room.queues import QueueVehicle
+
+SEEDS = [*range(3), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 30))]
+
+
+def populate(vehicle, rng, **fields):
+    vehicle.add_job()
+    return {
+        f"app-{number}": vehicle.serve(
+            f"app-{number}",
+            labels={"priority": str(rng.choice((20, 50, 100)))},
+            cost_s=rng.uniform(0.002, 0.012),
+            threads=rng.choice((1, 1, 2, 4, 8)),
+            sample_s=rng.choice((0.1, 0.25, 1)),
+            threshold_ms=rng.choice((150, 300)),
+            seed=rng.random(),
+            **fields,
+        )
+        for number in range(rng.randint(2, 3))
+    }
+
+
+def draw_loads(vehicle, services, rng, headroom):
+    """Loads that fit the node with their headroom, and that each service's threads can carry."""
+    each = (0.9 * vehicle.runtime.total.cpu - 200) / 1000 / len(services) / headroom
+    for one in services.values():
+        one.load = rng.uniform(0.3, 1) * min(each, 0.7 * one.threads)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_needs_that_fit_are_met_with_little_more_and_come_to_rest(seed):
+    rng = random.Random(seed)
+    with closing(QueueVehicle(rng.choice((2, 2, 4, 8, 16)))) as vehicle:
+        services = populate(vehicle, rng)
+        for _ in range(2):
+            draw_loads(vehicle, services, rng, headroom=1.4)
+            vehicle.wait(4)
+            vehicle.until(lambda: all(one.queued_at < vehicle.seconds - 3 for one in services.values()), 20)
+            for name, one in services.items():
+                assert vehicle.cpu(name) <= max(200, 1500 * one.load), vehicle.history()
+            vehicle.wait(8)
+        since = vehicle.seconds
+        vehicle.wait(60)
+        for name, one in services.items():
+            assert one.late_s(since - 8) == 0, vehicle.history()
+            assert len(vehicle.actions(name, since)) <= 1, vehicle.history()
+
+
+@pytest.mark.parametrize("seed", [SEEDS[0], *SEEDS[3:12]])
+def test_under_random_arrivals_nobody_stays_late_and_the_limits_come_to_rest(seed):
+    rng = random.Random(seed)
+    with closing(QueueVehicle(rng.choice((4, 8, 16)))) as vehicle:
+        services = populate(vehicle, rng, poisson=True)
+        draw_loads(vehicle, services, rng, headroom=2.5)
+        vehicle.wait(60)
+        since = vehicle.seconds
+        vehicle.wait(180)
+        for name, one in services.items():
+            assert one.late_s(since) <= 2, vehicle.history()
+            assert len(vehicle.actions(name, since)) <= 3, vehicle.history()
