@@ -1,6 +1,6 @@
 """The estimator: the CPU limit that a container needs, from the kernel's counters. Pure.
 
-    need = max(mean use ÷ cpu_percent, what its bursts take)      over the last two seconds
+    need = max(use of the last second ÷ cpu_percent, what its bursts take, a limit that still throttles it)
 
 A limit counts in each period of 100 ms, so the mean alone says little: 20 ms of work once a second use 20m, and
 take the whole second under that limit. `law.py` acts on the estimate, and `sizing/` turns it into advice.
@@ -56,7 +56,7 @@ class CpuEstimator:
         self.sampled_at = self.saturated_at = -math.inf
         """The newest sample, and the newest that showed a saturation."""
         self.saturated_since = math.inf
-        """When the present saturation began. Another limit does not end it."""
+        """When the present saturation began. Half a second without one ends it; another limit does not."""
         self.threads: int | None = None
         """How many threads wanted a processor at once, when it was last saturated."""
         self.peak_needs, self.peak_uses = Peaks(), Peaks()
@@ -92,7 +92,8 @@ class CpuEstimator:
             self.saturated_at, self.saturated_since = self.sampled_at, min(self.saturated_since, self.sampled_at)
             self.threads = _threads(min(last.used, limit), last)
             return
-        self.saturated_since = math.inf
+        if self.sampled_at - self.saturated_at >= tuning.SECOND_S / 2 and self.last(tuning.SECOND_S / 2):
+            self.saturated_since = math.inf
         if (_threads(limit, last) or 0) > (self.threads or 0) and limit >= (
             self.threads or 0
         ) * MILLICORES_PER_CPU:
@@ -114,13 +115,15 @@ class CpuEstimator:
 
     def need(self, now: float, signs: Signs) -> float | None:
         """The millicores at which the container is just not held back; None: not known."""
-        if not self._seconds or now - self.sampled_at > tuning.STALE_S:
+        if not self._seconds or now - self.sampled_at > tuning.STALE_S or self.saturated_since <= now:
             return None
         headroom = 100 / signs.cpu_percent
         # A burst counts if each second has one: the second in which a load ends looks like one, too.
         bursts = min(burst_need(one.used, one.peak) for one in self._seconds)
-        need = max(merged(self._seconds).used * headroom, min(bursts, self.limit or bursts))
-        if now - self.saturated_at > tuning.CALM_S and self.saturated_since > now:
+        need = max(self._seconds[-1].used * headroom, min(bursts, self.limit or bursts))
+        if (second := self.last(tuning.SECOND_S)) and second.throttled_percent >= signs.throttled_percent:
+            need = max(need, self.limit or 0)
+        if now - self.saturated_at > tuning.CALM_S:
             return need
         last = self.last(tuning.SECOND_S / 2)  # the whole seconds may be from before the load rose
         return max(need, last.used * headroom) if last else None
