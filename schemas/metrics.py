@@ -68,8 +68,6 @@ class ContainerUse(Strain):
     cpu_peak: Count | None = Field(
         None, description="CPU use in the busiest 0.2 s since the last sample, millicores"
     )
-    span_ms: Count | None = Field(None, description="the time that usage.cpu is the mean of, ms")
-    busy_threads: Count | None = Field(None, description="threads that ran or waited for CPU much of the time")
     memory_peak: Count | None = Field(None, description="recent peak of usage.memory if it was higher, MiB")
     memory_working_set: Count | None = Field(
         None, description="usage.memory plus the page cache that it reads again, if that is more, MiB"

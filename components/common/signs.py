@@ -13,6 +13,16 @@ SATURATED_PERCENT: Final = 90.0
 """A sample and the kernel's periods do not begin together, so a full quota can read this low."""
 SATURATED_PERIODS_PERCENT: Final = 75.0
 """A container that is throttled in fewer of its periods empties its queue in between."""
+REFAULTS_MIN: Final = 64
+"""Pages. One stray miss reads 32 with the kernel's default readahead."""
+FULL_PERCENT: Final = 90.0
+"""Below this share of its limit the cache still has room, as after a raise. Refaults then end by themselves."""
+
+
+def cache_is_short(strain: Strain) -> bool:
+    """Whether a container reads pages from disk again that its memory limit has pushed out."""
+    has_room = strain.memory_fill_percent is not None and strain.memory_fill_percent < FULL_PERCENT
+    return (strain.memory_refaults or 0) >= REFAULTS_MIN and not has_room
 
 
 class CpuSigns(NamedTuple):

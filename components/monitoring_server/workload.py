@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import Final, NamedTuple
 
+from components.common.signs import cache_is_short
 from components.monitoring_server.confirmation import Confirmation
 from components.monitoring_server.evidence import Grade, Recent
 from components.monitoring_server.memory import Growth, fills
@@ -353,7 +354,7 @@ class Workload:
             return Grade.NO_SHORTAGE
         usage, strain = found
         short = any(self.rules.signs.cpu(usage.cpu, self.use.limits.cpu_limit, strain))
-        return Grade.CONCLUSIVE if short else Grade.NO_SHORTAGE
+        return Grade.CONCLUSIVE if short or cache_is_short(strain) else Grade.NO_SHORTAGE
 
     # What an event tells
 

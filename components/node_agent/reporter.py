@@ -104,7 +104,8 @@ class Reporter:
         if reading is None:
             return report
         usage, most = self._usage.usage(container, reading, seen.at, epoch_ms), self._most_cpu(container)
-        peak = None if most is None else Amount(cpu=most, memory=reading.memory_needed)
+        memory = max(reading.memory_needed, reading.working_set_bytes // BYTES_PER_MIB)
+        peak = None if most is None else Amount(cpu=most, memory=memory)
         read = {"actual": reading.limits, "usage": usage, "peak": peak, "parents": reading.groups or None}
         return report.model_copy(update=read)
 

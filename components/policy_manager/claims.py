@@ -34,7 +34,9 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
     lends = is_idle_lender(facts) and wanted <= own
     least = _lender_keeps(facts, name, peak) if lends else own
     kept = min(limit, wanted) if facts.paused is not None or not policy.reclaim else 0
-    if name == MEMORY_LIMIT:
+    need = facts.account(name).need
+    if name == MEMORY_LIMIT:  # cache yields to a higher rank, so it is need and no floor
+        need = max(need, facts.usage.cache_need)
         least = max(least, facts.safe_memory(own) or limit)
     return Claim(
         name=facts.name,
@@ -42,7 +44,7 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
         floor=min(limit, wanted, max(least, kept - owed)),
         own=0 if lends else own,
         kept=0 if lends else kept,
-        need=0 if lends else wanted if facts.boosted else min(wanted, facts.account(name).need),
+        need=0 if lends else wanted if facts.boosted else min(wanted, need),
         urgent=facts.account(name).urgent or facts.boosted,
         idle=own,
         spare=min(limit, wanted),

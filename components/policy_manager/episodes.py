@@ -16,6 +16,7 @@ from components.policy_manager.shortage import (
     is_about_cpu,
     memory_ran_out,
 )
+from schemas.diagnosis import Bottleneck
 from schemas.enums import CauseType, Reason
 from schemas.limits import KINDS
 from schemas.performance import PerfEvent
@@ -60,7 +61,7 @@ def degraded(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> D
     diagnoses = tuple(found[name].diagnosis(name) for name in sorted(short))
     record = facts.record.in_episode(short=short, diagnoses=diagnoses)
     record = _cap_needs(record, {name: limit for name, limit in facts.limits.items() if name not in short})
-    if MEMORY_LIMIT in short:
+    if MEMORY_LIMIT in short and found[MEMORY_LIMIT].bottleneck is not Bottleneck.PAGE_CACHE:
         record = memory_growth.noted(facts, record, event)
     record = verdict.while_late(replace(facts, record=record), previous)
     return _answer(replace(facts, record=record), event, found)

@@ -4,11 +4,13 @@ import math
 from dataclasses import replace
 from typing import Final
 
+from components.common.signs import cache_is_short
 from components.policy_manager.effect import used_by
 from components.policy_manager.facts import Facts
 from components.policy_manager.record import MEMORY_LIMIT, Growth, Record
 from components.policy_manager.shortage import memory_ran_out
 from components.policy_manager.usage import GROWS_BY
+from schemas.metrics import Strain
 from schemas.performance import PerfEvent
 
 NEEDLESS_S: Final = 5.0
@@ -31,7 +33,8 @@ def on_trial(facts: Facts, record: Record, event: PerfEvent) -> Record:
     """The record with its memory raise on trial, unless something has proved the raise necessary."""
     account = record.accounts[MEMORY_LIMIT]
     grows = used_by(event).memory > GROWS_BY * (account.seemed_steady_at or math.inf)
-    proven = memory_ran_out(facts, event) or facts.high_memory_is_short or grows
+    rereads = cache_is_short(event.strain or Strain())
+    proven = memory_ran_out(facts, event) or facts.high_memory_is_short or grows or rereads
     trial_from = None if proven else facts.limits[MEMORY_LIMIT]
     return record.having(memory_limit=replace(account, on_trial_from=trial_from))
 

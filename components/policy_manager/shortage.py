@@ -2,6 +2,7 @@
 
 from typing import Final, NamedTuple
 
+from components.common.signs import cache_is_short
 from components.policy_manager.facts import Facts
 from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from schemas.codec import TEXT_LENGTH_MAX
@@ -34,8 +35,8 @@ class Finding(NamedTuple):
 
 def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
     """A finding for CPU and for memory, and one for the weight if that is short."""
-    policy, strain, used = facts.policy, event.strain or Strain(), event.usage or Amount()
-    metrics, about_cpu = _metrics(event), is_about_cpu(event)
+    strain, used = event.strain or Strain(), event.usage or Amount()
+    about_cpu = is_about_cpu(event)
     cpu = facts.signs.cpu(used.cpu, facts.limits.get(CPU_LIMIT), strain)
 
     _, text = _use(facts, event, CPU_LIMIT)
@@ -53,6 +54,12 @@ def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
             text = f"it waits for a processor {strain.cpu_pressure_percent:.0f} % of the time"
         found[WEIGHT] = _behind_others(facts, event, text)
 
+    return {**found, MEMORY_LIMIT: _memory_finding(facts, event)}
+
+
+def _memory_finding(facts: Facts, event: PerfEvent) -> Finding:
+    """The finding for the memory limit. Only an application that is late gets memory for its page cache."""
+    policy, strain, metrics = facts.policy, event.strain or Strain(), _metrics(event)
     percent, text = _use(facts, event, MEMORY_LIMIT)
     text += _sign("waits for memory {:.0f} % of the time", strain.memory_pressure_percent)
     text += _sign("was at its limit {} times", strain.memory_limit_hits)
@@ -60,10 +67,14 @@ def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
     # Memory that is high but steady is not short. MonitoringServer names it when it grows towards the limit.
     high = percent >= policy.memory_percent and (facts.high_memory_is_short or not metrics)
     short = MEMORY_LIMIT in facts.limits and (high or MEMORY_METRIC in metrics or memory_ran_out(facts, event))
+    bottleneck = Bottleneck.MEMORY_LIMIT
+    if not short and MEMORY_LIMIT in facts.limits and has_application_metric(event) and cache_is_short(strain):
+        short, bottleneck = True, Bottleneck.PAGE_CACHE
+        text += f", but its page cache fills the rest, and it read {strain.memory_refaults} pages from disk again"
     then = event.limits.memory_limit if event.limits else None
     if short and then is not None and MEMORY.exceeds(facts.limits[MEMORY_LIMIT], then):
         short, text = False, f"{text}, but under {MEMORY.show(then)}, before its raise was in force"
-    return {**found, MEMORY_LIMIT: Finding(short, text, Bottleneck.MEMORY_LIMIT)}
+    return Finding(short, text, bottleneck)
 
 
 def _behind_others(facts: Facts, event: PerfEvent, text: str) -> Finding:
@@ -95,8 +106,11 @@ def has_application_metric(event: PerfEvent) -> bool:
 
 
 def memory_ran_out(facts: Facts, event: PerfEvent) -> bool:
-    """Whether the kernel has proved the memory limit too low."""
+    """Whether the kernel has proved the memory limit too low for what cannot be reclaimed."""
     strain = event.strain or Strain()
+    if strain.memory_refaults is not None and _use(facts, event, MEMORY_LIMIT)[0] < facts.policy.memory_percent:
+        # It waits for page cache then, as a recorder does too. The refaults tell whether more would help.
+        strain = strain.model_copy(update={"memory_pressure_percent": None})
     return facts.signs.memory(strain) or bool(strain.oom_kills)
 
 

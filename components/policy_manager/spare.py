@@ -50,4 +50,6 @@ def _peak_need(facts: Facts, name: str, over_s: float) -> int | None:
     peak, safe = facts.usage.memory.since(facts.now - over_s), facts.safe_memory(facts.account(name).own)
     if peak is None or safe is None:
         return None
-    return max(safe, int(peak * (1 + tuning.DEADBAND) * 100 / facts.policy.memory_percent) + 1)
+    return max(
+        safe, facts.usage.cache_need, int(peak * (1 + tuning.DEADBAND) * 100 / facts.policy.memory_percent) + 1
+    )

@@ -10,6 +10,8 @@ from schemas.metrics import ContainerUse
 
 GROWS_BY: Final = 1.02
 """Memory that stays below this multiple of an earlier value is steady."""
+CACHE_HEADROOM: Final = 1.2
+"""A limit of this multiple of the working set does not count as full."""
 
 
 class Usage:
@@ -19,14 +21,25 @@ class Usage:
         self.cpu, self.memory = CpuEstimator(), Peaks()
         self.grew_at = -math.inf
         """When its memory last grew."""
-        self._level_mib = 0
+        self._level_mib = self._highest_cache_mib = 0
+        self.cache_need = 0
+        """The memory limit that holds its working set; 0: it rereads no files."""
+        self.cache_grew_at = -math.inf
+        """When the cache that it rereads last reached a new height."""
 
     def add(self, sample: ContainerUse, now: float, signs: Signs) -> None:
         """Add what the container used since the last sample."""
         if not sample.oom_kills:  # the report of a kill only repeats the last use
             self.cpu.add(sample, now, signs)
+            self._add_cache(sample, now)
         used_mib = sample.usage.memory
         self.memory.add(used_mib, now)
         if used_mib > self._level_mib * GROWS_BY:
             self.grew_at, self._level_mib = now, used_mib
         self._level_mib = min(self._level_mib, used_mib)
+
+    def _add_cache(self, sample: ContainerUse, now: float) -> None:
+        self.cache_need = math.ceil((sample.memory_working_set or 0) * CACHE_HEADROOM)
+        cache_mib = (sample.memory_working_set or 0) - sample.usage.memory
+        if cache_mib > self._highest_cache_mib * GROWS_BY:
+            self.cache_grew_at, self._highest_cache_mib = now, cache_mib

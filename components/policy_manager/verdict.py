@@ -11,6 +11,7 @@ from components.policy_manager.demand import ceiling
 from components.policy_manager.effect import Reading, Result, Step, used_by
 from components.policy_manager.facts import Facts
 from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, GaveUp, Record
+from schemas.diagnosis import Bottleneck
 from schemas.performance import USE_METRICS, PerfEvent
 
 
@@ -35,20 +36,31 @@ def while_late(facts: Facts, previous: Reading | None) -> Record:
     if now.metric != first.metric:  # such as a metric that fell silent; the raises wait for its return
         return record
     better = now.metric in USE_METRICS or now.gain(first) >= tuning.DEADBAND
+    if _files_never_fit(facts):  # any cache helps a little
+        better = _half_as_good(first, now)
     record = _with_result(facts, now, better=better)
     if better and not _out_of_patience(facts, now):
         return record
     return _give_up(replace(facts, record=record), record.results[-1], undo=facts.policy.undo and not better)
 
 
+def _files_never_fit(facts: Facts) -> bool:
+    """Whether the page cache is still short, and no raise of the CPU limit shares the verdict."""
+    still_short = any(one.bottleneck is Bottleneck.PAGE_CACHE for one in facts.episode.diagnoses)
+    return still_short and not any(CPU_LIMIT in step.target for step in facts.episode.steps)
+
+
 def _may_still_help(facts: Facts, now: Reading, previous: Reading | None) -> bool:
-    """Whether more is to come, or the workload is still working on its queue."""
+    """Whether more is to come, or the workload is still working on its queue or filling its cache."""
     episode = facts.episode
     for name in episode.short - episode.given_up:
         can_have = facts.account(name).need <= facts.limits[name] or facts.waits_for_extra
         if can_have and facts.limits[name] < ceiling(facts, name).limit:
             return True
     queue_moves = CPU_LIMIT in episode.short and previous is not None and not now.same(previous)
+    warms_up = any(MEMORY_LIMIT in step.target for step in episode.steps) and MEMORY_LIMIT not in episode.short
+    if warms_up and facts.now - facts.usage.cache_grew_at < tuning.DRAIN_S:
+        return True
     return queue_moves or facts.now - _last_new_high(episode.steps) < tuning.DRAIN_S
 
 
@@ -110,9 +122,11 @@ def _give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
 def _worse_since_giving_up(gave_up: GaveUp, now: Reading) -> bool:
     """Whether the metric has become half as good. So the raises had helped after all."""
     then = gave_up.reading
-    return (
-        then is not None and then.metric == now.metric and now.gain(then) <= (-0.5 if now.lower_is_worse else -1)
-    )
+    return then is not None and then.metric == now.metric and _half_as_good(now, then)
+
+
+def _half_as_good(one: Reading, other: Reading) -> bool:
+    return one.gain(other) <= (-0.5 if one.lower_is_worse else -1)
 
 
 def reconsider(facts: Facts) -> Record:

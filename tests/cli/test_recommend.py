@@ -15,6 +15,7 @@ from tests.cli.system import NODE, configuration, until
 from tests.compose.quadlet import quadlet, units_of
 from tests.fixtures.broker import running_broker
 from tests.fixtures.plain import PlainClient
+from tests.sizing.test_sizing import Observed
 
 ADVISED = Limits(cpu_limit=1250, memory_limit=96)
 CURRENT = Limits(cpu_limit=500, memory_limit=512)
@@ -96,3 +97,18 @@ def test_quadlet_makes_podmans_flags_of_its_lines(tmp_path, tmp_path_factory):
     (tmp_path / "nav.container").write_text(f"{lines(Format.QUADLET, ADVISED)}\nImage=localhost/nav\n")
     unit = units_of(quadlet(tmp_path_factory.mktemp("quadlet")), tmp_path)["nav.service"]
     assert "--cpus=1.25 --memory=96m" in unit.partition("ExecStart=")[2]
+
+
+def test_a_data_folder_alone_gives_the_advice_and_stays_as_it_is(tmp_path):
+    data, settings = tmp_path / "copy", configuration(tmp_path)
+    app = Observed(data / "policy_manager-sizing.sqlite3")
+    app.run(10)
+    app.sizing.close()
+    before = {file: file.read_bytes() for file in data.iterdir()}
+    assert (
+        settings.cli("recommend", "--data", str(data), "--format", "podman").stdout == "--cpus=0.11 --memory=68m\n"
+    )
+    assert {file: file.read_bytes() for file in data.iterdir()} == before
+    (data / "policy_manager-sizing.sqlite3").write_text("no database")
+    broken = settings.cli("recommend", "--data", str(data))
+    assert (broken.exit_code, "cannot read" in broken.stderr) == (1, True)

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Final
 
-from components.common.page_cache import cache_is_short
+from components.common.signs import cache_is_short
 from components.policy_manager.sizing.need import SPAN_S, Span
 from components.policy_manager.sizing.record import STARTS_MAX, Record
 from components.policy_manager.sizing.start import START_S, Start

@@ -143,9 +143,6 @@ class Sizing:
             record.own = own
             self._changed((node, workload))
 
-    def cured(self, node: str, workload: str, limits: Limits) -> None:
-        """Does nothing: a limit that was granted is no measure of need."""
-
     def identify(self, snapshot: NodeSnapshot) -> list[Output]:
         """Follow workloads across deployments, and begin anew with each image. Deletes predecessors' advice."""
         running = {one.workload_id for one in snapshot.containers if one.running}
@@ -193,16 +190,6 @@ class Sizing:
         self._published[key] = advise(*key, self._records[key])
         return [self._published[key]]
 
-    def run_peak(self, node: str, workload: str) -> int | None:
-        """As `memory_peak`, but only of the container's present run."""
-        peak = self.memory_peak(node, workload)
-        return None if peak is None else min(peak, self._records[node, workload].run_peak) or peak
-
-    def working_set(self, node: str, workload: str) -> int:
-        """The MiB of a workload's newest working set; 0: it is not known to reread any files."""
-        run = self._runs.get((node, workload))
-        return run.working_set_mib if run else 0
-
     def memory_peak(self, node: str, workload: str) -> int | None:
         """The most MiB that a workload took in the present mode, or at a start; None: it was never sampled.
 
@@ -212,6 +199,11 @@ class Sizing:
         if record is None or not record.starts:
             return None
         return max(record.memory_peak, record.usage.highest("memory_exhausted"))
+
+    def run_peak(self, node: str, workload: str) -> int | None:
+        """As `memory_peak`, but only of the container's present run."""
+        peak = self.memory_peak(node, workload)
+        return None if peak is None else min(peak, self._records[node, workload].run_peak) or peak
 
     def tick(self, now: Instant) -> list[Output]:
         """The recommendations that changed. Writes to the disk when that is due."""

@@ -4,7 +4,7 @@ Nobody tells when a start is over. So the limit must carry the work up to any mo
 
     limit = max over t of  CPU time used by t / (SLOWDOWN × (t + CREATION_S))
 
-`t` leaves out the time in which a limit held it back. A steady load gives less than its mean, so it adds nothing.
+`t` leaves out the time in which a limit held it back. For a steady load the quotient tends to less than its mean.
 """
 
 from dataclasses import dataclass
@@ -40,7 +40,9 @@ class Start:
         busy_s = min(span_s, max(0, use.cpu_time_ms - self._work_ms) / 1000)
         allowed_s = SLOWDOWN * (self._unhindered_s + busy_s + CREATION_S)
         self.millicores = max(self.millicores, round(use.cpu_time_ms / allowed_s))
-        unthrottled = 0 if first else 1 - (use.cpu_throttled_percent or 0) / 100
+        unthrottled = 1 - (use.cpu_throttled_percent or 0) / 100
+        if first and age_s and use.limits.cpu_limit:  # a first sample tells no throttling
+            unthrottled = 1 - use.cpu_time_ms / (use.limits.cpu_limit * age_s)
         self._unhindered_s += max(busy_s, unthrottled * span_s)
         self._age_s, self._work_ms = age_s, use.cpu_time_ms
         return True

@@ -5,7 +5,9 @@ Prints JSON: python -m tests.vm.guest.memory URL IMAGE
 
 import json
 import os
+import signal
 import sys
+import time
 from functools import partial
 
 from components.node_agent.runtime import ContainersChanged
@@ -78,11 +80,32 @@ def job(bench):
         return [ended[0].exit_code, ended[0].oom_killed, [one.limits.memory_limit for one in runtime.oom_kills()]]
 
 
+def causes(bench):
+    """The causes of two kills in a pod of 48 MiB, and whether a container that was removed could be blamed."""
+    bench.cli("pod", "create", "--infra=false", "--share=", "--memory=48m", "--name=tight")
+    script = "trap 'exec /bin/busybox tail /dev/zero' USR1; /bin/busybox sleep 1000 & wait"
+    with watching(bench) as (runtime, _):
+        bench.start("removed", **resource_limits(memory=16))
+        witness, kills = runtime._machine.witness(runtime.resolve("removed")), []
+        for name, mib in (("small", 16), ("large", 120)):
+            bench.start(name, script=script, pod="tight", **resource_limits(memory=mib))
+            runtime.read(member := runtime.resolve(name))
+            time.sleep(1)
+            os.kill(member.pid, signal.SIGUSR1)
+            wait_until(lambda name=name: any(one.name == name for one in runtime.ended()))
+            kills += [[one.container.name, one.cause, one.parent_limit] for one in runtime.oom_kills()]
+        bench.remove("removed")
+        suspects = witness.suspects(time.time(), 0)
+    bench.cli("pod", "rm", "--force", "tight")
+    return [*kills, suspects]
+
+
 EXPECTED = {
     written: [400, 300, 200],
     high: [24, "PARENT_LIMIT", True],
     back_to_its_own: WORKS,
     job: [137, True, [16]],
+    causes: [["small", "CONTAINER", None], ["large", "PARENT", 48], []],
 }
 
 

@@ -1,8 +1,13 @@
 """Applications that fall short get more by themselves: bursts, a step of load, a process killed for memory."""
 
+import tempfile
 import threading
+import urllib.request
+from contextlib import suppress
 from typing import Any, Final, Protocol
 
+from components.tools.cli.demo.applications import free_port
+from tests.fixtures.database import ROWS_PER_MB, SERVICE, write_rows
 from tests.system.foreign import Body, ForeignClient, Wanted
 from tests.vm.guest.bench import Bench, resource_limits
 from tests.vm.guest.cells import wait_until
@@ -13,6 +18,7 @@ THRESHOLDS: Final[list[dict[str, Any]]] = [
     {"workload": "burst", "latency_ms": 180, "cpu_percent": "off"},
     {"workload": "step"},
     {"workload": "grows"},
+    {"workload": "maps", "latency_ms": 50},
 ]
 POLICY: Final = {"workload": "grows", "max": {"cpu": "500m", "memory": "32Mi"}}
 """It gets no more. An emulated process grows so slowly that help could come before the kill."""
@@ -95,6 +101,41 @@ def killed(vehicle: Vehicle) -> str:
         return "seen"
     finally:
         vehicle.bench.remove("grows")
+
+
+def rereads(vehicle: Vehicle) -> str:
+    """SQLite reads random rows of a file that does not fit. It is late while it reads from disk."""
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
+        write_rows(f"{folder}/rows.db", 80)
+        shared = {"/rows.db": f"{folder}/rows.db"} | {path: path for path in ("/usr", "/lib", "/lib64")}
+        mounts = [
+            {"type": "bind", "source": host, "destination": at, "options": ["ro", "rbind"]}
+            for at, host in shared.items()
+        ]
+        command = ["/usr/bin/python3", "-c", SERVICE, str(port := free_port()), str(80 * ROWS_PER_MB), "3000", "0"]
+        vehicle.bench.start(
+            "maps", command=command, mounts=mounts, netns={"nsmode": "host"}, **resource_limits(memory=64)
+        )
+        kernel, refaults = vehicle.bench.kernel("maps"), [0]
+
+        def cured() -> bool:
+            with suppress(OSError), urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=60):
+                stat = (kernel.directories("memory")[0] / "memory.stat").read_text()
+                refaults.append(int(stat.partition("workingset_refault_file")[2].split()[0]))
+                late = refaults[-1] - refaults[-2] > 50
+                vehicle.client.say(f"metrics/{NODE}/app/maps", {"latency_ms": 70 if late else 26})
+            return any(one["workload_id"] == "maps" for one in vehicle.client.heard("perf/recovered"))
+
+        try:
+            wait_until(cured, PATIENCE_S, look_s=0.2)
+            found = {
+                one["bottleneck"]
+                for out in vehicle.client.heard("perf/outcome")
+                for one in out.get("diagnoses", ())
+            }
+            return f"{kernel.memory()} MiB" + (" for its cache" if "PAGE_CACHE" in found else "")
+        finally:
+            vehicle.bench.remove("maps")
 
 
 def _strain(event: Body) -> Body:

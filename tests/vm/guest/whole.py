@@ -118,6 +118,7 @@ STEPS: Final[dict[str, tuple[Callable[[Vehicle], str], str]]] = {
     "a throttled burst is cured": (relief.burst, "cured, with its pressure told"),
     "a load that steps up has enough": (relief.step, "eight times its limit"),
     "a process that was killed for want of memory": (relief.killed, "seen"),
+    "a database gets memory for its file": (relief.rereads, "128 MiB for its cache"),
 }
 """What is done, and what must come of it.
 

@@ -1,0 +1,146 @@
+"""A recommendation holds the working set and the start, belongs to an image, and says what was not seen."""
+
+import json
+import sqlite3
+from contextlib import closing
+
+import pytest
+
+from components.policy_manager.sizing.store import MIGRATIONS
+from schemas.labels import OwnPolicy
+from schemas.limits import Limits
+from schemas.node import ContainerReport, NodeSnapshot
+from tests.sizing.test_sizing import OWN, Observed
+
+TIGHT = Limits(memory_limit=64)
+
+
+def deploy(app, *names, image="one", stable=None, started_at=1):
+    """Tell which containers run. Returns the workloads whose recommendation is deleted."""
+    about = {"image_id": image, "started_at": started_at, "actual": OWN, "policy": OwnPolicy(name=stable)}
+    reports = [ContainerReport(workload_id=name, runtime_id=f"{name}-{image}", **about) for name in names]
+    snapshot = NodeSnapshot(node="hpc-1", boot_id=1, seq=1, trigger="CONTAINER", containers=reports)
+    return [one.values["workload_id"] for one in app.sizing.identify(snapshot)]
+
+
+def test_files_that_did_not_fit_give_at_least_until_they_were_seen_to_fit():
+    app = Observed()
+    told = app.run(10, memory=5, memory_working_set=63, memory_refaults=9000, limits=TIGHT)
+    assert "at least 128 MiB: the files that it rereads did not fit in 64 MiB" in told.message
+    told = app.run(10, memory=5, memory_working_set=150, memory_refaults=9000, memory_fill_percent=30)
+    assert told.recommended.memory_limit == 196
+    assert "at least" not in told.message
+
+
+def test_a_recorder_that_once_reads_its_own_code_again_needs_no_cache():
+    app = Observed()
+    app.run(1, memory=5, memory_refaults=200, memory_fill_percent=100, limits=TIGHT)
+    assert app.run(60, memory=5, memory_fill_percent=100, limits=TIGHT).recommended.memory_limit == 16
+
+
+def start(app, millicores, first_age_s=0, work_ms=0, **signs):
+    for second, cpu in enumerate([*millicores, *[0] * 40], start=first_age_s + 1):
+        work_ms += cpu
+        told = app.run(1, cpu=cpu, age_ms=second * 1000, cpu_time_ms=work_ms, **(signs if cpu else {}))
+    return told
+
+
+def test_the_floor_of_a_start_that_was_not_seen_holds_until_one_is_seen():
+    app = Observed()
+    told = start(app, [], first_age_s=600, work_ms=1000)
+    assert told.recommended.cpu_limit == 340
+    assert "its start was not seen" in told.message
+    told = start(app, [20])
+    assert told.recommended.cpu_limit == 40
+    assert "not seen" not in told.message
+
+
+def test_a_start_needs_the_same_whether_or_not_a_limit_held_it_back():
+    assert start(Observed(), [1000]).recommended.cpu_limit == 340
+    held = start(Observed(), [50] * 20, cpu_throttled_percent=100, limits=Limits(cpu_limit=50))
+    assert held.recommended.cpu_limit == 340
+
+
+def test_a_steady_load_is_no_start():
+    assert start(Observed(), [30] + [100] * 100).recommended.cpu_limit == 110
+
+
+@pytest.mark.parametrize(
+    ("mib_at", "leaks"),
+    [
+        (lambda s: 50 + s // 10, True),
+        (lambda s: 50 + s // 10 + s % 7 * 20, True),
+        (lambda s: 50 + s % 7 * 20, False),
+        (lambda s: 50 + min(s, 100), False),
+        (lambda s: 50 if s < 400 else 200, False),
+    ],
+    ids=["leak", "leak under a sawtooth", "sawtooth", "warm-up", "step"],
+)
+def test_only_steady_growth_is_called_a_leak(mib_at, leaks):
+    app = Observed()
+    for second in range(600):
+        app.run(1, memory=mib_at(second))
+    assert ("may leak" in app.run(20, runtime_id="restarted").message) is leaks
+
+
+def test_another_image_begins_anew_whatever_is_still_reported_of_the_earlier_one():
+    app = Observed()
+    deploy(app, "app")
+    app.run(60, memory=400)
+    deploy(app, "app", image="two")
+    app.run(1, memory=500, oom_kills=1, runtime_id="app-one")
+    told = app.run(10)
+    assert told.recommended.memory_limit == 68
+    assert "too little data of this new image" in told.message
+
+
+def test_a_deployment_inherits_under_its_stable_name_and_replicas_keep_their_own(tmp_path):
+    app = Observed(tmp_path / "sizing")
+    deploy(app, "nav.1", stable="nav")
+    app.run(60, memory=400, name="nav.1")
+    app.sizing.close()
+    app = Observed(tmp_path / "sizing")
+    assert deploy(app, "nav.1", "nav.2", stable="nav") == []
+    assert deploy(app, "nav.2", stable="nav") == ["nav.1"]
+    told = app.run(5, name="nav.2")
+    assert (told.workload_id, told.name, told.recommended.memory_limit) == ("nav.2", "nav", 520)
+    app.sizing.close()
+
+
+def test_the_peak_of_an_earlier_run_is_advice_but_not_of_this_run():
+    app = Observed()
+    deploy(app, "app")
+    app.run(5, memory=195)
+    deploy(app, "app", started_at=2)
+    app.run(5, memory=3)
+    assert (app.sizing.memory_peak("hpc-1", "app"), app.sizing.run_peak("hpc-1", "app")) == (195, 3)
+
+
+def test_a_kill_by_the_pods_limit_does_not_double_the_members():
+    told = Observed().run(1, memory=80, oom_kills=1, oom_cause="PARENT", oom_parent_limit=600)
+    assert told.recommended.memory_limit == 104
+    assert "its pod, unit or node ran out" in told.message
+
+
+def test_a_file_of_version_1_keeps_every_value(tmp_path):
+    window = {
+        "memory": 90,
+        "memory_exhausted": 64,
+        "kills": 2,
+        "cpu_held": 7,
+        "cpu_cured": 800,
+        "memory_cured": 256,
+    }
+    usage = {"observed_s": 7200.0, "cpu": {"78": 7200.0}, "held_s": 3.0, "windows": [window]}
+    body = {"own": {"cpu_limit": 200}, "mode": "city", "modes": {"city": usage}, "starts": [100], "seen_s": 9.0}
+    with closing(sqlite3.connect(tmp_path / "sizing", isolation_level=None)) as file:
+        file.executescript(f"{MIGRATIONS[0]}; PRAGMA user_version = 1")
+        file.execute("INSERT INTO records VALUES ('hpc-1', 'app', ?)", [json.dumps(body)])
+        app = Observed(tmp_path / "sizing")
+        deploy(app, "app")
+        [told] = app.sizing.connected(app.clock.now())
+        app.sizing.close()
+        assert (told.observed_s, told.recommended) == (7200, Limits(cpu_limit=110, memory_limit=132))
+        stored = json.loads(file.execute("SELECT body FROM records").fetchone()[0])
+        assert stored == stored | body | {"image_id": "one"}
+        assert file.execute("PRAGMA user_version").fetchone() == (2,)
