@@ -43,6 +43,8 @@ has() { command -v "$1" >/dev/null; }
 # Asks for the password, if one is needed and somebody is there to type it.
 may_sudo() { sudo -n true 2>/dev/null || { [ -t 0 ] && sudo -v; }; }
 
+may_install() { has apt-get && { [ "$(id -u)" -eq 0 ] || sudo -n true 2>/dev/null; }; }
+
 # The demo's images are this one file, so it must not need shared libraries.
 has_static_busybox() {
     has busybox && [[ $(LC_ALL=C ldd "$(command -v busybox)" 2>&1) == *"not a dynamic"* ]]
@@ -71,9 +73,8 @@ missing_packages() {
 
 has_mosquitto_headers() { [ -e /usr/include/mosquitto.h ]; }
 
-# Prints what some everyday tests need besides. Whoever may not install it can test all the same: those tests skip.
+# Prints what some everyday tests need besides.
 missing_tools() {
-    [ "$(id -u)" -eq 0 ] || sudo -n true 2>/dev/null || return 0
     has collectd || echo collectd-core libmosquitto1 libcurl3-gnutls
     has crun || echo crun
     has gcc || echo gcc libc6-dev
@@ -116,6 +117,10 @@ ensure_packages() {
     read -r -d '' -a missing < <(missing_packages "$1") || true
     [ ${#missing[@]} -gt 0 ] || return 0
     local by_hand="apt-get install --no-install-recommends ${missing[*]}"
+    if [ "$1" = test ] && has_venv && ! may_install; then
+        say "left out: the tests that need ${missing[*]}. For those, as root run: $by_hand"
+        return 0
+    fi
     has apt-get || fail "these Debian packages, or the like of them, are missing: ${missing[*]} (there is no apt-get here)"
     if [ "$(id -u)" -ne 0 ]; then
         has sudo || fail "missing: ${missing[*]}. There is no sudo here; as root run: $by_hand"
@@ -135,10 +140,10 @@ ensure_packages() {
 
 # What the environment was made from. Another text means that it has to be made, or filled, again.
 fingerprint() {
-    printf '%s\n%s\n%s\n' "$root" "$("$venv/bin/python" -V 2>&1)" "$(sha256sum <"$root/pyproject.toml")"
+    printf '%s\n%s\n%s\n' "$root" "$("$venv/bin/python" -V 2>&1)" "$(cat "$root/pyproject.toml" "$root"/compose/requirements*.txt | sha256sum)"
 }
 
-# Is it filled from this pyproject.toml? One with the developer's tools is good for everything.
+# Is it filled from this pyproject.toml and these lock files? One with the developer's tools is good for everything.
 is_ready() {
     local extras
     [ -x "$venv/bin/python" ] || return 1
@@ -155,9 +160,11 @@ is_usable() {
 
 ensure_venv() {
     local extras=$1 what=$root started=$SECONDS log=$venv/pip.log lacking
+    local pip=("$venv/bin/python" -m pip --disable-pip-version-check install) locks=(-r "$root/compose/requirements.txt")
     if [ "$extras" = dev ]; then
         is_ready dev && return
         what="${root}[dev]"
+        locks+=(-r "$root/compose/requirements-dev.txt")
     else
         is_ready dev run && return
     fi
@@ -167,7 +174,8 @@ ensure_venv() {
     fi
     say "installing piriscale and its Python packages into .venv"
     rm -f "$stamp".*
-    if ! "$venv/bin/python" -m pip --disable-pip-version-check install -e "$what" >"$log" 2>&1 </dev/null; then
+    if ! { "${pip[@]}" --require-hashes --no-deps "${locks[@]}" && "${pip[@]}" -e "$what"; } >"$log" 2>&1 </dev/null; then
+        ! grep -q 'DO NOT MATCH THE HASHES' "$log" || fail "a package differs from its hash in the lock file; see $log"
         lacking=$(sed -n '/No matching distribution found for /{s/.* found for //p;q}' "$log")
         fail "pip could not get ${lacking:-them}. Behind a proxy set https_proxy; with a mirror, PIP_INDEX_URL. All it said is in $log"
     fi

@@ -1,6 +1,7 @@
 """The commands a newcomer types first: valid shell, executable, and quiet where a program reads them."""
 
 import os
+import re
 import shutil
 import stat
 import subprocess
@@ -39,7 +40,7 @@ def bash(script: str, *, cwd: Path, path: Path | None = None) -> subprocess.Comp
 def checkout(tmp_path: Path) -> Path:
     """A checkout of which nothing is set up yet."""
     (tmp_path / "compose").mkdir()
-    for script in (SETUP, *COMMANDS[:2]):
+    for script in (SETUP, *COMMANDS[:2], *SETUP.parent.glob("requirements*.txt")):
         shutil.copy(script, tmp_path / "compose")
     shutil.copy(ROOT / "pyproject.toml", tmp_path)
     return tmp_path
@@ -113,11 +114,12 @@ def test_demo_can_be_started_from_another_folder(ready_checkout: Path, tmp_path:
     assert run.stdout.splitlines() == ["piriscale", "demo", "--help"]
 
 
-def test_environment_is_made_anew_when_pyproject_changes(ready_checkout: Path) -> None:
+@pytest.mark.parametrize("file", ["pyproject.toml", "compose/requirements.txt", "compose/requirements-dev.txt"])
+def test_environment_is_made_anew_when_its_packages_change(ready_checkout: Path, file: str) -> None:
     ready = ". compose/setup.sh; is_ready dev"
     assert bash(ready, cwd=ready_checkout).returncode == 0
-    with (ready_checkout / "pyproject.toml").open("a") as pyproject:
-        pyproject.write("# another dependency\n")
+    with (ready_checkout / file).open("a") as packages:
+        packages.write("# another dependency\n")
     assert bash(ready, cwd=ready_checkout).returncode == 1
 
 
@@ -135,10 +137,23 @@ def test_only_what_a_profile_needs_is_installed(checkout: Path, profile: str, pa
     assert set(found.stdout.split()) == packages
 
 
-def test_who_cannot_install_still_tests_with_what_is_there(checkout: Path) -> None:
-    user = "id() { echo 1000; }; sudo() { false; }; has() { [ $1 != tmux ]; }"
-    found = bash(f". compose/setup.sh; {user}; missing_packages test", cwd=checkout)
-    assert "tmux" not in found.stdout.split(), found
+@pytest.mark.parametrize(
+    "machine",
+    ["id() { echo 1000; }; has() { [ $1 = apt-get ]; }", "id() { echo 0; }; has() { false; }"],
+    ids=["no root", "no apt"],
+)
+def test_who_cannot_install_still_tests_and_is_told_what_is_left_out(ready_checkout: Path, machine: str) -> None:
+    done = bash(f". compose/setup.sh; sudo() {{ false; }}; {machine}; ensure_packages test", cwd=ready_checkout)
+    assert done.returncode == 0
+    assert "left out: the tests that need mosquitto mosquitto-clients podman" in done.stderr
+
+
+def test_coverage_is_of_the_everyday_tests(ready_checkout: Path) -> None:
+    (ready_checkout / "compose/setup.sh").write_text("root=.; setup() { :; }")
+    plain, covered = (
+        bash(f"compose/test {option}", cwd=ready_checkout).stdout.split() for option in ("", "--cov")
+    )
+    assert covered == [*plain, "--cov"]
 
 
 def test_who_cannot_install_is_told_what_is_missing_and_how_to_get_it(checkout: Path) -> None:
@@ -160,7 +175,7 @@ def test_offline_one_line_says_what_is_lacking_and_how_to_get_it(checkout: Path)
     offline = "export PIP_NO_INDEX=1 PIP_FIND_LINKS= PIP_CONFIG_FILE=/dev/null"
     failed = bash(f"{offline}; compose/demo --help", cwd=checkout)
     _making, _installing, told = failed.stderr.splitlines()
-    assert "could not get hatchling" in told and "PIP_INDEX_URL" in told
+    assert re.search(r"could not get \S+==", told) and "PIP_INDEX_URL" in told
 
 
 def test_without_python_the_message_names_the_package(checkout: Path, tmp_path: Path) -> None:
