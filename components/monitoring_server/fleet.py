@@ -163,6 +163,8 @@ class Fleet:
         node.policies |= {name: policy for name, policy in there.items() if policy}
         paused = {one.workload_id for one in snapshot.containers if one.paused}
         switched, node.paused = paused ^ node.paused, paused
+        for name in switched & node.workloads.keys():
+            node.workloads[name].began_at = now  # its first sample is awaited as after a start
         return self._changes(
             node, (name for name, own in there.items() if own != before.get(name) or name in switched)
         )

@@ -14,7 +14,7 @@ from schemas.allocation import WorkloadDemand
 from schemas.diagnosis import Diagnosis
 from schemas.enums import Reason
 from schemas.labels import OwnPolicy
-from schemas.limits import CPU, KINDS, ROOMS, SCALED, Amount, Limits, parse_cpuset, rooms
+from schemas.limits import CPU, KINDS, ROOMS, SCALED, SHORTAGES, Amount, Limits, parse_cpuset, rooms
 from schemas.metrics import ContainerUse
 from schemas.node import ContainerReport
 from schemas.performance import PerfEvent
@@ -77,7 +77,13 @@ class Reported:
         """The capacity that it takes. ResourceManager keeps all limits of a managed workload that has stopped."""
         kept = self.limits if self.state.desired is not None else {}
         actual = self.state.actual.numbers if self.state.actual is not None else kept
-        return {name: max(actual.get(name, 0), self.desired.get(name, 0)) for name in ROOMS}
+        desired = {} if self.withheld else self.desired
+        return {name: max(actual.get(name, 0), desired.get(name, 0)) for name in ROOMS}
+
+    @property
+    def withheld(self) -> bool:
+        """Whether the container came back after its hold, and its desired limits do not fit yet."""
+        return self.state.actual is not None and self.state.reason in SHORTAGES
 
 
 @dataclass(eq=False)
@@ -264,8 +270,11 @@ class Node:
         return False
 
     def waiting(self, name: str, now: float) -> Iterator[tuple[str, int]]:
-        """The workloads whose people wait for capacity, and how much each lacks."""
+        """The workloads whose people or whose withheld limits wait for capacity, and how much each lacks."""
         for one in self.workloads.values():
+            withheld = one.reported if one.reported and one.reported.withheld else None
+            if withheld and (lacks := withheld.desired.get(name, 0) - one.holds(name, now)) > 0:
+                yield one.name, lacks
             for foreign in one.foreign.values():
                 target = foreign.waits_for.number(name) if foreign.waits_for else None
                 if target is not None and target > one.holds(name, now):

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from components.common.pauses import after
+from components.common.pullpiri.labels import labels_of
 from components.common.signs import Signs
 from components.policy_manager.fleet import Reported, Workload
 from components.policy_manager.migrations import adopted
@@ -103,8 +104,8 @@ def _take(state: State, node: str, reports: Iterable[ContainerReport]) -> list[t
         before, workload.report = workload.report, report
         if before is not None and before.runtime_id != report.runtime_id:
             workload.usage, workload.sample, workload.refusals = None, None, {}
-        if report.policy != workload.labels:
-            state.look_up(workload, report.policy)
+        if (labels := labels_of(state.settings, report)) != workload.labels:
+            state.look_up(workload, labels)
         state.touched(workload)
     return found
 

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final
 
 from components.common.component import Instant, Output
-from components.common.labelled import named_uses, policy_for, thresholds_for
+from components.common.labelled import named_uses, policy_for, stable_name, thresholds_for
 from components.common.pauses import Pause, pause_of
 from components.common.repeater import Repeater
 from components.common.settings import Settings
@@ -176,7 +176,8 @@ class State:
 
     def facts(self, workload: Workload, at: float) -> Facts:
         """All that decisions about a workload rest on."""
-        pause, usage = pause_of(self.pauses, workload.node, workload.name), workload.usage or Usage()
+        pause = pause_of(self.pauses, workload.node, workload.name, stable_name(workload.labels))
+        usage = workload.usage or Usage()
         peaks = (self.sizing.memory_peak(workload.node, workload.name), usage.memory.since(at - STALE_S))
         node, policy = self.nodes[workload.node], workload.policy
         if (priority := node.priority_of(workload)) != policy.priority:

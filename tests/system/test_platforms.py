@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ from schemas.node import MODEL_LABEL
 from tests.fixtures.broker import free_port
 from tests.fixtures.podman import Box
 from tests.system.bench import NODE, running
+from tests.system.test_ecu import BUSY, reporting
 
 SMALL = {"cpus": 0.1, "memory_mib": 32}
 HOST = ["--network=host"]
@@ -196,3 +198,22 @@ def test_each_deployment_by_ankaios_has_the_name_the_source_and_the_room(system,
     podman.command("rm", "--all", "--force", "--time", "0")
     deploy_as_ankaios(podman, "d", port)
     await_allocated(system, 100, since)
+
+
+def test_the_room_of_a_removed_container_goes_to_one_that_is_late(system, podman):
+    podman.run("late", *BUSY, labels={"piriscale.latency-ms": "300", "piriscale.cpu-max": "200m"}, **SMALL)
+    podman.run("holder", cpus=(grantable_cpu(system) - 100) / 1000, memory_mib=32)
+    assert scale(system, "holder", grantable_cpu(system) - 100)["outcome"] == "COMPLETED"
+    podman.command("rm", "--force", "--time", "0", "holder")
+    with reporting(system.client, "late", 450):
+        system.client.state(NODE, "late", lambda body: body["actual"]["cpu_limit"] == 200)
+    assert Box(podman, "late", "").quota_and_period[0] == 20_000
+
+
+@pytest.mark.extended
+def test_a_container_that_started_before_piriscale_gets_the_rest_of_its_boost(own_podman):
+    own_podman.run("early", *BUSY, labels={"piriscale.startup-cpu": "300m", "piriscale.startup-s": "120"}, **SMALL)
+    time.sleep(6)
+    with running({"podman_url": own_podman.url}) as later:
+        later.client.state(NODE, "early", lambda body: body["actual"]["cpu_limit"] == 300)
+        assert Box(own_podman, "early", "").quota_and_period[0] == 30_000
