@@ -2743,6 +2743,8 @@ components:
             cpu_limit: 1500
           message: ''
       x-messagepack-hex: 8aa17601a26964a66d73672d3334a27473cf0000019e70448822a6736f75726365b3706f6c6963795f6d616e616765722f6d61696ea46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6eaa6f627365727665645f73cd0e10a763757272656e7481a96370755f6c696d6974cd03e8ab7265636f6d6d656e64656481a96370755f6c696d6974cd05dca76d657373616765a0
+      description: Deleting the topic makes PolicyManager begin anew. It confirms that with a message without recommended
+        limits.
     ValidateRequest:
       name: ValidateRequest
       summary: Ask whether a node has capacity for these limits (ValidateResourceUpdate). `reserve` also reserves it.
@@ -3525,6 +3527,7 @@ components:
       - PARENT_LIMIT
       - NODE_FULL
       - MAXIMUM
+      - HARDWARE
       - THREADS
       - DEPENDENCY
       - PAUSED
@@ -3809,6 +3812,10 @@ components:
           minimum: 0
           type: integer
           description: pages of files that it had to read from disk again
+        memory_fill_percent:
+          minimum: 0
+          type: number
+          description: memory with all page cache, % of its limit
         oom_kills:
           maximum: 9007199254740992
           minimum: 0
@@ -3858,6 +3865,30 @@ components:
           minimum: 0
           type: integer
           description: recent peak of usage.memory if it was higher, MiB
+        memory_working_set:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: usage.memory plus the page cache that it reads again, if that is more, MiB
+        oom_cause:
+          description: 'whose limit caused oom_kills; absent: not known'
+          allOf:
+          - $ref: '#/components/schemas/OomCause'
+        oom_parent_limit:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the parent's limit that caused them, MiB
+        age_ms:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: time since its start, ms
+        cpu_time_ms:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: CPU time since its start, ms
       required:
       - workload_id
       - usage
@@ -4561,6 +4592,13 @@ components:
       - reject
       - wait
       type: string
+    OomCause:
+      description: 'Whose memory ran out: the container''s, that of its pod, unit or slice, or the node''s.'
+      enum:
+      - CONTAINER
+      - PARENT
+      - NODE
+      type: string
     OwnPolicy:
       description: The scaling settings in a container's labels. The configuration overrides them.
       properties:
@@ -5090,7 +5128,8 @@ components:
       - PAUSED
       type: string
     Recommendation:
-      description: The limits that a container should be created with, from its use in the present mode.
+      description: The limits that a container should be created with, from its use in the present mode. Deleting the
+        topic makes PolicyManager begin anew. It confirms that with a message without recommended limits.
       properties:
         v:
           const: 1
@@ -5119,6 +5158,10 @@ components:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
           description: the container's name; on input also its full id
+        name:
+          maxLength: 4096
+          type: string
+          description: 'its name across deployments; absent: workload_id'
         observed_s:
           description: how long it was observed, seconds
           maximum: 9007199254740992
@@ -5873,6 +5916,10 @@ components:
           minimum: 0
           type: integer
           description: pages of files that it had to read from disk again
+        memory_fill_percent:
+          minimum: 0
+          type: number
+          description: memory with all page cache, % of its limit
         oom_kills:
           maximum: 9007199254740992
           minimum: 0

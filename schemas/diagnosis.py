@@ -26,6 +26,8 @@ class Bottleneck(StrEnum):
     NODE_FULL = "NODE_FULL"
     """The named workloads hold the capacity that it needs."""
     MAXIMUM = "MAXIMUM"
+    HARDWARE = "HARDWARE"
+    """It has all that its node or its cpuset can give."""
     THREADS = "THREADS"
     """All of its threads are busy, so it cannot use more CPU."""
     DEPENDENCY = "DEPENDENCY"

@@ -118,7 +118,7 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
         bounds.append(Ceiling(max(most, limit), why))
     if name in facts.possible:
         most, why = facts.possible[name]
-        bounds.append(Ceiling(max(most, own), why))
+        bounds.append(Ceiling(max(most, own), why, Bottleneck.HARDWARE))
     if name == CPU_LIMIT and (threads := facts.usage.cpu.threads) and not facts.boosted:
         most = threads * MILLICORES_PER_CPU
         why = f"its {'one busy thread' if threads == 1 else f'{threads} busy threads'} can use only {show(most)}"

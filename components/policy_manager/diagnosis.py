@@ -1,4 +1,4 @@
-"""What holds a late workload back, collected from the decision about it. It adds no rule of its own. Pure."""
+"""What holds a late workload back, collected from the decision about it. It steers nothing. Pure."""
 
 from collections.abc import Iterator
 
@@ -7,7 +7,7 @@ from components.policy_manager import tuning
 from components.policy_manager.demand import ceiling
 from components.policy_manager.fleet import Node
 from components.policy_manager.reconcile import Plan
-from components.policy_manager.record import CPU_LIMIT
+from components.policy_manager.record import CPU_LIMIT, WEIGHT
 from schemas.codec import TEXT_LENGTH_MAX
 from schemas.diagnosis import NAMED_MAX, Bottleneck, Diagnosis
 from schemas.enums import Reason
@@ -25,27 +25,55 @@ def diagnose(node: Node, plan: Plan) -> tuple[Diagnosis, ...] | None:
         and CPU_LIMIT not in episode.short & plan.facts.limits.keys()
     ):
         short += (_diagnosis(Bottleneck.CPU_LIMIT, plan.facts.account(CPU_LIMIT).why, CPU_LIMIT),)
+    if not any(one.limit == CPU_LIMIT for one in short) and (parent := _exhausted_parent(node, plan)):
+        # Tasks under a throttled parent seem to wait for a processor, though one may be idle.
+        return (parent, *(one for one in short if one.limit != WEIGHT))
     if episode.caller is not None:
-        return (*_obstacles(plan, short), *short) if short else None
-    found = (*short, *_dependencies(node, plan)) or (_nothing_short(node, plan),)
-    return (*_obstacles(plan, short), *found)
+        return _ranked(plan, short) or None
+    return (*_ranked(plan, short), *_dependencies(node, plan)) or (_nothing_short(node, plan),)
 
 
-def _obstacles(plan: Plan, short: tuple[Diagnosis, ...]) -> Iterator[Diagnosis]:
-    """Why the limits that are short are not raised."""
+def _ranked(plan: Plan, short: tuple[Diagnosis, ...]) -> tuple[Diagnosis, ...]:
+    """The limits that are short, after the reasons why they are not raised.
+
+    The weight reaches its maximum in one step. So that is no cause, but those that the workload waits behind are.
+    """
     facts = plan.facts
+    found = [obstacle for one in short if one.limit != WEIGHT and (obstacle := _obstacle(plan, one.limit or ""))]
+    for one in short:
+        most = _obstacle(plan, WEIGHT) if one.limit == WEIGHT else None
+        evidence = f"{one.evidence}; it has all the weight it may get: {most.evidence}" if most else one.evidence
+        found.append(_diagnosis(one.bottleneck, evidence, one.limit, *one.workloads))
     if short and facts.paused is not None:
-        yield _diagnosis(Bottleneck.PAUSED, f"automatic scaling is paused {facts.paused}")
-    elif short and facts.policy.observe:
-        yield _diagnosis(Bottleneck.OBSERVING, f"{facts.name} is only observed")
-    for name in (one.limit for one in short if one.limit and one.limit in facts.limits):
-        most, refused = ceiling(facts, name), plan.workload.refusals.get(name)
-        if refused is not None and refused.reason is Reason.PARENT_LIMIT:
-            yield _diagnosis(Bottleneck.PARENT_LIMIT, refused.text, name)
-        elif name in plan.lacks:
-            yield _diagnosis(Bottleneck.NODE_FULL, plan.lacks[name], name, *plan.holders[name])
-        elif facts.limits[name] >= most.limit:
-            yield _diagnosis(most.bottleneck, most.why, name)
+        return (_diagnosis(Bottleneck.PAUSED, f"automatic scaling is paused {facts.paused}"), *found)
+    if short and facts.policy.observe:
+        return (_diagnosis(Bottleneck.OBSERVING, f"{facts.name} is only observed"), *found)
+    return tuple(found)
+
+
+def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
+    """Why a limit that is short is not raised."""
+    facts = plan.facts
+    if name not in facts.limits:
+        return None
+    most, refused = ceiling(facts, name), plan.workload.refusals.get(name)
+    if refused is not None and refused.reason is Reason.PARENT_LIMIT:
+        return _diagnosis(Bottleneck.PARENT_LIMIT, refused.text, name)
+    if name in plan.lacks:
+        return _diagnosis(Bottleneck.NODE_FULL, plan.lacks[name], name, *plan.holders[name])
+    return _diagnosis(most.bottleneck, most.why, name) if facts.limits[name] >= most.limit else None
+
+
+def _exhausted_parent(node: Node, plan: Plan) -> Diagnosis | None:
+    """The pod or unit whose members together use its CPU limit. Their own counters show no throttling then."""
+    for parent in (plan.workload.report and plan.workload.report.parents) or ():
+        members = (one for one in node.workloads.values() if one.report and parent in (one.report.parents or ()))
+        used, limit = sum(one.used.cpu for one in members if one.used and not one.stopped), parent.limits.cpu_limit
+        if limit and plan.facts.episode.about_cpu and plan.facts.signs.near_limit(used, limit):
+            name = parent.id.rpartition("/")[2]
+            evidence = f"the containers of {name} use nearly all of its {CPU.show(limit)} CPU"
+            return _diagnosis(Bottleneck.PARENT_LIMIT, evidence, CPU_LIMIT)
+    return None
 
 
 def _dependencies(node: Node, plan: Plan) -> Iterator[Diagnosis]:
@@ -64,8 +92,8 @@ def _nothing_short(node: Node, plan: Plan) -> Diagnosis:
     used = reading.used.cpu if reading else 0
     processors = round(used / MILLICORES_PER_CPU)
     if processors and abs(used / MILLICORES_PER_CPU - processors) < tuning.DEADBAND:
-        return _diagnosis(Bottleneck.THREADS, f"it uses {CPU.show(used)} CPU, as {processors} busy thread(s) do")
-    others = (one for one in node.workloads.values() if one is not plan.workload)
+        return _diagnosis(Bottleneck.THREADS, f"it uses {CPU.show(used)} CPU, and a thread can use only one")
+    others = (one for one in node.workloads.values() if one is not plan.workload and not one.stopped)
     throttled = sorted(one.name for one in others if one.sample and DEFAULT_SIGNS.cpu_in(one.sample).throttled)
     return _diagnosis(Bottleneck.NONE, "no sample shows CPU or memory short", None, *throttled)
 

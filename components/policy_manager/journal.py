@@ -243,8 +243,8 @@ class Journal:
                 (older_than_ms, keep),
             )
             connection.execute(
-                "DELETE FROM notice WHERE at_ms < ? OR rowid <= (SELECT max(rowid) FROM notice) - ?",
-                (older_than_ms, NOTICES_MAX),
+                "DELETE FROM notice WHERE rowid <= (SELECT max(rowid) FROM notice) - ?",
+                (NOTICES_MAX,),
             )
 
 

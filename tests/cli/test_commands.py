@@ -81,6 +81,7 @@ def test_pause_and_resume_are_kept_by_the_broker_and_seen_in_status(system: Conf
         said = decode("control/scaling", latest["control/scaling"])
     assert isinstance(said, ScalingControl)
     assert (said.paused, said.node) == (False, NODE)
+    system.cli("resume")  # the system is shared, and `doctor` remarks on a retained resume of one node
 
 
 @pytest.mark.slow

@@ -50,12 +50,13 @@ REMEDIES = [
     ("PAGE_CACHE", {}, "--workload web --format podman"),
     ("NEIGHBOURS", {"others": ["xz"]}, "piriscale scale xz --node hpc-1 --cpu-shares"),
     ("OUTSIDE_LOAD", {}, "ps -eo"),
-    ("PARENT_LIMIT", {"limit": "memory_limit"}, "--memory=128m"),
+    ("PARENT_LIMIT", {"limit": "memory_limit"}, "piriscale recommend --node hpc-1"),
     ("PARENT_LIMIT", {"evidence": "see piriscale.scale-unit"}, "Label=piriscale.scale-unit=true"),
     ("NODE_FULL", {"others": ["cam"]}, "piriscale.priority=71"),
     ("NODE_FULL", {"others": ["idle"]}, "piriscale.lend=true"),
     ("MAXIMUM", {"limit": "cpu_limit"}, "piriscale.cpu-max=400m"),
     ("THREADS", {}, "podman top web"),
+    ("HARDWARE", {}, "podman top web"),
     ("DEPENDENCY", {"others": ["tiles"]}, "--workload tiles"),
     ("PAUSED", {}, "piriscale resume --node hpc-1 --workload web"),
     ("OBSERVING", {}, "piriscale recommend"),
@@ -172,7 +173,7 @@ def test_status_fits_a_screen_with_real_use_need_and_for_whom_one_waits():
         [
             *well(NODE),
             *map(workload, names),
-            use(NODE, web=2000),
+            use(NODE, web=2370),
             load,
             OPEN,
             waits,
@@ -199,9 +200,11 @@ def test_a_stable_name_finds_the_episodes_of_all_deployments(drive):
 
 def test_needs_finds_the_one_raise_that_did_not_help(drive):
     drive.degrade("hung")
+    drive.say(demand("CPU_LIMIT", "hung"))
     verdict = {"metric": "latency_ms", "before": 450, "after": 450, "helped": False}
     drive.say(PerfEffect(**drive.ids("hung"), action_id=drive.scale("hung", 200, 400), **verdict))
     drive.say(PerfOutcome(event_id="x", **about("hung"), outcome="NOT_REQUIRED", reason="NO_EFFECT"))
     drive.relieved_episode()
     found = drive.json("history", "--needs", "--since", "2023-01-01")
     assert [one["workload_id"] for part in found.values() for one in part] == ["hung"] * 3
+    assert drive.json("why", "hung")["remedy"]["paste"].startswith("podman logs"), "more CPU is no remedy"

@@ -5,6 +5,7 @@ from typing import Final
 
 from pydantic import BaseModel, Field
 
+from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from schemas.diagnosis import Bottleneck, Diagnosis
 from schemas.limits import Limits
 from schemas.performance import Indicator, PerfEffect
@@ -111,6 +112,12 @@ class Episode(BaseModel):
             self.findings, key=lambda one: (helped and one is Bottleneck.NONE, -self.findings[one].late_ms)
         )
         return self.findings[ranked[0]].diagnoses if ranked else ()
+
+    @property
+    def raised_in_vain(self) -> bool:
+        """Whether the cause is a limit of its own, and more of that did not help."""
+        own_limit = any(one.bottleneck in RELIEVED_BY_A_RAISE for one in self.diagnoses[:1])
+        return own_limit and self.effect is not None and not self.effect.helped
 
     def add_sample(self, value: float, offset_ms: int) -> None:
         """Add a value of the episode's metric, measured `offset_ms` after the chart's start."""

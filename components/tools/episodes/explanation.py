@@ -47,7 +47,8 @@ def how_long(episode: Episode) -> str:
 def cause_of(episode: Episode) -> str:
     """The decisive bottleneck in a few words."""
     diagnoses = episode.diagnoses
-    return name_bottleneck(diagnoses[0]) if diagnoses else "not recorded"
+    words = name_bottleneck(diagnoses[0]) if diagnoses else "not recorded"
+    return f"{words}, but more did not help" if episode.raised_in_vain else words
 
 
 def raises_of(episode: Episode) -> str:

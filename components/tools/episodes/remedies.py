@@ -1,13 +1,14 @@
 """The one thing that a person can do about each bottleneck."""
 
+import re
 from typing import Final, NamedTuple
 
 from components.tools.episodes.episode import Episode
 from schemas.diagnosis import Bottleneck, Diagnosis
-from schemas.limits import KINDS, ROOMS
+from schemas.limits import ROOMS
 from schemas.scaling import PRIORITY_MAX
 
-SHARES_MAX: Final = 262_144
+_UNIT: Final = re.compile(r"scale-unit| (?!user@)[\w@.-]+\.service\b")
 
 
 class Remedy(NamedTuple):
@@ -31,7 +32,7 @@ def remedy_for(episode: Episode) -> Remedy:
         return Remedy("see what was decided", f"piriscale history --node {node} --workload {name}")
     diagnosis = episode.diagnoses[0]
     others = diagnosis.workloads
-    match diagnosis.bottleneck:
+    match None if episode.raised_in_vain else diagnosis.bottleneck:
         case Bottleneck.CPU_LIMIT | Bottleneck.MEMORY_LIMIT | Bottleneck.PAGE_CACHE | Bottleneck.DEPENDENCY:
             short = others[0] if others and diagnosis.bottleneck is Bottleneck.DEPENDENCY else None
             remedy = Remedy(
@@ -45,9 +46,10 @@ def remedy_for(episode: Episode) -> Remedy:
             )
         case Bottleneck.PARENT_LIMIT | Bottleneck.MAXIMUM:
             remedy = _against_bound(episode, diagnosis)
-        case Bottleneck.THREADS:
+        case Bottleneck.THREADS | Bottleneck.HARDWARE:
+            more = "workers" if diagnosis.bottleneck is Bottleneck.THREADS else "hardware"
             remedy = Remedy(
-                "give it more workers or less work; see which process is busy", f"podman top {name} pid pcpu comm"
+                f"give it more {more} or less work; see which process is busy", f"podman top {name} pid pcpu comm"
             )
         case Bottleneck.PAUSED:
             remedy = Remedy("end the pause", f"piriscale resume --node {node} --workload {name}")
@@ -88,19 +90,19 @@ def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:
 
 
 def _against_bound(episode: Episode, diagnosis: Diagnosis) -> Remedy:
-    """The bound's value is not on the wire. The workload has reached it, so twice its limit is above it."""
-    name = diagnosis.limit if diagnosis.limit and diagnosis.limit in KINDS else "cpu_limit"
-    kind = KINDS[name]
+    """A maximum is not on the wire. The workload has reached it, so twice its limit is above it."""
+    name = diagnosis.limit if diagnosis.limit and diagnosis.limit in ROOMS else "cpu_limit"
+    kind = ROOMS[name]
     twice = 2 * max(episode.limits.number(name) or 0, episode.demand.number(name) or 0)
-    if diagnosis.bottleneck is Bottleneck.PARENT_LIMIT and "scale-unit" in diagnosis.evidence:
+    if diagnosis.bottleneck is Bottleneck.PARENT_LIMIT and _UNIT.search(diagnosis.evidence):
         return Remedy("let piriscale scale its unit: add to the quadlet", "Label=piriscale.scale-unit=true")
-    if not twice:
-        return Remedy("raise that bound to what it needs", _recommend(episode.node, episode.workload_id))
-    if name not in ROOMS:
-        return Remedy("allow more weight in its [[policy]]", f"max_shares = {min(twice, SHARES_MAX)}")
     if diagnosis.bottleneck is Bottleneck.PARENT_LIMIT:
-        option = f"--cpus={kind.plain(twice)}" if kind.falls_freely else f"--memory={twice}m"
-        return Remedy("raise the limit of its pod or slice; for `podman pod create`", option)
+        return Remedy(
+            "give its pod (`podman pod create`) or slice the sum of what its members need",
+            f"piriscale recommend --node {episode.node}",
+        )
+    if not twice:
+        return Remedy("raise its `max` to what it needs", _recommend(episode.node, episode.workload_id))
     return Remedy(
         "raise `max` where a [[policy]] sets it, or else create it with",
         f"--label piriscale.{kind.option}-max={kind.show(twice)}",

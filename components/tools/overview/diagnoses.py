@@ -18,6 +18,7 @@ _WORDS: Final = {
     Bottleneck.PARENT_LIMIT: ("the {limit} of its pod or unit", ""),
     Bottleneck.NODE_FULL: ("the node is full", ": it waits for "),
     Bottleneck.MAXIMUM: ("its {limit} is at its maximum", ""),
+    Bottleneck.HARDWARE: ("it has all that its node or cpuset can give", ""),
     Bottleneck.THREADS: ("all of its threads are busy", ""),
     Bottleneck.DEPENDENCY: ("what it depends on is short", ": "),
     Bottleneck.PAUSED: ("scaling is paused", ""),

@@ -19,6 +19,7 @@ from components.tools.overview.words import (
     measure,
     natural,
     number,
+    within,
 )
 from schemas.kinds import Kind
 from schemas.limits import ROOMS, Amount, Limits
@@ -144,7 +145,10 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
         condition.word,
         Level.WARN if remarks and condition.level is not Level.BAD else condition.level,
         overview.degraded[key].since if condition.word == DEGRADED else state.since,
-        {name: _used(kind, use.usage if use else None, limits.number(name)) for name, kind in ROOMS.items()},
+        {
+            name: _used(kind, within(use.usage, limits) if use else None, limits.number(name))
+            for name, kind in ROOMS.items()
+        },
         f"{number(app.latency_ms)} ms" if app is not None and app.latency_ms is not None else "",
         dotted(condition.trouble, *remarks),
         dotted(condition.note, share.brief, done, loans, strain, holds),

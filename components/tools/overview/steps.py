@@ -13,7 +13,7 @@ from components.tools.overview.decisions import (
     would,
 )
 from components.tools.overview.events import LEVEL_OF_OUTCOME, LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Event, Level
-from components.tools.overview.words import describe_indicators, joined, listed
+from components.tools.overview.words import describe_indicators, joined, listed, within
 from schemas.codec import Cleared, Decoded
 from schemas.enums import (
     ActionOutcome,
@@ -191,7 +191,7 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
     why = joined(getattr(one, "reason", None), getattr(one, "message", None))
     match one:
         case PerfDegraded() | PerfRecovered():
-            use = f"uses {describe_amount(one.usage)}" if one.usage else ""
+            use = f"uses {describe_amount(within(one.usage, one.limits))}" if one.usage else ""
             limits = f"of {describe_actual(one.limits)}" if one.limits else ""
             text = listed(describe_indicators(one.indicators), joined(use, limits))
             return (

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from functools import lru_cache
 from typing import Final
 
-from schemas.limits import ROOMS
+from schemas.limits import ROOMS, Amount, Limits
 from schemas.metrics import Strain
 from schemas.performance import Indicator, Watched
 from schemas.scaling import NodeLoans
@@ -33,6 +33,12 @@ def describe_loans(loans: NodeLoans | None, workload: str) -> str | None:
         elif loan.borrower == workload:
             parts.append(f"has {lent} lent by {loan.lender}")
     return listed(*parts) or None
+
+
+def within(usage: Amount, limits: Limits | None) -> Amount:
+    """A use to show beside limits. A sample reads above a CPU limit that has just fallen, or if it is short."""
+    most = limits.cpu_limit if limits else None
+    return usage if most is None or usage.cpu <= most else usage.model_copy(update={"cpu": most})
 
 
 def describe_strain(strain: Strain) -> str | None:

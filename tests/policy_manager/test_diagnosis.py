@@ -1,0 +1,63 @@
+"""A late workload's diagnosis names its cause, and blames nobody else."""
+
+import pytest
+
+from schemas.enums import Reason
+from schemas.limits import Amount, Limits
+from schemas.metrics import ContainerMetrics, ContainerUse, Strain
+from schemas.node import ContainerReport, NodeSnapshot, Parent
+from tests.cli.fleet import capacity
+from tests.policy_manager.driver import IDLE, PolicyDriver, degraded, state
+
+WEIGHTED = Limits(cpu_limit=1000, memory_limit=512, cpu_shares=4096)
+
+
+@pytest.fixture
+def manager(tmp_path):
+    driver = PolicyDriver(tmp_path)
+    for message in (capacity("hpc-1"), state(actual=WEIGHTED), state(workload="xz")):
+        driver.deliver(message)
+    return driver
+
+
+def sample(manager, name, cpu, **strain):
+    use = ContainerUse(workload_id=name, usage=Amount(cpu=cpu), **strain)
+    manager.deliver(ContainerMetrics(node="hpc-1", containers=(use,)))
+
+
+def waits(manager, node_percent=100):
+    event = degraded(
+        "e", usage=IDLE, limits=WEIGHTED, strain=Strain(cpu_pressure_percent=60), node_cpu_percent=node_percent
+    )
+    return manager.outcome(event).diagnoses
+
+
+@pytest.mark.parametrize(("xz_cpu", "cause", "blamed"), [(200, "OUTSIDE_LOAD", ()), (7000, "NEIGHBOURS", ("xz",))])
+def test_at_the_highest_weight_the_cause_is_still_whom_it_waits_behind(manager, xz_cpu, cause, blamed):
+    sample(manager, "xz", xz_cpu)
+    (found,) = waits(manager)
+    assert (found.bottleneck, found.workloads) == (cause, blamed)
+    assert "maximum weight" in found.evidence
+
+
+def test_under_an_exhausted_pod_nobody_outside_is_blamed(manager):
+    pod = Parent(id="/pod", limits=Limits(cpu_limit=1000))
+    members = [
+        ContainerReport(workload_id=name, runtime_id=f"{name}1", running=True, parents=[pod])
+        for name in ("nav", "xz")
+    ]
+    manager.deliver(NodeSnapshot(node="hpc-1", boot_id=1, seq=1, trigger="PERIODIC", containers=members))
+    sample(manager, "xz", 900)
+    assert [one.bottleneck for one in waits(manager, 30)] == ["PARENT_LIMIT"]
+
+
+def test_a_cpuset_is_no_maximum_that_a_label_could_raise(manager):
+    manager.deliver(state(8, WEIGHTED.merged(Limits(cpuset_cpus="0"))))
+    assert manager.outcome(degraded("e")).diagnoses[0].bottleneck == "HARDWARE"
+
+
+def test_a_container_that_is_gone_is_not_throttled_at_the_same_time(manager):
+    sample(manager, "xz", 1000, cpu_throttled_percent=100)
+    assert manager.outcome(degraded("e1", usage=IDLE)).diagnoses[0].workloads == ("xz",)
+    manager.deliver(state(workload="xz", actual=None, reason=Reason.UNKNOWN_WORKLOAD))
+    assert manager.outcome(degraded("e2", usage=IDLE)).diagnoses[0].workloads == ()
