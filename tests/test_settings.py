@@ -37,6 +37,7 @@ settle_s = 30
 call_timeout_s = 5
 state_dir = "/var/lib/agent"
 simulated_containers = 40
+capacity = { cpu = "2", memory = "4Gi" }
 
 [monitoring]
 window = 10

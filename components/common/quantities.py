@@ -95,7 +95,9 @@ def warnings_in(body: Any, place: str = "") -> Iterator[str]:
         return
     items = body.items() if isinstance(body, dict) else enumerate(body)
     for key, value in items:
-        if key in _KIND_OF and place.endswith((".min.", ".max.", ".baseline.", ".startup.", ".reserved.")):
+        if key in _KIND_OF and place.endswith(
+            (".min.", ".max.", ".baseline.", ".startup.", ".reserved.", ".capacity.")
+        ):
             if value and (warning := _KIND_OF[key].warning(value)):
                 yield f"{place}{key}: {warning}"
         elif key == "latency_ms" and (minutes := minutes_warning(value)):

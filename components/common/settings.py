@@ -20,7 +20,7 @@ from components.common.quantities import Measure as Measure
 from components.common.quantities import Mode as Mode
 from components.common.quantities import Pattern as Pattern
 from components.common.quantities import Percent as Percent
-from components.common.quantities import ReservedSettings, Section, warnings_in
+from components.common.quantities import ReservedSettings, Section, WrittenLimits, warnings_in
 from components.common.quantities import Seconds as Seconds
 from components.common.quantities import Share as Share
 from components.common.settings_file import explain, read_toml
@@ -29,6 +29,7 @@ from components.common.settings_fingerprint import fingerprint
 from components.common.settings_lookup import first_match, in_force
 from components.common.source_settings import SourceSettings
 from schemas.labels import OwnPolicy
+from schemas.limits import Limits
 from schemas.message import NAME_PATTERN
 from schemas.topics import RESERVED, Role, reserved_text
 
@@ -59,6 +60,8 @@ class NodeAgentSettings(Section):
     call_timeout_s: Seconds = 10.0
     state_dir: Path | None = None
     simulated_containers: Annotated[int, Field(ge=0, le=10_000)] = 0
+    capacity: WrittenLimits = Limits()
+    """The most that the node has, where it is a part of a machine and the agent cannot see how large."""
 
     @model_validator(mode="after")
     def _node_is_no_reserved_word(self) -> "NodeAgentSettings":

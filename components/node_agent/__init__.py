@@ -7,17 +7,18 @@ messages that `snapshots` and `sampling` publish. `telemetry` is about the whole
 """
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 
 from components.common.component import Component
+from components.common.labelled import policy_for
 from components.common.pullpiri.labels import with_model_labels
-from components.common.settings import NodeAgentSettings, Settings, state_directory
+from components.common.settings import Settings, state_directory
 from components.node_agent.agent import NodeAgent
+from components.node_agent.identity import labelled_policy
 from components.node_agent.runtime import ContainerRuntime
 from components.node_agent.store import FileStore, machine_id
 from components.node_agent.telemetry import MachineUse
-from schemas.labels import OwnPolicy
 from schemas.metrics import NodeMetrics
 
 
@@ -29,7 +30,7 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     """
     mine = settings.node_agent
     store = FileStore(mine.state_dir or state_directory() / f"agent-{mine.node}")
-    runtime, node_use = _runtime(mine, with_model_labels(settings).model_labels)
+    runtime, node_use = _runtime(with_model_labels(settings))
 
     def release() -> None:
         runtime.close()
@@ -49,18 +50,22 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     )
 
 
-def _runtime(
-    mine: NodeAgentSettings, model_labels: Mapping[str, OwnPolicy]
-) -> tuple[ContainerRuntime, Callable[[str], NodeMetrics]]:
+def _runtime(settings: Settings) -> tuple[ContainerRuntime, Callable[[str], NodeMetrics]]:
     """Loads only the runtime that is used: Podman's library takes megabytes."""
+    mine = settings.node_agent
     if mine.runtime == "simulated":
         from components.node_agent.simulated import populated
 
-        simulated = populated(mine.simulated_containers)
+        simulated = populated(mine.simulated_containers, mine.capacity)
         return simulated, simulated.node_use
     from components.node_agent.podman.adapter import PodmanRuntime
     from components.node_agent.podman.rest import default_url
 
-    return PodmanRuntime(
-        mine.podman_url or default_url(), mine.call_timeout_s, model_labels=model_labels
-    ), MachineUse()
+    runtime = PodmanRuntime(
+        mine.podman_url or default_url(),
+        mine.call_timeout_s,
+        model_labels=settings.model_labels,
+        capacity=mine.capacity,
+        scales_unit=lambda one: policy_for(settings, one.name, labelled_policy(one)).scale_unit,
+    )
+    return runtime, MachineUse()

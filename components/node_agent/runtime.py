@@ -145,6 +145,10 @@ class Enforced:
     """The parent cgroups with limits that all their members share, the outermost first."""
     memory_high: int | None = None
     """Above this many MiB the kernel throttles it (`memory.high`). `limits` shows no more than this."""
+    unit: str | None = None
+    """The systemd unit that holds this container alone, as a quadlet's does."""
+    unit_ceiling: Limits = NO_LIMITS
+    """That unit's limits of CPU and memory, unless they are scaled. They are part of `parents`."""
     working_set_bytes: int = 0
     """`memory_bytes` plus the page cache that is read again; 0: not known."""
 
@@ -169,7 +173,7 @@ class OomKills(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """The machine."""
+    """The node: the machine, or the part of it that the containers may use."""
 
     total: Amount
     cpus: frozenset[int]
@@ -323,7 +327,7 @@ class ContainerRuntime(Protocol):
         return ()
 
     def refuse_changes(self, container: Container, changes: Limits) -> Refusal | None:
-        """Refuse limits that something inside the container forbids."""
+        """Refuse limits that something inside or around the container forbids, or keeps from having an effect."""
         return None
 
     def update(self, container: Container, changes: Limits) -> None:

@@ -9,6 +9,7 @@ from typing import Final
 
 from components.node_agent.runtime import (
     DEFAULT_PERIOD_US,
+    NO_LIMITS,
     Container,
     ContainerRuntime,
     ContainerState,
@@ -22,7 +23,7 @@ from components.node_agent.runtime import (
     UnknownContainerError,
     workload_name,
 )
-from schemas.limits import Amount, Limits, rooms
+from schemas.limits import Amount, Limits, amount_of, rooms
 from schemas.metrics import NodeMetrics
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
@@ -158,10 +159,10 @@ class SimulatedRuntime(ContainerRuntime):
         return one
 
 
-def populated(containers: int) -> SimulatedRuntime:
-    """A runtime with containers `sim-1` to `sim-n`, on a node with room to scale all of them."""
+def populated(containers: int, capacity: Limits = NO_LIMITS) -> SimulatedRuntime:
+    """A runtime with containers `sim-1` to `sim-n`, on a node of this capacity, else with room to scale all."""
     room = Amount(cpu=AT_FIRST.cpu * ROOM * containers, memory=AT_FIRST.memory * ROOM * containers)
-    runtime = SimulatedRuntime(room.larger(TOTAL_MIN))
+    runtime = SimulatedRuntime(amount_of(rooms(room.larger(TOTAL_MIN)) | dict(capacity.numbers)))
     for number in range(1, containers + 1):
         runtime.add(f"sim-{number}", Limits(**rooms(AT_FIRST)))
     return runtime

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from components.common.component import Refusal
 from components.node_agent.identity import labelled_policy
-from components.node_agent.podman.kinds import CGROUP_KINDS
+from components.node_agent.podman.kinds import CGROUP_KINDS, SCALE_UNIT
 from components.node_agent.runtime import (
     Container,
     ContainerRuntime,
@@ -336,12 +336,14 @@ def refuse_target(
 
 
 def _refuse_too_much(name: str, wanted: Value, present: Enforced, host: Host) -> Refusal | None:
-    """Refuse more than the machine has, or than the container's pod or slice allows."""
+    """Refuse more than the node has, or than the container's pod, unit or slice allows."""
     kind, whole, allowed = KINDS[name], getattr(host.limits, name), getattr(present.parents, name)
     text = f"{name} {kind.show(wanted)} is more than the"
     if whole is not None and kind.exceeds(wanted, whole):
         return Refusal(Reason.INFEASIBLE, f"{text} node's {kind.show(whole)}")
     if allowed is not None and kind.exceeds(wanted, allowed):
-        text = f"{text} {kind.show(allowed)} of the container's pod or slice; raise that first"
-        return Refusal(Reason.PARENT_LIMIT, text)
+        text = f"{text} {kind.show(allowed)} of the container's"
+        if getattr(present.unit_ceiling, name) == allowed:
+            return Refusal(Reason.PARENT_LIMIT, f"{text} unit {present.unit}; raise that first, or {SCALE_UNIT}")
+        return Refusal(Reason.PARENT_LIMIT, f"{text} pod or slice; raise that first")
     return None

@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -26,7 +27,9 @@ from components.node_agent.podman.orphans import Orphans
 from components.node_agent.podman.reading import no_file
 from components.node_agent.podman.rest import PodmanRest, before, full_set, resources_for, version_in
 from components.node_agent.podman.sockets import listening_ports
+from components.node_agent.podman.unit_updates import UnitUpdates
 from components.node_agent.runtime import (
+    NO_LIMITS,
     Container,
     ContainerRuntime,
     ContainerRuntimeError,
@@ -67,12 +70,16 @@ class PodmanRuntime(ContainerRuntime):
         timeout_s: float,
         root: Path = Path("/"),
         model_labels: Mapping[str, OwnPolicy] | None = None,
+        *,
+        capacity: Limits = NO_LIMITS,
+        scales_unit: Callable[[Container], bool] = lambda _container: False,
     ) -> None:
         """Raises ValueError for an unusable URL, QueryFailedError when no cgroups are mounted below `root`."""
         self._rest = PodmanRest(url, timeout_s)
         self._orphans = Orphans(url)
         self.origin = self._orphans.origin
-        self._kernel = Kernel(root)
+        self._kernel = Kernel(root, capacity=capacity, scales_unit=scales_unit)
+        self._units = UnitUpdates(self._kernel, timeout_s)
         self._machine = Machine(self._kernel.cgroups, root)
         self._deaths = OomDeaths(self._machine.oom_kills, witness=self._machine.witness)
         self._catalog = Catalog(self._rest, model_labels)
@@ -101,16 +108,19 @@ class PodmanRuntime(ContainerRuntime):
     # An update.
 
     def refuse_changes(self, container: Container, changes: Limits) -> Refusal | None:
-        """Refuse limits below those of a cgroup inside the container."""
-        return self._kernel.refuse_changes(container, changes)
+        """Refuse limits below those of a cgroup inside the container, and changes that could have no effect."""
+        others = partial(self._catalog.listed, fresh=False)
+        if changes.cpu_shares and (refusal := self._kernel.refuse_weight(container, others)):
+            return refusal
+        return self._kernel.refuse_changes(container, changes) or self._units.refuse(container, changes)
 
     def update(self, container: Container, changes: Limits) -> None:
         """Raise the CPU limit in the kernel, make one REST call, then write the limits that Podman lacks."""
-        known = changes.only([name for name, kind in CGROUP_KINDS.items() if kind.oci])
-        with self._kernel.updating(container):
+        with self._kernel.updating(container), self._units.applying(container, changes) as own:
+            known = own.only([name for name, kind in CGROUP_KINDS.items() if kind.oci])
             if not known.empty:
                 self._update_through_podman(container, known)
-            self._kernel.write_directly(container, changes)
+            self._kernel.write_directly(container, own)
 
     def _update_through_podman(self, container: Container, changes: Limits) -> None:
         """Have Podman make the changes. If that fails, undo what was written to the kernel beforehand."""
@@ -214,6 +224,8 @@ class PodmanRuntime(ContainerRuntime):
 
     def has_ended(self, container_id: str) -> bool:
         """Ask the kernel. This needs Podman's /proc: it must show the first process of some container."""
+        if container_id in self._units.unanswered:
+            return False
         return any(map(self._kernel.cgroups.alive, self._catalog.all())) and self._orphans.ended(container_id)
 
     # Reading.
@@ -223,6 +235,8 @@ class PodmanRuntime(ContainerRuntime):
         text, host = self._rest.info()
         runtime = host.get("ociRuntime") or {}
         self._kernel.weights.runtime_is(str(runtime.get("name")), version_in(str(runtime.get("version"))))
+        with suppress(ContainerRuntimeError):  # the node's size depends on where they live
+            self.containers(fresh=False)
         return RuntimeInfo(
             version=text,
             total=self._kernel.host().total,
@@ -239,8 +253,10 @@ class PodmanRuntime(ContainerRuntime):
         """All containers, stopped ones too."""
         containers = self._catalog.listed(fresh=fresh)
         self._kernel.keep_only(containers)
+        self._kernel.locate(containers)
         if fresh:
             self._kernel.watch_starts()
+            self._units.unanswered.intersection_update({one.id for one in containers})
         return containers
 
     def cached(self) -> Sequence[Container]:

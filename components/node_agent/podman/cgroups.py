@@ -16,6 +16,8 @@ CRUN_SUBGROUP: Final = "container"
 _FLAGS, _STARTTIME = 6, 19
 """Indexes of fields 9 and 22 of /proc/PID/stat, counted after the name, which can hold spaces and brackets."""
 _PF_EXITING: Final = 0x4
+_NO_ID: Final = "\0"
+"""In no cgroup's name."""
 
 PLACEMENTS_MAX: Final = 20_000
 NAMESPACE_REMEDY: Final = "run the agent in the host's namespaces (podman run --pid=host --cgroupns=host)"
@@ -112,6 +114,14 @@ class Cgroups:
         """The top directory of a controller's hierarchy; None when it is not mounted."""
         mount = self._v2 if self.version == 2 else self._v1.get(controller)
         return None if mount is None else mount.directory
+
+    def around_agent(self) -> dict[str, tuple[str, ...]]:
+        """The cgroups that hold this process, leaf first, by controller. Where they are hidden: the top alone."""
+        try:
+            memberships = read_text(f"{self._root}/proc/self/cgroup")
+            return {name: levels.above for name, levels in self._place(_NO_ID, memberships).levels.items()}
+        except (OSError, ValueError, QueryFailedError):
+            return {name: (top,) for name in self._controllers if (top := self.root_directory(name))}
 
     def of(self, container: Container) -> Placement:
         """Where the runtime made the container's cgroups, found once for each run.

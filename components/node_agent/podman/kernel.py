@@ -4,7 +4,7 @@ import errno
 import logging
 import os
 import threading
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import islice
@@ -13,12 +13,15 @@ from typing import Final
 
 from components.common.component import Refusal
 from components.node_agent.podman.cgroups import Cgroups, Placement, read_text
+from components.node_agent.podman.enclosure import Enclosure
 from components.node_agent.podman.formats import V1, V2, Format, number
 from components.node_agent.podman.kinds import CGROUP_KINDS, CONTROLLERS, OwnValues, Resources
-from components.node_agent.podman.reading import NO_CGROUP, RunReader
+from components.node_agent.podman.reading import NO_CGROUP, RunReader, Surroundings
+from components.node_agent.podman.units import WEIGHT, UpdatePlan, plan_update, unit_directory, unit_of
 from components.node_agent.podman.watches import Watch, Watches
 from components.node_agent.podman.weights import Weights
 from components.node_agent.runtime import (
+    NO_LIMITS,
     Container,
     Enforced,
     Host,
@@ -28,7 +31,7 @@ from components.node_agent.runtime import (
     RuntimeRefusedError,
 )
 from schemas.enums import Reason
-from schemas.limits import KINDS, Amount, Limits, parse_cpuset
+from schemas.limits import KINDS, Limits, amount_of, parse_cpuset
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
 _log = logging.getLogger(__name__)
@@ -46,13 +49,21 @@ class Kernel:
     Methods about a container raise NotRunningError when it does not run, or QueryFailedError.
     """
 
-    def __init__(self, root: Path = Path("/")) -> None:
+    def __init__(
+        self,
+        root: Path = Path("/"),
+        *,
+        capacity: Limits = NO_LIMITS,
+        scales_unit: Callable[[Container], bool] = lambda _container: False,
+    ) -> None:
         """Raises QueryFailedError when no cgroup hierarchy is mounted below `root`."""
         self._root = f"{root}/"
         self.cgroups = Cgroups(root, CONTROLLERS)
         self.weights = Weights()
         self._form: Format = V1() if self.cgroups.version == 1 else V2(self.weights)
         self.watches = Watches()
+        self._enclosure = Enclosure(self.cgroups, self._form)
+        self._capacity, self._scales_unit = capacity, scales_unit
         self._readers: dict[tuple[str, int], RunReader] = {}
         """By container id and pid."""
         self._lock = threading.Lock()
@@ -60,23 +71,34 @@ class Kernel:
     # The machine.
 
     def host(self) -> Host:
-        """CPUs that are online and usable, and memory of the machine. Raises QueryFailedError."""
+        """The least of the machine, the enclosing cgroups and the configured capacity. Raises QueryFailedError."""
         try:
             cpus = parse_cpuset(read_text(f"{self._root}sys/devices/system/cpu/online").strip())
             memory = self._machine_memory("MemTotal")
-            top = self.cgroups.root_directory("cpuset")
-            usable = None if top is None else self._form.cpuset(top)
+            enclosing = self._enclosure.limits()
         except (OSError, ValueError) as error:
             raise QueryFailedError(f"cannot tell CPUs and memory of the machine: {error}") from error
-        if usable:
-            cpus &= parse_cpuset(usable)
-        return Host(Amount(cpu=len(cpus) * MILLICORES_PER_CPU, memory=memory // BYTES_PER_MIB), cpus)
+        if enclosing.cpuset_cpus:
+            cpus &= parse_cpuset(enclosing.cpuset_cpus)
+        machine = Limits(cpu_limit=len(cpus) * MILLICORES_PER_CPU, memory_limit=memory // BYTES_PER_MIB)
+        return Host(amount_of(machine.at_most(enclosing).at_most(self._capacity).numbers), cpus)
+
+    def locate(self, containers: Iterable[Container]) -> None:
+        """Learn from new runs which cgroups enclose the node."""
+        for container in containers:
+            if container.alive and (container.id, container.pid) not in self._readers:
+                with suppress(NotRunningError, QueryFailedError), self._lock:
+                    self._enclose(self.cgroups.of(container))
+
+    def _enclose(self, placement: Placement) -> None:
+        if self._enclosure.include(placement):
+            for reader in self._readers.values():
+                reader.watch.written = True
 
     def watch_starts(self) -> None:
-        """Have new cgroups reported where Podman makes those of containers. Such a place may appear later."""
-        top, user = self.cgroups.root_directory("memory"), os.geteuid()
-        rootless = f"user.slice/user-{user}.slice/user@{user}.service/user.slice"
-        self.watches.add_parents(f"{top}/{parent}" for parent in ("libpod_parent", "machine.slice", rootless))
+        """Have the cgroups of new containers reported."""
+        if top := self.cgroups.root_directory("memory"):
+            self.watches.watch_starts(top)
 
     def _machine_memory(self, kind: str) -> int:
         """A line of /proc/meminfo, bytes. Raises OSError, or ValueError when there is none."""
@@ -95,7 +117,9 @@ class Kernel:
             if known is not None and (seen := known.unchanged()) is not None:
                 return seen
             placement = self.cgroups.of(container)
-            seen = self._reader(container, placement).read(exact=exact)
+            reader = self._reader(container, placement)
+            around = Surroundings(self._enclosure.directories, partial(self._scales_unit, container))
+            seen = reader.read(around, exact=exact)
             if self.cgroups.of(container) == placement:  # else files that were gone have read as "unlimited"
                 return seen
         except (OSError, ValueError) as error:
@@ -113,6 +137,7 @@ class Kernel:
             known = self._readers.get(run)
             if known is not None and known.placement == placement:
                 return known
+            self._enclose(placement)
             slab = partial(self._machine_memory, "SReclaimable")
             self._readers[run] = RunReader(self._form, placement, self.watches, f"{self._root}proc", slab)
             if known is not None:
@@ -185,7 +210,36 @@ class Kernel:
                         return Refusal(Reason.UNSUPPORTED, f"{container.name}: {text}")
         return None
 
+    def refuse_weight(self, container: Container, others: Callable[[], Iterable[Container]]) -> Refusal | None:
+        """Refuse a CPU weight that would have no effect, or that could not be taken back."""
+        placement = self.cgroups.of(container)
+        parent = placement.levels["cpu"].above[0]
+        with suppress(OSError, ValueError):
+            if (unit := unit_of(placement)) and number(f"{parent}/cpu.idle"):
+                text = f"{unit.name} has CPUWeight=idle, which a weight would end; give the unit a number first"
+                return Refusal(Reason.UNSUPPORTED, text)
+        if not container.pod or container.pod not in Path(parent).name:
+            return None
+        if any(one.pod == container.pod and one.id != container.id and not one.infra for one in others()):
+            return None
+        text = f"a weight counts only among the members of a pod, and {container.name} is alone in its pod"
+        return Refusal(
+            Reason.UNSUPPORTED, f"{text}; use --cpu-shares or --share-parent=false of podman pod create"
+        )
+
     # Writing.
+
+    def plan_update(self, container: Container, changes: Limits) -> UpdatePlan:
+        """Divide changes between a container and the systemd unit that holds it alone, if there is one."""
+        placement = self.cgroups.of(container)
+        if (unit := unit_of(placement)) is None:
+            return UpdatePlan(changes)
+        if changes.cpu_shares:
+            self.weights.remember(unit_directory(placement, WEIGHT), changes.cpu_shares)
+        try:
+            return plan_update(self._form, placement, unit, changes, scale_unit=self._scales_unit(container))
+        except (OSError, ValueError) as error:
+            raise _named(container, error) from error
 
     def write_directly(self, container: Container, changes: Limits) -> None:
         """Write the limits that Podman's API lacks. Raises RuntimeRefusedError, too."""

@@ -20,6 +20,8 @@ QUOTA_MIN_US: Final = 1000
 """The smallest CFS quota that the kernel accepts."""
 NANO_PER_MILLICORE: Final = 1_000_000
 UNLIMITED: Final = -1
+SCALE_UNIT: Final = "label the container piriscale.scale-unit=true to have its unit scaled"
+"""The remedy where the limit of a container's own unit is in the way."""
 
 Resources = dict[str, dict[str, Any]]
 """A bare OCI `LinuxResources`."""
@@ -163,7 +165,9 @@ def _above_high(target: Limits, present: Enforced, _margin_mib: int) -> Refusal 
         f"memory_limit {MEMORY.show(wanted)} is more than the {MEMORY.show(high)} of memory.high, above which the "
         "kernel throttles the container; raise or remove that first (MemoryHigh= of its unit, or --cgroup-conf)"
     )
-    return Refusal(Reason.PARENT_LIMIT, text)
+    return Refusal(
+        Reason.PARENT_LIMIT, text + (f", or {SCALE_UNIT}" if present.unit_ceiling.memory_limit == high else "")
+    )
 
 
 def _below_use(target: Limits, present: Enforced, margin_mib: int) -> Refusal | None:

@@ -7,16 +7,17 @@ container that did not run was neither throttled nor killed, and took no memory.
 import os
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from components.node_agent.meters import MemoryUse, RecentPeaks, WorkingSet
 from components.node_agent.podman.cgroups import Levels, Placement, read_text
 from components.node_agent.podman.formats import Format, number, throttling
 from components.node_agent.podman.kinds import CGROUP_KINDS, CgroupKind, least
 from components.node_agent.podman.runqueue import RunQueue
+from components.node_agent.podman.units import UNIT_LIMITS, WEIGHT, UnitCounters, unit_of
 from components.node_agent.podman.watches import Watches
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Enforced, QuickReading
 from schemas.limits import ROOMS, Limits
@@ -44,6 +45,15 @@ def no_file(kind: CgroupKind) -> str:
     )
 
 
+class Surroundings(NamedTuple):
+    """Which cgroups above a container are not simply its parents."""
+
+    enclosure: frozenset[str]
+    """The directories whose limits are the node's size."""
+    scales_unit: Callable[[], bool]
+    """Whether the limits of its systemd unit are its own."""
+
+
 class RunReader:
     """One run in one place. Thread-safe. Its methods raise OSError or ValueError, as the formats do."""
 
@@ -60,6 +70,7 @@ class RunReader:
         self._queue = RunQueue(proc, f"{self._cpu[0]}/{form.tasks_file}") if self._measured else None
         self._peaks, self._use = RecentPeaks(), MemoryUse(0)
         self._working_set = WorkingSet()
+        self._unit: UnitCounters | None = None
         self._last: Enforced | None = None
         self._last_counter: str | None = None
         self._quick: tuple[str | None, QuickReading] = (None, QuickReading())
@@ -77,14 +88,15 @@ class RunReader:
                 self._last = replace(self._last, peak_bytes=peak)
             return self._last
 
-    def read(self, *, exact: bool) -> Enforced:
+    def read(self, around: Surroundings, *, exact: bool) -> Enforced:
         """Use and limits. Unless `exact`, the limits are not read if no write was reported."""
         with self._lock:
             seen, self._last = self._last, None
             self._last_counter = self._counter()
             if exact or seen is None or not self.watch.quiet or self._last_counter is None:  # it may be gone
                 self.watch.written = False
-                seen = _limits(self._form, self.placement)
+                seen = _limits(self._form, self.placement, around)
+                self._unit = (self._unit or UnitCounters(self._form, self.placement)) if seen.unit else None
             self._last = self._with_use(seen) if self._measured else seen
             return self._last
 
@@ -95,8 +107,9 @@ class RunReader:
             return QuickReading()
         if counter == last_counter and memory == bool(last.memory_bytes):
             return last
+        unit = self._unit
         reading = QuickReading(
-            throttled=throttling(self._cpu).get("nr_throttled", 0),
+            throttled=throttling(self._cpu).get("nr_throttled", 0) + (unit.throttled() if unit else 0),
             cpu_time_us=self._form.cpu_time_us(counter),
             memory_bytes=number(f"{self._memory[-1]}/{self._form.memory_file}") or 0 if memory else 0,
         )
@@ -114,6 +127,8 @@ class RunReader:
         form, now, most = self._form, time.monotonic(), seen.limits.memory_limit
         use = self._use = form.memory_use(self._memory[-1], self._machine_slab)
         counters = form.counters(self._cpu, self._memory[-1])
+        if self._unit is not None:
+            counters = self._unit.add_to(counters)
         waited_us = counters.cpu_pressure_us
         if waited_us is None and self._queue is not None:
             waited_us = self._queue.waited_us(now)
@@ -140,39 +155,53 @@ def _limit_files(form: Format, placement: Placement) -> Iterator[str]:
     for kind in CGROUP_KINDS.values():
         levels = placement.levels.get(kind.controller, _NO_LEVELS)
         names = (kind.files[form.version - 1], *kind.beside[form.version - 1])
-        for level in (*levels.own, *(levels.above if kind.inherited else ())):
+        for level in (*levels.own, *(levels.above if kind.inherited else levels.above[:1])):
             yield from (f"{level}/{name}" for name in names)
 
 
-def _limits(form: Format, placement: Placement) -> Enforced:
+def _limits(form: Format, placement: Placement, around: Surroundings) -> Enforced:
     """The limits in force: the minimum from the container's own cgroup up to the root."""
-    parents, limits = {}, {}
+    unit = unit_of(placement)
+    scaled = unit is not None and around.scales_unit()
+    parents, limits, shared = {}, {}, {}
     for name, kind in CGROUP_KINDS.items():
         levels = placement.levels.get(kind.controller, _NO_LEVELS)
-        parents[name] = kind.binds(kind.read(form, level) for level in levels.above if kind.inherited)
-        limits[name] = kind.binds((kind.binds(kind.read(form, level) for level in levels.own), parents[name]))
+        if unit and (name == WEIGHT or (scaled and name in UNIT_LIMITS)):
+            levels = Levels((levels.above[0], *levels.own), levels.above[1:])
+        own = kind.binds(kind.read(form, level) for level in levels.own)
+        above = {level: kind.read(form, level) for level in levels.above if kind.inherited}
+        parents[name] = kind.binds(above.values())
+        limits[name] = kind.binds((own, parents[name]))
+        if name in ROOMS:
+            shared[name] = {
+                level.removeprefix(levels.above[-1]): limit
+                for level, limit in above.items()
+                if limit is not None and level not in around.enclosure
+            }
+            if own is None and not shared[name]:  # else one container without a limit would fill the node
+                limits[name] = None
+    ceiling = {name: shared[name].get(unit.cgroup) for name in UNIT_LIMITS if unit}
     quotas = [form.quota(level) for level in placement.levels["cpu"].own] or [(None, DEFAULT_PERIOD_US)]
     memory = placement.levels["memory"]
-    high = least(map(form.memory_high, (*memory.own, *memory.above)))
+    high = least(map(form.memory_high, (*memory.own, *(memory.above[1:] if scaled else memory.above))))
     return Enforced(
         limits=Limits(**limits),
         parents=Limits(**parents),
         period_us=next((period for quota, period in quotas if quota), quotas[0][1]),
         memory_high=None if high is None else high // BYTES_PER_MIB,
         unchangeable=_unchangeable(placement),
-        groups=_groups(form, placement),
+        groups=_groups(shared),
+        unit=unit.name if unit else None,
+        unit_ceiling=Limits(**ceiling),
     )
 
 
-def _groups(form: Format, placement: Placement) -> tuple[Parent, ...]:
-    """The cgroups above a container with a limit that takes room, the outermost first."""
+def _groups(shared: Mapping[str, Mapping[str, int]]) -> tuple[Parent, ...]:
+    """The parents with a limit that takes room, the outermost first. `shared`: their limits by kind and path."""
     found: dict[str, dict[str, int]] = {}
-    for name in ROOMS:
-        kind = CGROUP_KINDS[name]
-        above = placement.levels[kind.controller].above
-        for level in above:
-            if (limit := kind.read(form, level)) is not None:
-                found.setdefault(level.removeprefix(above[-1]), {})[name] = limit
+    for name, limits in shared.items():
+        for path, limit in limits.items():
+            found.setdefault(path, {})[name] = limit
     return tuple(Parent(id=path[-PARENT_ID_MAX:], limits=Limits(**found[path])) for path in sorted(found, key=len))
 
 

@@ -5,7 +5,6 @@ Podman has events for the latter, but where it keeps them in a file, they come u
 
 import logging
 import os
-import re
 import select
 import threading
 from collections.abc import Callable, Iterable
@@ -13,13 +12,14 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from components.node_agent.podman.starts import StartWatches
+
 _log = logging.getLogger(__name__)
 
 PAUSE_S: Final = 0.01
 """After each report, so that somebody who writes in a loop cannot keep the agent busy."""
 _OVERFLOW: Final = -1
 """The descriptor of the event which says that events were lost."""
-_CONTAINER: Final = re.compile(r"libpod-([0-9a-f]{64})(\.scope)?")
 
 
 @dataclass(eq=False, slots=True)
@@ -48,7 +48,8 @@ class Watches:
 
     def __init__(self) -> None:
         self._inotify: Any = None
-        self._mask = self._created = 0
+        self._mask = 0
+        self._starts: StartWatches | None = None
         self._stop_reading: Callable[[], None] = lambda: None
         self._watches: dict[int, set[Watch]] = {}
         """By descriptor. Containers share the files of their parents."""
@@ -60,7 +61,8 @@ class Watches:
         try:
             from inotify_simple import INotify, flags  # noqa: PLC0415 - the agent works without it
 
-            self._inotify, self._mask, self._created = INotify(), flags.MODIFY, flags.CREATE
+            self._inotify, self._mask = INotify(), flags.MODIFY
+            self._starts = StartWatches(self._inotify, flags.CREATE, flags.DELETE)
         except (ImportError, OSError) as error:
             self._warn(error, "install inotify-simple, or raise fs.inotify.max_user_instances")
             return
@@ -87,7 +89,7 @@ class Watches:
                 watch.whole = False
             if self._inotify is not None:
                 self._inotify.close()
-            self._inotify, self._watches = None, {}
+            self._inotify, self._starts, self._watches = None, None, {}
 
     def add(self, files: Iterable[str]) -> Watch:
         """Watch those of the files that exist."""
@@ -106,12 +108,11 @@ class Watches:
                 watch.whole = True
         return watch
 
-    def add_parents(self, directories: Iterable[str]) -> None:
-        """Watch those of the directories that exist for the cgroups of containers. May be repeated."""
+    def watch_starts(self, top: str) -> None:
+        """Watch a hierarchy for the cgroups of new containers. May be repeated."""
         with self._lock:
-            for directory in directories if self._inotify is not None else ():
-                with suppress(OSError):  # Podman's events tell it, too
-                    self._inotify.add_watch(directory, self._created)
+            if self._starts is not None:
+                self._starts.watch(top)
 
     def remove(self, watch: Watch) -> None:
         """Free a watch. The kernel does not do that when a cgroup is removed."""
@@ -137,8 +138,8 @@ class Watches:
         poller.register(stop, select.POLLIN)
         while poller.poll() and not stopped.is_set():
             events = inotify.read(timeout=0)
-            for found in filter(None, (_CONTAINER.fullmatch(event.name) for event in events)):
-                begins(found[1])
+            for container_id in self._begun(events):
+                begins(container_id)
             heard = {event.wd for event in events if event.mask & self._mask or event.wd < 0}
             with self._lock:
                 descriptors = self._watches if _OVERFLOW in heard else heard
@@ -148,6 +149,14 @@ class Watches:
             if not all(watch.expected for watch in watches):
                 written()
             stopped.wait(PAUSE_S)
+
+    def _begun(self, events: list[Any]) -> set[str]:
+        with self._lock:
+            if self._starts is None:
+                return set()
+            if any(event.wd == _OVERFLOW for event in events):
+                self._starts.reset()
+            return {container_id for event in events for container_id in self._starts.handle(event)}
 
     def _warn(self, error: Exception, remedy: str) -> None:
         if not self._warned:

@@ -5,9 +5,10 @@ import threading
 from bisect import bisect_left
 from typing import Final
 
-from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN
+from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, KERNEL_CPU_SHARES
 
 WEIGHT_MIN: Final = 1
+WEIGHT_DEFAULT: Final = 100
 WEIGHT_MAX: Final = 10_000
 REMEMBERED_MAX: Final = 10_000
 
@@ -30,6 +31,11 @@ def logarithmic_weight(shares: int) -> int:
     return math.ceil(10 ** ((magnitude * magnitude + 125 * magnitude) / 612 - 7 / 34))
 
 
+def systemd_weight(shares: int) -> int:
+    """The weight for which systemd writes these shares under cgroup v1."""
+    return min(WEIGHT_MAX, max(WEIGHT_MIN, round(shares * WEIGHT_DEFAULT / KERNEL_CPU_SHARES)))
+
+
 class Weights:
     """Reads weights as shares. Thread-safe; remembers the last requested shares of each cgroup."""
 
@@ -42,6 +48,10 @@ class Weights:
         """Learn which formula the OCI runtime uses."""
         first = _FIRST_LOGARITHMIC.get(name)
         self._formula = linear_weight if first is None or version < first else logarithmic_weight
+
+    def weight(self, shares: int) -> int:
+        """The weight that the OCI runtime would write for these shares."""
+        return self._formula(shares)
 
     def remember(self, directory: str, shares: int) -> None:
         """Remember the shares that were requested for a cgroup."""

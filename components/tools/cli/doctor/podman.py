@@ -12,10 +12,12 @@ from typing import Any, Final
 
 from components.common.settings import NodeAgentSettings
 from components.node_agent.podman.adapter import FIRST_WITH_UPDATE
+from components.node_agent.podman.catalog import from_list
 from components.node_agent.podman.events import NO_EVENTS, NO_EVENTS_REMEDY, keeps_events
 from components.node_agent.podman.rest import PodmanRest, default_url, start_command, version_in
 from components.node_agent.runtime import ContainerRuntimeError
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
+from components.tools.cli.doctor.systemd import check_systemd
 
 ANSWER_WITHIN_S: Final = 6.0
 """For each question."""
@@ -58,13 +60,14 @@ def check_podman(settings: NodeAgentSettings, cgroups: Cgroups) -> list[Finding]
     try:
         rest = PodmanRest(url, ANSWER_WITHIN_S)
         version, host = rest.info()
-        running = {str(one["Id"]): int(one["Pid"]) for one in rest.containers() if one.get("Pid")}
+        containers = [from_list(row) for row in rest.containers()]
+        running = {one.id: one.pid for one in containers if one.pid}
         rest.close()
     except (ContainerRuntimeError, ValueError) as error:
         return [wrong(str(error), f"restart it: {start_command(url)}")]
     found = [*_judge_version(version), *judge_host(host, cgroups, running=bool(running)), *judge_sight(running)]
     works = ok(f"Podman {version} on cgroup v{cgroups.version} can change limits")
-    return [*(found or [works]), *judge_ulimits(version)]
+    return [*(found or [works]), *judge_ulimits(version), *check_systemd(containers)]
 
 
 def _judge_socket(path: Path, url: str) -> Finding | None:

@@ -1,0 +1,59 @@
+"""Finds the cgroups of new containers, by watching each cgroup in which one can appear."""
+
+import os
+import re
+from contextlib import suppress
+from typing import Any, Final
+
+DIRECTORIES_MAX: Final = 2048
+"""Starts in further slices and services are known from Podman's events, a little later."""
+_CONTAINER: Final = re.compile(r"libpod-(?:payload-)?([0-9a-f]{64})(\.scope)?")
+
+
+class StartWatches:
+    """Watches on slices and services. A quadlet's service has a new cgroup at each start. Not thread-safe."""
+
+    def __init__(self, inotify: Any, created: int, deleted: int) -> None:
+        """`created` and `deleted` are inotify's flags."""
+        self._inotify, self._created, self._deleted = inotify, created, deleted
+        self._directories: dict[int, str] = {}
+        """By descriptor."""
+        self._parent = re.compile(rf"libpod_parent|.+\.slice|(?!user@).+\.service|user@{os.geteuid()}\.service")
+
+    def watch(self, top: str) -> None:
+        """Watch a hierarchy, unless it is watched."""
+        if not self._directories:
+            self._add(top)
+
+    def reset(self) -> None:
+        """Free all watches, because events were lost. The next `watch` begins anew."""
+        for descriptor in list(self._directories):
+            self._remove(descriptor)
+
+    def handle(self, event: Any) -> list[str]:
+        """Follow an event. Returns the ids of the containers that have begun."""
+        if (parent := self._directories.get(event.wd)) is None:
+            return []
+        if event.mask & self._deleted:  # the kernel does not free the watch of a removed cgroup
+            gone = f"{parent}/{event.name}/"
+            for descriptor in [one for one, path in self._directories.items() if f"{path}/".startswith(gone)]:
+                self._remove(descriptor)
+        return self._visit(parent, event.name) if event.mask & self._created else []
+
+    def _visit(self, parent: str, name: str) -> list[str]:
+        if found := _CONTAINER.fullmatch(name):
+            return [found[1]]
+        return self._add(f"{parent}/{name}") if self._parent.fullmatch(name) else []
+
+    def _add(self, directory: str) -> list[str]:
+        """Watch a directory. Returns the containers that were quicker than the watch."""
+        if len(self._directories) < DIRECTORIES_MAX:
+            with suppress(OSError):  # it is gone, or watches have run out
+                self._directories[self._inotify.add_watch(directory, self._created | self._deleted)] = directory
+                return [found for one in list(os.scandir(directory)) for found in self._visit(directory, one.name)]
+        return []
+
+    def _remove(self, descriptor: int) -> None:
+        del self._directories[descriptor]
+        with suppress(OSError):
+            self._inotify.rm_watch(descriptor)

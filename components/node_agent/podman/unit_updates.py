@@ -1,0 +1,53 @@
+"""Carries out the part of an update that belongs to a container's systemd unit."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from components.common.component import Refusal
+from components.node_agent.podman.kernel import Kernel
+from components.node_agent.podman.units import Properties, Unit
+from components.node_agent.runtime import Container, RuntimeTimeoutError, RuntimeUnavailableError
+from schemas.enums import Reason
+from schemas.limits import Limits
+
+
+class UnitUpdates:
+    """Thread-safe, for different containers at once. The D-Bus library is loaded when a unit first needs it."""
+
+    def __init__(self, kernel: Kernel, timeout_s: float) -> None:
+        self._kernel, self._timeout_s = kernel, timeout_s
+        self.unanswered: set[str] = set()
+        """The ids of containers whose unit may still change, because systemd did not answer."""
+
+    def refuse(self, container: Container, changes: Limits) -> Refusal | None:
+        """Refuse changes that need systemd, if it is out of reach. Raises the errors of `Kernel`."""
+        if (unit := self._kernel.plan_update(container, changes).unit) is None:
+            return None
+        from components.node_agent.podman import systemd  # noqa: PLC0415
+
+        try:
+            systemd.check_access(unit, self._timeout_s)
+        except RuntimeUnavailableError as error:
+            text = f"{changes} takes effect only through the container's unit, and the agent {error}"
+            return Refusal(Reason.UNSUPPORTED, f"{text}; {systemd.remedy(unit)}")
+        return None
+
+    @contextmanager
+    def applying(self, container: Container, changes: Limits) -> Iterator[Limits]:
+        """Change the unit around the block, which gets the changes of the container itself."""
+        plan = self._kernel.plan_update(container, changes)
+        self._set(container, plan.unit, plan.before)
+        yield plan.container
+        self._set(container, plan.unit, plan.after)
+
+    def _set(self, container: Container, unit: Unit | None, properties: Properties) -> None:
+        if unit is None or not properties:
+            return
+        from components.node_agent.podman import systemd  # noqa: PLC0415
+
+        try:
+            systemd.set_properties(unit, properties, self._timeout_s)
+        except RuntimeTimeoutError:
+            self.unanswered.add(container.id)
+            raise
+        self.unanswered.discard(container.id)
