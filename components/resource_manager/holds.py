@@ -25,7 +25,7 @@ def note_demand(work: UnitOfWork, plan: WorkloadDemand) -> None:
     """Note what PolicyManager would give to a late workload if there were capacity."""
     key, bottlenecks = (plan.node, plan.workload_id), {one.bottleneck for one in plan.diagnoses or ()}
     work.live.late.pop(key, None)
-    if bottlenecks and Bottleneck.PAUSED not in bottlenecks and not plan.observe and key in work.ledger.workloads:
+    if Bottleneck.NODE_FULL in bottlenecks and not plan.observe and key in work.ledger.workloads:
         work.live.late[key] = amount_of(plan.demand.only(ROOMS).numbers)
 
 
@@ -51,7 +51,7 @@ def _make_room(work: UnitOfWork, late: WorkloadRecord, kind: Kind, lacks: int) -
     for holder in sorted(holders, key=lambda one: (work.policy(one).priority, work.live.absent[one.key])):
         if kind.room(work.capacity(node).available) >= min(lacks, possible):
             return
-        work.notice(*holder.key, f"does not run, so its capacity goes to {late.name}, which is late")
+        work.notice(*holder.key, f"does not run, so its capacity goes to {late.name}, which is degraded")
         end_hold(work, holder)
 
 

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from components.common.component import Output
 from components.resource_manager.records import ActionRow, Key, Stage, Stamp, WorkloadRecord
-from schemas.codec import Frame
+from schemas.allocation import WorkloadDemand
+from schemas.codec import Cleared, Frame
 from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
 from schemas.limits import Limits
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply
@@ -26,6 +27,7 @@ Records = dict[Key, WorkloadRecord]
 Rows = dict[str, ActionRow]
 ANSWER_WITHIN_S: Final = 10.0
 """How long an agent may take to say what is in force, once the lease of an action ended."""
+YIELDS_AFTER_S: Final = 2.0
 SEEN_LATE_S: Final = 10.0
 """How long before it is said a snapshot may have been seen."""
 
@@ -53,6 +55,8 @@ class Transitions:
         """Generation and attempt of commands by somebody who speaks for ActionController."""
         self._ran: dict[Key, float] = {}
         """Until when ResourceManager took each for running."""
+        self._lacking: set[Key] = set()
+        """The workloads of which ResourceManager last heard that they find their node full."""
         self._absences = Absences()
         self._over: dict[str, int] = {}
         """By action: the attempt whose reservation has ended, without a verdict."""
@@ -94,6 +98,7 @@ class Transitions:
         away_now = {node for node, agent in process.component.live.agents.items() if agent.away}
         if type(item) is ComponentStatus:
             self._absences.heard(life, item, away_now)
+        self._note_demand(item)
         self._absences.judge(ledger, item, records, away_now, written=not self._system.storage_broken)
         for old, record in step.changed_records:
             self._record(record.key, old, record, item)
@@ -108,6 +113,13 @@ class Transitions:
                 begun = record.reconcile if record.node == item.node else None
                 if begun is not None and begun.boot_id < item.boot_id:
                     self._fail("15 (earlier boots do nothing)", f"{begun} goes on in boot {item.boot_id}")
+
+    def _note_demand(self, item: object) -> None:
+        if isinstance(item, WorkloadDemand):
+            full = any(one.bottleneck == "NODE_FULL" for one in item.diagnoses or ())
+            (self._lacking.add if full else self._lacking.discard)((item.node, item.workload_id))
+        elif isinstance(item, Cleared) and item.message is WorkloadDemand:
+            self._lacking.discard((item.values["node"], item.values["workload_id"]))
 
     def _fail(self, invariant: str, text: str) -> None:
         raise Violation(invariant, text)
@@ -283,7 +295,10 @@ class Transitions:
         if old.running:
             self._ran[key] = self._system.world.now
         absent = self._system.world.now - self._ran.get(key, -math.inf)
-        if new.dormant and not old.dormant and absent < self._system.settings.resource_manager.absent_hold_s:
+        hold_s = self._system.settings.resource_manager.absent_hold_s
+        if any(node == key[0] and name != key[1] for node, name in self._lacking):
+            hold_s = min(hold_s, YIELDS_AFTER_S)
+        if new.dormant and not old.dormant and absent < hold_s:
             self._fail("12 (held while absent)", f"{key}: let go after {absent:.1f} s")
 
     def _is_gone(self, key: Key, told: NodeSnapshot) -> None:
