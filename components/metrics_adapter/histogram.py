@@ -34,15 +34,13 @@ class _Bucket(NamedTuple):
     width: float
     observed: float
     bounded: bool
+    lean: float
 
-    def place(self, odds: float) -> tuple[float, float]:
-        """The point at these odds, and its derivative by them."""
-        damping = 1 + odds if self.bounded else 1
-        return self.lower + self.width * odds / damping, self.width / damping / damping
-
-    @property
-    def density(self) -> float:
-        return self.observed / self.width if self.width else 0
+    def place(self, tilt: float) -> tuple[float, float]:
+        """The point at this tilt, and its derivative by the tilt."""
+        damping = 1 + tilt * self.lean if self.bounded else 1
+        reach = self.width * self.lean / damping
+        return self.lower + reach * tilt, reach / damping
 
 
 def quantile(every: Sequence[Observations], share: float) -> float | None:
@@ -58,37 +56,37 @@ def quantile(every: Sequence[Observations], share: float) -> float | None:
 
 def _points(series: Observations) -> list[tuple[float, float]]:
     """The point and the count of each bucket that has observations."""
-    buckets = _buckets(series.cumulative)
-    density = [0, *(bucket.density for bucket in buckets), 0]
-    leaning = [
-        (bucket, (own + after) / (own + before) if own else 1)
-        for bucket, before, own, after in zip(buckets, density, density[1:], density[2:], strict=False)
-        if bucket.observed
-    ]
-    tilt = 1 if series.total is None else _solve_tilt(leaning, series.total)
-    return [(bucket.place(tilt * lean)[0], bucket.observed) for bucket, lean in leaning]
+    buckets = _occupied(series.cumulative)
+    tilt = 1 if series.total is None else _solve_tilt(buckets, series.total)
+    return [(bucket.place(tilt)[0], bucket.observed) for bucket in buckets]
 
 
-def _buckets(cumulative: Mapping[float, float]) -> list[_Bucket]:
-    buckets, lower, below = [], min(0.0, *cumulative), 0.0
-    for upper, count in sorted(cumulative.items()):
-        bounded = upper < math.inf
-        buckets.append(
-            _Bucket(lower, upper - lower if bounded else abs(lower) or 1, max(0, count - below), bounded)
-        )
-        lower, below = upper, max(below, count)
-    return buckets
+def _occupied(cumulative: Mapping[float, float]) -> list[_Bucket]:
+    found, density = {}, [0.0] * (len(cumulative) + 2)
+    lower, below = min(0.0, *cumulative), 0.0
+    for index, (upper, count) in enumerate(sorted(cumulative.items()), 1):
+        if count > below:
+            width = upper - lower if upper < math.inf else abs(lower) or 1
+            found[index] = (lower, width, count - below, upper < math.inf)
+            density[index] = (count - below) / width if width else 0
+            below = count
+        lower = upper
+    return [_Bucket(*bucket, _lean(*density[index - 1 : index + 2])) for index, bucket in found.items()]
 
 
-def _solve_tilt(leaning: list[tuple[_Bucket, float]], total: float) -> float:
+def _lean(before: float, own: float, after: float) -> float:
+    return (own + after) / (own + before) if own else 1
+
+
+def _solve_tilt(buckets: list[_Bucket], total: float) -> float:
     """Newton's method. The sum is concave in the tilt, so steps from 0 never overshoot."""
     tilt = 0.0
     for _ in range(STEPS_MAX):
         missing, slope = total, 0.0
-        for bucket, lean in leaning:
-            point, derivative = bucket.place(tilt * lean)
+        for bucket in buckets:
+            point, derivative = bucket.place(tilt)
             missing -= bucket.observed * point
-            slope += bucket.observed * derivative * lean
+            slope += bucket.observed * derivative
         if missing <= PRECISION * total or slope <= 0 or tilt >= TILT_MAX:
             break
         tilt = min(tilt + missing / slope, TILT_MAX)
