@@ -39,7 +39,9 @@ class EventCounters:
         self.deferred = counter("piriscale_perf_events_deferred", text)
 
 
-def families(fleet: Fleet, events: EventCounters, outstanding: int) -> Iterator[Metric]:
+def families(
+    fleet: Fleet, events: EventCounters, outstanding: int, kill_totals: dict[tuple[str, str], int]
+) -> Iterator[Metric]:
     """All metric families."""
     yield from from_zero(events.raised, zip(PerfStatus))
     yield from from_zero(events.outcomes, zip(EventOutcome))
@@ -55,7 +57,7 @@ def families(fleet: Fleet, events: EventCounters, outstanding: int) -> Iterator[
     yield from _nodes(fleet)
     shown = {(workload.node, workload.name): workload for workload in islice(fleet, WORKLOADS_SHOWN_MAX)}
     yield from _workloads(shown)
-    yield from _containers(shown)
+    yield from _containers(shown, kill_totals)
 
 
 def _nodes(fleet: Fleet) -> Iterator[Metric]:
@@ -75,7 +77,9 @@ def _workloads(shown: dict[tuple[str, str], Workload]) -> Iterator[Metric]:
     yield gauges("piriscale_workload_degraded", text, _LABELS, degraded)
 
 
-def _containers(shown: dict[tuple[str, str], Workload]) -> Iterator[Metric]:
+def _containers(
+    shown: dict[tuple[str, str], Workload], kill_totals: dict[tuple[str, str], int]
+) -> Iterator[Metric]:
     uses = {key: use for key, one in shown.items() if (use := one.shown_use) is not None}
     for kind in ROOMS.values():
         if (gauge := kind.gauge) is not None:
@@ -86,7 +90,7 @@ def _containers(shown: dict[tuple[str, str], Workload]) -> Iterator[Metric]:
     yield totals("piriscale_cpu_throttled_seconds", "Seconds in which the CPU limit throttled it", _LABELS, held)
     hits = ((key, shown[key].limit_hits) for key in uses)
     yield totals("piriscale_memory_limit_hits", "Times that the container reached its memory limit", _LABELS, hits)
-    kills = ((key, shown[key].oom_kills) for key in uses)
+    kills = (dict.fromkeys(uses, 0) | dict(islice(kill_totals.items(), WORKLOADS_SHOWN_MAX))).items()
     yield totals("piriscale_oom_kills", "Processes of the container killed for lack of memory", _LABELS, kills)
     percents = (((*key, sign), getattr(use, f"{sign}_percent")) for key, use in uses.items() for sign in _SIGNS)
     shares = ((labels, percent / 100) for labels, percent in percents if percent is not None)

@@ -62,6 +62,8 @@ class Health:
     def __init__(self, fleet: Fleet) -> None:
         self._fleet = fleet
         self._kills: dict[Key, _Kills] = {}
+        self.kill_totals: dict[Key, int] = {}
+        """For Prometheus. A total outlives its container while the kills need attention: a kill often ends it."""
         self._published: dict[Key, _Published] = {}
         self._round: list[Key] = []
         self._round_at = self._step_at = NEVER
@@ -72,6 +74,8 @@ class Health:
         earlier = self._kills.get(key)
         if earlier is None:
             _log.warning("a process of %s on %s was killed for lack of memory", use.workload_id, node)
+        if key in self.kill_totals or len(self.kill_totals) < WORKLOADS_MAX:
+            self.kill_totals[key] = self.kill_totals.get(key, 0) + (use.oom_kills or 0)
         if earlier is not None or len(self._kills) < WORKLOADS_MAX:
             number = min((earlier.number if earlier else 0) + (use.oom_kills or 0), 2**32)
             limit = use.oom_parent_limit if use.oom_cause is OomCause.PARENT else use.limits.memory_limit
@@ -107,7 +111,8 @@ class Health:
         self._step_at = now
         if not self._round and now - self._round_at >= ROUND_S:
             watched = ((one.node, one.name) for one in self._fleet if one.own)
-            self._round, self._round_at = list(dict.fromkeys((*self._published, *watched, *self._kills))), now
+            keys = (*self._published, *watched, *self._kills, *self.kill_totals)
+            self._round, self._round_at = list(dict.fromkeys(keys)), now
         out: list[Output] = []
         for _ in range(min(LOOKS_PER_STEP, len(self._round))):
             out += self._look(self._round.pop(), now)
@@ -119,6 +124,8 @@ class Health:
         if key in self._kills and now - self._kills[key].at > KILLS_SHOWN_S:
             del self._kills[key]
         workload, last = self._fleet.find(*key), self._published.get(key)
+        if workload is None and key not in self._kills:
+            self.kill_totals.pop(key, None)
         own = workload.own if workload is not None and workload.runs else ()
         if not own and key not in self._kills:
             if last is None or (last.facts is None and now - last.at < TAKE_OVER_S):

@@ -127,7 +127,8 @@ class MonitoringServer(Component):
 
     def samples(self) -> Iterable[Metric]:
         """Counts of events and outcomes, and the newest measures of nodes and workloads."""
-        return [*self._unmatched.total.collect(), *families(self.fleet, self._counters, self.outstanding)]
+        own = families(self.fleet, self._counters, self.outstanding, self._health.kill_totals)
+        return [*self._unmatched.total.collect(), *own]
 
     @property
     def outstanding(self) -> int:

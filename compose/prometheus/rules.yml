@@ -1,5 +1,8 @@
 # What an engineer wants to be told. The runbook has a row for every alert.
 # `vehicle` is the external label of prometheus.yml where several vehicles are watched; without it nothing changes.
+#
+# `increase` cannot see the first value of a series. So a counter counts whole while its process is young. One of a
+# workload or node does while the series is young, unless Prometheus was not watching its older process before.
 groups:
   - name: piriscale-workloads
     rules:
@@ -78,7 +81,12 @@ groups:
           runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleOomKills
-        expr: increase(piriscale_oom_kills_total[10m]) > 0
+        expr: >-
+          (
+            max_over_time(piriscale_oom_kills_total[10m]) unless piriscale_oom_kills_total offset 10m
+            unless on (vehicle, job, instance) (process_start_time_seconds < time() - 600 unless up offset 10m == 1)
+            or increase(piriscale_oom_kills_total[10m])
+          ) > 0
         labels:
           severity: warning
         annotations:
@@ -144,7 +152,11 @@ groups:
 
       - alert: PiriscaleScalingRefusedForRoom
         expr: >-
-          sum without (reason, outcome) (increase(piriscale_scaling_actions_total{outcome="REJECTED",reason=~"INSUFFICIENT_CPU|INSUFFICIENT_MEMORY"}[10m])) > 0
+          sum without (reason, outcome) (
+            piriscale_scaling_actions_total{outcome="REJECTED",reason=~"INSUFFICIENT_CPU|INSUFFICIENT_MEMORY"} > 0
+            and on (vehicle, job, instance) process_start_time_seconds > time() - 600
+            or increase(piriscale_scaling_actions_total{outcome="REJECTED",reason=~"INSUFFICIENT_CPU|INSUFFICIENT_MEMORY"}[10m])
+          ) > 0
         labels:
           severity: warning
         annotations:
@@ -219,6 +231,7 @@ groups:
             {{ $value | humanizeDuration }} ago. An open connection may last, but the broker refuses a new one.
           runbook: components/docs/observing.md#alerts
 
+      # The count is the broker's own, so its first value may be of any age.
       - alert: PiriscaleBrokerDropsMessages
         expr: increase(piriscale_broker_dropped_messages_total[10m]) > 0
         labels:
@@ -232,8 +245,16 @@ groups:
 
       - alert: PiriscaleMessagesLost
         expr: >-
-          sum without (direction) (increase(piriscale_messages_dropped_total[10m]))
-          + on (vehicle, job, instance, component) increase(piriscale_publishes_refused_total[10m]) > 0
+          sum without (direction) (
+            piriscale_messages_dropped_total > 0
+            and on (vehicle, job, instance) process_start_time_seconds > time() - 600
+            or increase(piriscale_messages_dropped_total[10m])
+          )
+          + on (vehicle, job, instance, component) (
+            piriscale_publishes_refused_total > 0
+            and on (vehicle, job, instance) process_start_time_seconds > time() - 600
+            or increase(piriscale_publishes_refused_total[10m])
+          ) > 0
         labels:
           severity: warning
         annotations:
@@ -243,8 +264,14 @@ groups:
             {{ $labels.instance }} were lost: its queues were full, or the broker refused them.
           runbook: components/docs/observing.md#alerts
 
+      # Summed first: counts move between the series when another topic becomes the noisiest.
       - alert: PiriscaleFlooded
-        expr: sum by (vehicle, job, instance, component) (increase(piriscale_messages_thinned_total[5m])) > 1000
+        expr: >-
+          (
+            sum by (vehicle, job, instance, component) (piriscale_messages_thinned_total)
+            and on (vehicle, job, instance) process_start_time_seconds > time() - 300
+            or increase(sum by (vehicle, job, instance, component) (piriscale_messages_thinned_total)[5m:15s])
+          ) > 1000
         labels:
           severity: warning
         annotations:
@@ -256,7 +283,12 @@ groups:
           runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleNoRoomToWatch
-        expr: sum by (vehicle, job, instance) (increase(piriscale_samples_refused_total[10m])) > 0
+        expr: >-
+          sum by (vehicle, job, instance) (
+            piriscale_samples_refused_total > 0
+            and on (vehicle, job, instance) process_start_time_seconds > time() - 600
+            or increase(piriscale_samples_refused_total[10m])
+          ) > 0
         labels:
           severity: warning
         annotations:
@@ -267,7 +299,12 @@ groups:
           runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleStatesOverwritten
-        expr: sum by (vehicle, job, instance, node) (increase(piriscale_states_overwritten_total[10m])) > 0
+        expr: >-
+          sum by (vehicle, job, instance, node) (
+            max_over_time(piriscale_states_overwritten_total[10m]) unless piriscale_states_overwritten_total offset 10m
+            unless on (vehicle, job, instance) (process_start_time_seconds < time() - 600 unless up offset 10m == 1)
+            or increase(piriscale_states_overwritten_total[10m])
+          ) > 0
         labels:
           severity: warning
         annotations:

@@ -168,6 +168,17 @@ def test_no_series_of_a_container_is_shown_while_it_is_stopped() -> None:
     assert {"piriscale_usage_cpu_cores", DEGRADED} <= series(monitor)
 
 
+def test_the_kill_that_ended_a_container_is_shown_for_ten_minutes() -> None:
+    monitor = MonitorDriver()
+    look(monitor, 500, oom_kills=1)
+    for left in (snapshot(ContainerReport(workload_id="nav", running=False)), snapshot()):
+        monitor.hear(left)
+        monitor.wait(60)
+        assert shown(monitor)["piriscale_oom_kills_total", "hpc-1", "nav"] == 1
+    monitor.wait(600)
+    assert series(monitor) == set()
+
+
 def test_an_application_that_is_no_container_of_the_node_is_in_no_snapshot_and_stays() -> None:
     monitor = MonitorDriver()
     monitor.latency(100)
