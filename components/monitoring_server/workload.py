@@ -76,8 +76,8 @@ class Workload:
         self.use: ContainerUse | None = None
         self.used_at = NEVER
         self.throttled_ms = 0.0
-        self.limit_hits = self.oom_kills = 0
-        """Totals of all reports so far, like `throttled_ms`."""
+        self.limit_hits = 0
+        """The total of all reports so far, like `throttled_ms`."""
         self.pending_kills: Kills | None = None
         self.app: dict[str, tuple[float, float]] = {}
         """The application's newest measures by name, each with its arrival time in monotonic seconds."""
@@ -139,7 +139,6 @@ class Workload:
         """Add a container sample. Returns whether to call `new_status`. Without a limit there is no percentage."""
         before, limits = self.use, use.limits
         if use.oom_kills and (limits.memory_limit or 0) < (self._memory_limit or 0):
-            self.oom_kills += use.oom_kills
             return False
         self.use, self._memory_limit = use, limits.memory_limit
         span, self.used_at = now - self.used_at, now
@@ -189,7 +188,6 @@ class Workload:
 
     def add_kills(self, use: ContainerUse, now: float, *, proof: bool = True) -> None:
         """Count the OOM kills of a sample, which may be of the container's predecessor."""
-        self.oom_kills += use.oom_kills or 0
         self._growth = None
         limit = use.limits.memory_limit or 0
         if proof and limit > (self.episode.killed_under if self.episode else 0):
