@@ -37,7 +37,7 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
     need = facts.account(name).need
     if name == MEMORY_LIMIT:  # cache yields to a higher rank, so it is need and no floor
         need = max(need, facts.usage.cache_need)
-        least = max(least, facts.safe_memory(own) or limit)
+        least = max(least, facts.safe_memory(own, this_run=not lends) or limit)
     return Claim(
         name=facts.name,
         priority=policy.priority,

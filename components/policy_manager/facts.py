@@ -45,6 +45,8 @@ class Facts:
     usage: Usage = field(default_factory=Usage)
     memory_peak: int | None = None
     """The most memory that it is known to take, its start included."""
+    run_peak: int | None = None
+    """The part of that which its present run took; None: not known."""
     margin_mib: int = 0
     high_memory_is_short: bool = False
     """Whether the configuration names `memory_percent` for it."""
@@ -108,9 +110,10 @@ class Facts:
         clear = stays_late or not self.account(CPU_LIMIT).urgent
         return None if need is None else math.ceil(round(need * (tuning.NUDGE if clear else 1), 3))
 
-    def safe_memory(self, own: int) -> int | None:
+    def safe_memory(self, own: int, *, this_run: bool = False) -> int | None:
         """The lowest memory limit that kills nothing; None: not known. Its own limit needs no margin."""
-        if self.memory_peak is None:
+        peak = self.run_peak if this_run and self.run_peak is not None else self.memory_peak
+        if peak is None:
             return None
-        with_margin = self.memory_peak + self.margin_mib
-        return min(with_margin, own) if self.memory_peak < own else with_margin
+        with_margin = peak + self.margin_mib
+        return min(with_margin, own) if peak < own else with_margin

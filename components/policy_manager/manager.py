@@ -26,6 +26,7 @@ from schemas.node import NodeSnapshot, StatusReply
 from schemas.performance import PerfDegraded, PerfEvent, PerfRecovered
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import NodeLoans, ScalingControl, ScalingStatus, VehicleMode
+from schemas.sizing import Recommendation
 from schemas.topics import Role
 
 STATE_GRACE_S: Final = 2.0
@@ -72,6 +73,7 @@ class PolicyManager(Durable):
         self._pauses_unwritten = False
         self.handlers = {kind: partial(self._edit, handler) for kind, handler in _HANDLERS.items()}
         self.handlers |= {PerfDegraded: self._event, PerfRecovered: self._event, BadRequest: self._unreadable}
+        self.handlers[Recommendation] = lambda _own, _now: []  # subscribed to for its deletion, which is a reset
 
     def start(self, now: Instant) -> list[Output]:
         """Read the journal. Open actions are published once connected."""

@@ -18,6 +18,7 @@ from schemas.metrics import ContainerMetrics
 from schemas.node import ContainerReport, NodeSnapshot, StatusReply
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import NodeLoans, ScalingControl, VehicleMode
+from schemas.sizing import Recommendation
 
 
 def on_state(state: State, reported: ResourceState, work: Work) -> None:
@@ -65,6 +66,7 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
 
 def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
     """Note which containers there are, and boost those that start. Only their node's clock tells their age."""
+    work.out += state.sizing.identify(snapshot)
     found = _take(state, snapshot.node, snapshot.containers)
     known = state.nodes[snapshot.node].workloads.values() if found else ()
     by_container = {one.record.container: (one, one.record) for one in known if one.record.container}
@@ -150,6 +152,8 @@ def on_cleared(state: State, item: Cleared, work: Work) -> None:
         if not any(one.reported for one in node.workloads.values()):  # another machine may take its name
             state.forget(node, work, after_s=0.0)
             work.out += state.sizing.forget_node(node.name)
+    elif item.message is Recommendation:
+        work.out += state.sizing.reset(item.values["node"], item.values["workload_id"])
     elif item.message is VehicleMode and state.mode is not None:
         work.change.mode = ""
         work.change.notices.append(f"mode {state.mode} ended: control/mode was deleted")

@@ -22,6 +22,7 @@ from components.policy_manager.migrations import Earlier
 from components.policy_manager.record import Record
 from components.policy_manager.shortage import MEMORY_METRIC
 from components.policy_manager.sizing import Sizing
+from components.policy_manager.sizing.store import file_beside
 from components.policy_manager.tuning import STALE_S
 from components.policy_manager.usage import Usage
 from schemas.enums import EventOutcome, Reason
@@ -87,7 +88,7 @@ class State:
         self.settings = self._configured = settings
         """The settings for the present mode of the vehicle."""
         path = journal.database.path
-        self.sizing = Sizing(path and path.with_name(f"{path.stem}-sizing.sqlite3"), self._latency_ms)
+        self.sizing = Sizing(path and file_beside(path), self._latency_ms)
         self.journal, self.counts = journal, Counts()
         self.nodes: dict[str, Node] = {}
         self.changed: set[str] = set()
@@ -194,6 +195,7 @@ class State:
             paused=None if pause is None else str(pause),
             usage=usage,
             memory_peak=max((peak for peak in peaks if peak is not None), default=None),
+            run_peak=self.sizing.run_peak(workload.node, workload.name),
             margin_mib=self.settings.node_agent.memory_margin_mib,
             high_memory_is_short=workload.high_memory_is_short,
             neighbourhood=partial(node.neighbourhood, workload),
