@@ -128,11 +128,13 @@ class ActionController(Durable):
         return []
 
     def _retry_early(self, now: Instant) -> None:
-        """Retry at once when a restarted agent has announced itself. ResourceManager knows that, too."""
+        """Retry at once when a restarted agent has announced itself, or the container was replaced."""
         for task in self._tasks.values():
             node = self._nodes.get(task.action.node) if task.waits_to_retry else None
             if node and node.boot_id > max(task.boot_id, task.met_boot):
                 task.met_boot, task.due = node.boot_id, now.monotonic
+            if node and not task.met_replacement and node.has_replaced(task.name, task.runtime_id):
+                task.met_replacement, task.due = True, now.monotonic
 
     def _on_action(self, action: ScalingAction, now: Instant) -> list[Output]:
         """Take an action. Where names are proved, only PolicyManager may use its causes."""

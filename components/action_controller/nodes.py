@@ -31,6 +31,10 @@ class Node:
         self.unsupported = info.unsupported
         return is_new
 
+    def has_replaced(self, name: str, runtime_id: str) -> bool:
+        """Whether the latest snapshot has the name, but no longer the container with this id."""
+        return runtime_id not in self.aliases.known and name in self.aliases.known.values()
+
     def seems_to_fit(self, action: ScalingAction) -> bool:
         """Whether a grant is likely. It is a guess that saves time: ResourceManager decides."""
         if action.workload_id not in self.aliases.known.values():

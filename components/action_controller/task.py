@@ -61,6 +61,8 @@ class Task:
     """The boot of the agent that the update is meant for."""
     met_boot: int = 0
     """The latest agent boot for which a retry came early."""
+    met_replacement: bool = False
+    """Whether a retry came early because the container was replaced."""
     reason: Reason | None = None
     message: str = ""
     request_id: str | None = None

@@ -159,7 +159,7 @@ def test_a_container_that_is_replaced_while_its_raise_is_under_way_is_helped_at_
     vehicle.add("app", 100, needs=150, latency_ms="300")
     vehicle.until(lambda: vehicle.runtime.updates, 3)
     vehicle.add("app", 100, needs=300, latency_ms="300")
-    vehicle.until(lambda: vehicle.cpu("app") >= 300, 7)
+    vehicle.until(lambda: vehicle.cpu("app") >= 300, 3)
 
 
 def test_a_raise_for_a_backlog_of_old_samples_is_not_called_helpful(node):
