@@ -18,6 +18,8 @@ _log = logging.getLogger(__name__)
 BUSY_TIMEOUT_S: Final = 5.0
 CACHE_KIB: Final = 256
 """SQLite's own cache would grow with the file, up to 2 MB. The kernel caches the same pages, and can free them."""
+PAGE_BYTES: Final = 1024
+"""Of a new file. Each commit writes whole pages, for each table and index, and most rows are smaller than this."""
 PRIVATE: Final = 0o600
 
 
@@ -97,6 +99,7 @@ class Database:
             self.path or ":memory:", timeout=BUSY_TIMEOUT_S, isolation_level=None, check_same_thread=False
         )
         try:
+            connection.execute(f"PRAGMA page_size = {PAGE_BYTES}")
             connection.execute("PRAGMA journal_mode = WAL")
             connection.execute("PRAGMA synchronous = NORMAL")
             connection.execute(f"PRAGMA cache_size = -{CACHE_KIB}")

@@ -64,6 +64,8 @@ class FileStore:
             directory.mkdir(parents=True, exist_ok=True)
             self._file = os.open(directory / "intents", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
             self._read_slots()
+            # The kernel may have cached the file as one large folio, which each slot's write would dirty whole.
+            os.posix_fadvise(self._file, 0, 0, os.POSIX_FADV_DONTNEED)
         except OSError as error:
             raise StoreError(
                 f"{directory}: {error}; make it writable, or set node_agent.state_dir to a directory that is"
