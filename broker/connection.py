@@ -98,6 +98,7 @@ class Connection:
         self._birth_id: int | None = None
         self._unacknowledged: set[int] = set()
         self._client = PahoClient(options, identity.client_id, tls)
+        self._client.drops = self._drop_if_backlogged
         self._link: Link | None = None
 
     async def run(self) -> End:
@@ -153,6 +154,7 @@ class Connection:
         """Send DISCONNECT. The broker then discards the will, or publishes it at once if `with_will`."""
         if self._link is not None:
             reason = ReasonCode(PacketTypes.DISCONNECT, identifier=_WITH_WILL) if with_will else None
+            self._link.flush()  # DISCONNECT goes alone: closing with unread input discards corked packets
             self._client.disconnect(reason)
             self._link.flush()
         self.finish(End("left"))
@@ -178,6 +180,17 @@ class Connection:
         except ValueError as error:
             self._on_broken(Broken(invalid=str(error)))
         self.write()
+
+    def _drop_if_backlogged(self, whole_topic: bytes) -> bool:
+        """Whether a QoS 0 message on this topic is dropped. If so, it is counted."""
+        topic, is_backlogged = (
+            self._prefix.strip(whole_topic.decode(errors="replace")),
+            self._identity.is_backlogged,
+        )
+        if topic is None or is_backlogged is None or not is_backlogged(topic):
+            return False
+        self._counts.thinned.note(topic)
+        return True
 
     def _on_item(self, item: object) -> None:
         match item:

@@ -20,6 +20,9 @@ READ_MAX: Final = 250
 """Packets that are read in one go. Then the other connections and the components have their turn."""
 BEHIND_AFTER: Final = 1000
 """After this many packets without a pause in the stream, more arrives than we can handle."""
+HURRY_FROM: Final = 50
+HURRY_S: Final = 1.0
+"""After so many packets at once, no read is delayed for this long: the broker stops at 100 unacknowledged ones."""
 GATHER_S: Final = 0.005
 PAUSE_S: Final = 0.01
 GATHER_AFTER: Final = 100
@@ -92,13 +95,13 @@ class Received:
         self._on_puback: Callable[..., None] = lambda _client, _data, *told: note(Puback(*told))
 
     def read(self, at_most: int) -> bool:
-        """Read until nothing more comes. Returns False if it stopped at `at_most` packets instead."""
+        """Read until nothing more comes. Returns False if it stopped after `at_most` reads instead."""
         client, packets = self._client, self.packets
         client.on_publish = self._on_puback  # not while writing: paho would report each QoS 0 frame as answered
         try:
-            while (before := len(packets)) < at_most:
+            for _ in range(at_most):
                 client.read()
-                if client.socket() is None or (len(packets) == before and not client.has_unread()):
+                if client.socket() is None or not client.has_unread():
                     return True
         except ValueError as error:
             if packets and isinstance(packets[-1], Broken):
@@ -139,8 +142,10 @@ class Link:
         self._descriptor: int | None = opened.fileno()
         self._without_pause = self._in_a_row = 0
         self._read_at = 0.0
+        self._hurry_until = 0.0
         self.read_after_s = 0.0
         """How long to wait with reading when something arrives."""
+        self._next_read: asyncio.Handle | None = None
         self._timer: asyncio.TimerHandle | None = None
         client.on_socket_close = lambda *_: self._unwatch()
         client.on_socket_register_write = lambda *_: self._flush_soon()
@@ -184,16 +189,19 @@ class Link:
         self._on_packets(self._received.take(), False)
 
     def _read(self) -> None:
+        self._next_read = None
         if self._descriptor is None:
             return
         drained = self._received.read(READ_MAX)
         packets = self._received.take()
+        if len(packets) >= HURRY_FROM:
+            self._hurry_until = time.monotonic() + HURRY_S
         self._without_pause = 0 if drained else self._without_pause + len(packets)
         self._on_packets(packets, self._without_pause >= BEHIND_AFTER)
         if drained:
             self._gather(packets)
-        elif self._client.has_unread():
-            self._loop.call_soon(self._read)
+        else:
+            self._next_read = self._loop.call_soon(self._read)
 
     def _gather(self, packets: list[Packet]) -> None:
         """Pause reading for a moment while metrics come in a steady stream."""
@@ -214,7 +222,9 @@ class Link:
             self._loop.add_reader(self._descriptor, self._readable)
 
     def _readable(self) -> None:
-        if self.read_after_s and not self._without_pause and self._descriptor is not None:
+        if self._next_read is not None:
+            return
+        if self.read_after_s and time.monotonic() >= self._hurry_until and self._descriptor is not None:
             self._loop.remove_reader(self._descriptor)
             self._loop.call_later(self.read_after_s, self._read_late)
         else:

@@ -1,12 +1,13 @@
-"""paho's client, set up from our options. paho writes and reads every packet.
+"""paho's client, set up from our options. paho writes and parses every packet.
 
 `PahoClient` is the only place that touches paho's private names. Each use mends one thing that paho 2.1 or 2.2
-lacks, and has a test that runs with both.
+lacks, and has a test that runs with both. `tests/broker/test_paho.py` lists the names.
 """
 
 import contextlib
 import socket
 import ssl
+from collections.abc import Callable
 from typing import Any, Final, cast
 
 from paho.mqtt.client import Client, MQTTMessage
@@ -16,6 +17,7 @@ from paho.mqtt.properties import Properties
 from paho.mqtt.reasoncodes import ReasonCode
 
 from broker.options import BrokerOptions
+from broker.read_buffer import ReadBuffer
 from broker.window import SUBSCRIPTION_ID
 from schemas.codec import Frame
 
@@ -32,6 +34,9 @@ class PahoClient(Client):
     """One MQTT 5 connection. It never reconnects, acknowledges nothing by itself, and has no window."""
 
     def __init__(self, options: BrokerOptions, client_id: str, tls: ssl.SSLContext | None) -> None:
+        self.drops: Callable[[bytes], bool] | None = None
+        """Under a backlog: whether the next QoS 0 message, which has this topic, is dropped unparsed."""
+        self._buffer = ReadBuffer(super()._sock_recv)
         self._packet_id: int | None = None
         self._duplicate = False
         self._tcp: socket.socket | None = None
@@ -83,6 +88,8 @@ class PahoClient(Client):
 
     def read(self) -> None:
         """Read about one packet. Raises ValueError for one that is not MQTT 5."""
+        if self.drops is not None and not self._in_packet["command"]:
+            self._buffer.shed(self.drops)
         try:
             result = self.loop_read()
         except Exception as error:  # paho 2.1 lets every kind of error out of its parser
@@ -101,9 +108,9 @@ class PahoClient(Client):
             self._tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 0)
 
     def has_unread(self) -> bool:
-        """Whether TLS holds decrypted bytes. The socket does not show them as readable."""
+        """Whether the buffer or TLS holds bytes. The socket does not show them as readable."""
         pending = getattr(self.socket(), "pending", None)
-        return bool(pending and pending())
+        return self._buffer.has_unread or bool(pending and pending())
 
     def keep_alive_every(self, seconds: int) -> None:
         """Follow the broker's Server Keep Alive. paho 2.1 does not."""
@@ -112,6 +119,9 @@ class PahoClient(Client):
     def close(self) -> None:
         """Close the socket, without DISCONNECT."""
         self._sock_close()
+
+    def _sock_recv(self, bufsize: int) -> bytes:
+        return self._buffer.take(bufsize)
 
     def _create_socket_connection(self) -> socket.socket:
         self._tcp = self._half_open.enter_context(super()._create_socket_connection())
@@ -150,8 +160,8 @@ class PahoClient(Client):
 
     def _handle_on_message(self, message: MQTTMessage) -> None:
         """Skip paho's callbacks by topic. Its search for them leaves a reference cycle behind for each message."""
-        if self._on_message is not None:
-            self._on_message(self, None, message)
+        if self.on_message is not None:
+            self.on_message(self, None, message)
 
     def _handle_pubackcomp(self, cmd: Any) -> MQTTErrorCode:
         """Take a reason code that paho does not know as a refusal of the oldest frame: answers come in order."""

@@ -82,6 +82,8 @@ class Component:
     """Whether the component receives deliveries undecoded."""
     observes_only: bool = False
     """Whether the component only observes. It then gets its messages a moment later, with their arrival times."""
+    batch_s: float = 0.0
+    """How long its messages may lie unread, so that one wake-up serves many. Their arrival times are lost."""
     database: "Database | None" = None
     """The component's durable state."""
     calls_at_once: int = 4

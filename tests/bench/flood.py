@@ -95,7 +95,7 @@ def main(port: str, plan: str) -> None:
         chosen = degraded if periods >= wanted["quiet_periods"] else quiet
         if chosen is degraded and periods == wanted["quiet_periods"] and wanted["mark"]:
             Path(wanted["mark"]).write_text(str(time.time()), encoding="utf-8")
-        over_s = PERIOD_S if wanted["paced"] else 0.0
+        over_s = wanted.get("period_s", PERIOD_S) if wanted["paced"] else 0.0
         flood.publish((one for pair in chosen for one in pair), over_s=over_s, until=began + seconds + 1)
         periods += 1
     flood.close()

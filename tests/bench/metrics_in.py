@@ -165,9 +165,10 @@ def _saturated(
         _drain(server)
         _turn(running, server, nodes, seconds, rates["server"], costs["server"])
         _drain(server)
-    report.add(
-        "messages a second at saturation", max(rates["server"]), "/s", baseline=max(rates["bare"]), least=0.5
-    )
+    report.add("messages a second at saturation", max(rates["server"]), "/s", baseline=max(rates["bare"]))
+    best = best_rate(running, server, nodes, scale.of(3, short=1))
+    report.add("  against its best rate at a steady pace", max(rates["server"]), "/s", baseline=best, least=0.8)
+    report.add("  dropped and counted", scraped(server.port, "piriscale_messages_thinned_total"), "")
     report.add("CPU a message", min(costs["server"]), "µs", baseline=min(costs["bare"]))
     report.remarks.append(
         f"{nodes} nodes × {CONTAINERS} containers, two messages a second each; baseline: a paho "
@@ -175,10 +176,26 @@ def _saturated(
     )
 
 
+def best_rate(running: Plant, server: Server, nodes: int, seconds: int) -> float:
+    """The most messages a second that the server handles while the pace rises, until it no longer keeps up."""
+    rates, offered = [0.0], 2000.0
+    while True:
+        _turn(running, server, nodes, seconds, rates, [], paced=True, period_s=2 * nodes / offered)
+        if rates[-1] < 0.9 * offered:
+            return max(rates)
+        offered *= 1.4
+
+
 def _turn(
-    running: Plant, hears: "Server | Listener", nodes: int, seconds: int, rates: list[float], costs: list[float]
+    running: Plant,
+    hears: "Server | Listener",
+    nodes: int,
+    seconds: int,
+    rates: list[float],
+    costs: list[float],
+    **pace: Any,
 ) -> None:
-    with flood(running.broker.port, nodes=nodes, seconds=seconds + 4, paced=False):
+    with flood(running.broker.port, nodes=nodes, seconds=seconds + 4, **{"paced": False, **pace}):
         time.sleep(3)
         began, handled, spent = time.monotonic(), hears.handled, cpu_seconds(hears.pid)
         time.sleep(seconds)

@@ -92,7 +92,7 @@ def seen(system: Configuration) -> Iterator[Explorer]:
         until(lambda: len(watching.of("debug/perf/outcome")) == 2, "what is too large is shown, too")
         until(lambda: watching.says("debug/deadletter/monitoring_server", reason="too_large"), "buried")
         until(lambda: len(watching.of(f"debug/metrics/{NODE}/containers")) > 1, "metrics are shown")
-        # The last topics to appear: after them, no mirror is still under way.
+        # The last topics to appear.
         advice = [f"debug/scaling/recommendation/{NODE}/sim-{number + 1}" for number in range(CONTAINERS)]
         until(lambda: all(map(watching.of, advice)), "recommendations are shown")
         yield watching
@@ -125,9 +125,10 @@ def test_what_is_shown_is_what_was_said(seen: Explorer) -> None:
 
 def test_the_tree_has_a_branch_for_everything_that_was_said(seen: Explorer) -> None:
     said = {topic for topic in list(seen.heard) if not topic.startswith((DEBUG_PREFIX, "$SYS/"))}
+    until(lambda: all(seen.of(DEBUG_PREFIX + topic) for topic in said), "each topic is shown")
     shown = {topic.removeprefix(DEBUG_PREFIX) for topic, _ in seen.mirrors}
 
-    assert said == shown
+    assert shown <= set(seen.heard)
     assert not [topic for topic in shown if topic.startswith(DEBUG_PREFIX)], "no mirrors of mirrors"
     registered = {found[0].template for topic in shown if (found := lookup(topic)) is not None}
     assert registered >= {

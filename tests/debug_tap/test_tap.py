@@ -159,6 +159,12 @@ def test_a_fast_topic_is_limited_and_the_rest_is_counted() -> None:
     assert family.samples[0].value == 100 - PER_TOPIC_PER_S
 
 
+def test_samples_are_shown_twice_a_second() -> None:
+    tap = DebugTap()
+    copies = [copy for n in range(20) for copy in say(tap, "metrics/hpc-1/app/cam", {"n": n}, now=n / 10)]
+    assert [copy["n"] for copy in shown(copies)] == [0, 1, 10, 11]
+
+
 def test_a_fast_retained_topic_ends_with_its_newest_value() -> None:
     tap = DebugTap()
     for n in range(100):

@@ -6,6 +6,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -84,11 +85,12 @@ class Shell:
         self._status = OwnStatus(component.role, component.instance, boot_id, component.machine, configuration)
         if warnings and component.role is Role.POLICY_MANAGER:  # all read the same file, so one of them tells
             self._status.doubts = f"configuration: {'; '.join(warnings)}"
-        self.bus = connect(identity_of(component, self._status, wire, topic_prefix), self._arrived)
+        self._metrics = FairQueue()
+        identity = identity_of(component, self._status, wire, topic_prefix)
+        self.bus = connect(replace(identity, is_backlogged=self._metrics.is_backlogged), self._arrived)
         self._calls = Calls(lambda result: self._turn(self._returned, result), component.calls_at_once)
         self._dispatcher = Dispatcher(component, self.bus, self._status, self._calls.begin, wire=wire, log=log)
         self.counters = self._dispatcher.counters
-        self._metrics = FairQueue()
         self._events: deque[tuple[BusEvent, Instant | None]] = deque()
         self._turn_due = False
         self.noise = Noise(self.bus.counts.thinned, self._metrics.thinned)

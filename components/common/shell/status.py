@@ -165,7 +165,7 @@ def identity_of(
         birth=status.frame(ConnectionState.INIT, wire),
         subscribes_first=component.machine is not None,
         principal=component_identity(component.role, component.instance),
-        read_after_s=COPY_AFTER_S if component.observes_only and component.raw else 0.0,
+        read_after_s=max(component.batch_s, COPY_AFTER_S if component.observes_only and component.raw else 0.0),
     )
 
 

@@ -14,6 +14,8 @@ from schemas.codec import Frame
 from schemas.topics import DEBUG_PREFIX, TOPICS, Role, lookup
 
 PER_TOPIC_PER_S: Final = 20
+SAMPLES_PER_TOPIC_PER_S: Final = 2
+"""Samples come ten times a second just when the node is short of CPU. Nobody reads that fast."""
 TOPICS_MAX: Final = 20_000
 """Topics whose rate is watched at a time; with more, those that fell silent are forgotten at once."""
 SWEEP_S: Final = 60.0
@@ -33,6 +35,7 @@ class DebugTap(Component):
     role = Role.DEBUG_TAP
     raw = True
     observes_only = True
+    batch_s = 0.25
 
     def __init__(self) -> None:
         self.handlers = {Delivery: self._on_delivery}
@@ -51,6 +54,11 @@ class DebugTap(Component):
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
         """Send no dead letter about a message that was only to be copied."""
         return []
+
+    @property
+    def due_at(self) -> float | None:
+        """Without withheld values, only the sweep is due."""
+        return None if self._withheld else self._sweep_at
 
     def tick(self, now: Instant) -> list[Output]:
         """Show the newest values of retained topics that changed too fast."""
@@ -84,7 +92,7 @@ class DebugTap(Component):
                 self._forget_silent(now)
             second = self._seconds[topic] = _Second(now.monotonic)
         second.offered += 1
-        return second.offered <= PER_TOPIC_PER_S
+        return second.offered <= (SAMPLES_PER_TOPIC_PER_S if topic.startswith("metrics/") else PER_TOPIC_PER_S)
 
     def _forget_silent(self, now: Instant) -> None:
         """Each job with a name of its own brings new topics."""
