@@ -3850,16 +3850,6 @@ components:
           minimum: 0
           type: integer
           description: CPU use in the busiest 0.2 s since the last sample, millicores
-        span_ms:
-          maximum: 9007199254740992
-          minimum: 0
-          type: integer
-          description: the time that usage.cpu is the mean of, ms
-        busy_threads:
-          maximum: 9007199254740992
-          minimum: 0
-          type: integer
-          description: threads that ran or waited for CPU much of the time
         memory_peak:
           maximum: 9007199254740992
           minimum: 0

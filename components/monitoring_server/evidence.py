@@ -38,6 +38,8 @@ class Grade(IntEnum):
     NO_SHORTAGE = auto()
     """The samples may have fallen between two bursts, or the load may still come."""
     CONCLUSIVE = auto()
+    CACHE_SHORT = auto()
+    """A cache takes time to fill. So this is news even after a shortage of CPU was told."""
 
 
 class Recent:

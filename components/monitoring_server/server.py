@@ -293,7 +293,7 @@ class MonitoringServer(Component):
         if episode is None or episode.event_id != message.event_id:
             return []
         if message.reason not in _WITHOUT_CAUSE:
-            episode.grade = Grade.CONCLUSIVE
+            episode.grade = max(episode.grade, Grade.CONCLUSIVE)
         episode.outcome = message
         state = self._open.update(workload, episode, now)
         in_force = message.outcome in (EventOutcome.COMPLETED, EventOutcome.INCONSISTENT)

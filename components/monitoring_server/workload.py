@@ -340,7 +340,8 @@ class Workload:
         if self.pending_kills is not None and self._memory is not None:
             return True
         changed = self.changed_at > episode.raised_at
-        if not changed and (episode.grade is Grade.CONCLUSIVE or self.grade(episode, now) <= episode.grade):
+        best = Grade.CACHE_SHORT if self.use is not None and self.use.memory_refaults else Grade.CONCLUSIVE
+        if not changed and (episode.grade >= best or self.grade(episode, now) <= episode.grade):
             return False
         return any(window.full or not changed for window in self._over(now)) and self.can_judge(episode, now)
 
@@ -351,8 +352,10 @@ class Workload:
         if self.use is None or (found := self.evidence(now)) is None:
             return Grade.NO_SHORTAGE
         usage, strain = found
+        if cache_is_short(strain):
+            return Grade.CACHE_SHORT
         short = any(self.rules.signs.cpu(usage.cpu, self.use.limits.cpu_limit, strain))
-        return Grade.CONCLUSIVE if short or cache_is_short(strain) else Grade.NO_SHORTAGE
+        return Grade.CONCLUSIVE if short else Grade.NO_SHORTAGE
 
     # What an event tells
 

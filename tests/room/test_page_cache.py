@@ -14,7 +14,7 @@ from tests.room.vehicle import NODE
 HEAP_MIB = 5
 
 
-def reader(vehicle, file_mib, *, rereads=True, mib_per_s=1000, limit=64, **labels):
+def reader(vehicle, file_mib, *, rereads=True, mib_per_s=1000, limit=64, waits=False, **labels):
     """Start "maps". Its latency and pressure follow the part of its file that is not cached, as on cgroup v2."""
     read, cached, missed_s, at = vehicle.runtime.read, min(file_mib, limit), 0.0, vehicle.seconds
 
@@ -30,6 +30,7 @@ def reader(vehicle, file_mib, *, rereads=True, mib_per_s=1000, limit=64, **label
         counters = Counters(
             memory_refaults=round(missed_s * 10_000) * rereads,
             memory_pressure_us=round(missed_s * 1e6),
+            cpu_pressure_us=round(at * 5e5) * waits,
             memory_fill_percent=round(100 * (cached + HEAP_MIB) / most),
         )
         return replace(reading, counters=counters, working_set_bytes=round(HEAP_MIB + cached * rereads) << 20)
@@ -52,12 +53,18 @@ def test_it_is_raised_until_its_file_fits_and_gives_back_only_the_rest(node, mib
     assert not vehicle.plan("maps").attention
 
 
+def test_a_cache_that_fills_again_is_raised_at_once_although_a_wait_for_cpu_was_told(node):
+    vehicle = reader(node(), 150, mib_per_s=8, waits=True)
+    assert vehicle.until(lambda: vehicle.memory("maps") == 256, 60) < 20
+
+
 def test_a_file_that_can_never_fit_ends_without_effect_although_more_cache_helped_a_little(node):
     vehicle = reader(node(), 600)
     vehicle.until(lambda: vehicle.memory("maps") == 256, 30)
     vehicle.until(lambda: vehicle.memory("maps") == 64, 60)
     assert {vehicle.memory("maps") for _ in vehicle.run(60, 0.25)} == {64}
     assert vehicle.all(PerfOutcome)[-1].reason is Reason.NO_EFFECT
+    assert len(vehicle.all(PerfOutcome)) < 12
 
 
 def test_a_recorder_gets_nothing_although_it_waits_for_memory(node):
