@@ -11,7 +11,7 @@ from components.policy_manager.record import CPU_LIMIT, WEIGHT
 from schemas.codec import TEXT_LENGTH_MAX
 from schemas.diagnosis import NAMED_MAX, Bottleneck, Diagnosis
 from schemas.enums import Reason
-from schemas.limits import CPU
+from schemas.limits import CPU, MEMORY
 from schemas.units import MILLICORES_PER_CPU
 
 
@@ -25,9 +25,11 @@ def diagnose(node: Node, plan: Plan) -> tuple[Diagnosis, ...] | None:
         and CPU_LIMIT not in episode.short & plan.facts.limits.keys()
     ):
         short += (_diagnosis(Bottleneck.CPU_LIMIT, plan.facts.account(CPU_LIMIT).why, CPU_LIMIT),)
-    if not any(one.limit == CPU_LIMIT for one in short) and (parent := _exhausted_parent(node, plan)):
+    if parent := _exhausted_parent(node, plan):
         # Tasks under a throttled parent seem to wait for a processor, though one may be idle.
-        return (parent, *(one for one in short if one.limit != WEIGHT))
+        short = tuple(one for one in short if one.limit != WEIGHT)
+        if not any(one.limit == CPU_LIMIT for one in short):
+            return (parent, *short)
     if episode.caller is not None:
         return _ranked(plan, short) or None
     return (*_ranked(plan, short), *_dependencies(node, plan)) or (_nothing_short(node, plan),)
@@ -40,7 +42,7 @@ def _ranked(plan: Plan, short: tuple[Diagnosis, ...]) -> tuple[Diagnosis, ...]:
     """
     facts = plan.facts
     found = [obstacle for one in short if one.limit != WEIGHT and (obstacle := _obstacle(plan, one.limit or ""))]
-    for one in short:
+    for one in sorted(short, key=lambda one: one.limit == WEIGHT):
         most = _obstacle(plan, WEIGHT) if one.limit == WEIGHT else None
         evidence = f"{one.evidence}; it has all the weight it may get: {most.evidence}" if most else one.evidence
         found.append(_diagnosis(one.bottleneck, evidence, one.limit, *one.workloads))
@@ -58,7 +60,7 @@ def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
         return None
     most, refused = ceiling(facts, name), plan.workload.refusals.get(name)
     if refused is not None and refused.reason is Reason.PARENT_LIMIT:
-        return _diagnosis(Bottleneck.PARENT_LIMIT, refused.text, name)
+        return _diagnosis(Bottleneck.PARENT_LIMIT, refused.text.removeprefix(f"{refused.reason}: "), name)
     if name in plan.lacks:
         return _diagnosis(Bottleneck.NODE_FULL, plan.lacks[name], name, *plan.holders[name])
     return _diagnosis(most.bottleneck, most.why, name) if facts.limits[name] >= most.limit else None
@@ -95,7 +97,8 @@ def _nothing_short(node: Node, plan: Plan) -> Diagnosis:
         return _diagnosis(Bottleneck.THREADS, f"it uses {CPU.show(used)} CPU, and a thread can use only one")
     others = (one for one in node.workloads.values() if one is not plan.workload and not one.stopped)
     throttled = sorted(one.name for one in others if one.sample and DEFAULT_SIGNS.cpu_in(one.sample).throttled)
-    return _diagnosis(Bottleneck.NONE, "no sample shows CPU or memory short", None, *throttled)
+    uses = f": it uses {CPU.show(used)} CPU and {MEMORY.show(reading.used.memory)}" if reading else ""
+    return _diagnosis(Bottleneck.NONE, f"no sample shows CPU or memory short{uses}", None, *throttled)
 
 
 def _diagnosis(bottleneck: Bottleneck, evidence: str, limit: str | None = None, *workloads: str) -> Diagnosis:

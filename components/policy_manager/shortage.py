@@ -1,5 +1,6 @@
 """Which limits an event shows to be too low. Pure."""
 
+import math
 from typing import Final, NamedTuple
 
 from components.common.signs import cache_is_short
@@ -82,7 +83,8 @@ def _behind_others(facts: Facts, event: PerfEvent, text: str) -> Finding:
     others, node_cpu = facts.neighbourhood()
     in_others = sum(others.values())
     outside = (event.node_cpu_percent or 0) * (node_cpu or 0) / 100 - in_others - (event.usage or Amount()).cpu
-    if outside > in_others:
+    usable = facts.possible[CPU_LIMIT][0] if CPU_LIMIT in facts.possible else math.inf
+    if min(outside, usable - in_others) > in_others:  # within a cpuset, load on other processors is harmless
         text += f", beside processes outside containers ({CPU.show(round(outside))} CPU)"
         return Finding(True, text, Bottleneck.OUTSIDE_LOAD)
     busy = sorted((name for name, cpu in others.items() if cpu >= BUSY_MILLICORES), key=lambda name: -others[name])

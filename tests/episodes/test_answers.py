@@ -208,3 +208,8 @@ def test_needs_finds_the_one_raise_that_did_not_help(drive):
     found = drive.json("history", "--needs", "--since", "2023-01-01")
     assert [one["workload_id"] for part in found.values() for one in part] == ["hung"] * 3
     assert drive.json("why", "hung")["remedy"]["paste"].startswith("podman logs"), "more CPU is no remedy"
+
+
+def test_an_open_episode_that_nobody_measures_does_not_grow():
+    found = answer(WEB, picture([*well(NODE), workload("web"), health(fresh=False), OPEN]), None)
+    assert (found.episode.late_ms, found.lines[0]) == (0, ("now", "sends no samples of latency_ms"))

@@ -110,7 +110,11 @@ def answer(key: Key, overview: Overview | None, last: Episode | None) -> Answer:
     if last is None:
         return present or Answer(key, f"no episode of {key[1]} on {key[0]} is kept for that time")
     found = Answer(key, headline(last), [*lines_of(last)], document_of(last)["cause"], remedy_for(last), last)
-    if present is not None and (last.state is not EpisodeState.OPEN or present.remedy not in (None, NO_THRESHOLD)):
+    if (
+        overview is not None
+        and present is not None
+        and (last.state is not EpisodeState.OPEN or not _is_seen(overview, key))
+    ):
         found.lines.insert(0, ("now", present.headline.removeprefix(f"{key[1]} on {key[0]} ")))
     return found
 
@@ -185,14 +189,24 @@ def _open_episode(overview: Overview, key: Key, last: Episode | None) -> Episode
     tracker = Tracker(lambda _: last, lambda *_: None)
     for message in (*overview.demands.values(), state):
         tracker.update(message, now)
-    if last.is_late and not last.resumed:
+    if last.is_late and not last.resumed and _is_seen(overview, key):
         last.late_ms = max(last.late_ms, now.epoch_ms - state.since)
     return last
 
 
+def _is_seen(overview: Overview, key: Key) -> bool:
+    """Whether an open episode is still measured. Its retained state outlasts container, samples and server."""
+    watched = overview.health[key].watched if key in overview.health else ()
+    return not (_absent_role(overview) or _absence(overview, key)) and all(one.fresh for one in watched)
+
+
+def _absent_role(overview: Overview) -> str | None:
+    return next((role for role in CONTROL_PLANE if all(map(away, overview.instances(role).values()))), None)
+
+
 def _absence(overview: Overview, key: Key) -> str:
     if key not in overview.workloads:
-        return "no single container has that name"
+        return "no container of that name runs"
     condition = condition_of(overview, key, now_ms())
     return "frozen by podman" * overview.measures.is_frozen(key) if condition.in_force else condition.word
 
@@ -203,9 +217,9 @@ def _present_answer(overview: Overview, key: Key) -> Answer:
     watched = overview.health[key].watched if key in overview.health else ()
     remarks = listed(*(one.text for one in remarks_on(overview, key)))
     notes = [("note", remarks)] if remarks else []
-    if absent := [role for role in CONTROL_PLANE if all(map(away, overview.instances(role).values()))]:
+    if absent := _absent_role(overview):
         remedy = Remedy("see what is missing", "piriscale status")
-        return Answer(key, f"{who} is not looked after: {absent[0]} does not run", advise(remedy), None, remedy)
+        return Answer(key, f"{who} is not looked after: {absent} does not run", advise(remedy), None, remedy)
     if absence := _absence(overview, key):
         return Answer(key, f"{who} is not measured: {absence}", notes)
     if not watched:

@@ -138,6 +138,7 @@ class Episode(BaseModel):
         """Take PolicyManager's newest diagnoses. Returns whether the decisive bottleneck is another one now."""
         before, self.present = self.present, diagnoses[0].bottleneck
         finding = self.findings.setdefault(self.present, Finding(diagnoses=diagnoses))
-        if self.is_late:
+        # After a raise, the evidence against its own limit is that which led to the raise.
+        if self.is_late and not (self.raised and self.present in RELIEVED_BY_A_RAISE):
             finding.diagnoses = diagnoses
         return before is not self.present
