@@ -86,6 +86,7 @@ missing_tools() {
     has shellcheck || echo shellcheck
     has systemd-analyze || echo systemd
     has tmux || echo tmux
+    has wrk || echo wrk
     has xz || echo xz-utils
 }
 

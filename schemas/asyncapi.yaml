@@ -2504,7 +2504,7 @@ components:
         location: $message.payload#/action_id
     PerfEffect:
       name: PerfEffect
-      summary: Whether a scaling helped. It compares the degraded metric before and after the scaling.
+      summary: Whether a scaling helped. All raises of an episode get the same verdict.
       payload:
         $ref: '#/components/schemas/PerfEffect'
       examples:
@@ -4281,7 +4281,7 @@ components:
           - $ref: '#/components/schemas/Amount'
         unlimited:
           default: []
-          description: containers without a limit; their measured use counts
+          description: containers without a limit; their measured use counts, but not CPU below a higher priority
           items:
             type: string
           type: array
@@ -4791,7 +4791,7 @@ components:
       - node
       - workload_id
     PerfEffect:
-      description: Whether a scaling helped. It compares the degraded metric before and after the scaling.
+      description: Whether a scaling helped. All raises of an episode get the same verdict.
       properties:
         v:
           const: 1
@@ -4841,16 +4841,16 @@ components:
           type: string
           description: latency_ms, throughput, fps, a name in `values`, cpu_percent, throttled_percent or memory_percent
         before:
-          description: median of the window before the scaling
+          description: the worst median that led to a raise
           type: number
         after:
-          description: median of the first full window after it
+          description: the median when the episode was judged
           type: number
         threshold:
           type: number
           description: the metric's threshold
         helped:
-          description: 'it improved by at least 10 %; for a use near its limit: the use rose'
+          description: the metric ended good or 10 % better, and the earlier limit was too low
           type: boolean
         message:
           default: ''

@@ -117,7 +117,7 @@ class WorkloadHealth(Message):
 
 
 class PerfEffect(Message):
-    """Whether a scaling helped. It compares the degraded metric before and after the scaling."""
+    """Whether a scaling helped. All raises of an episode get the same verdict."""
 
     event_id: Id
     episode_id: Id
@@ -125,12 +125,12 @@ class PerfEffect(Message):
     node: Name
     workload_id: Name
     metric: Annotated[str, Field(min_length=1, max_length=128)]
-    before: Annotated[float, Field(allow_inf_nan=False, description="median of the window before the scaling")]
-    after: Annotated[float, Field(allow_inf_nan=False, description="median of the first full window after it")]
+    before: Annotated[float, Field(allow_inf_nan=False, description="the worst median that led to a raise")]
+    after: Annotated[float, Field(allow_inf_nan=False, description="the median when the episode was judged")]
     threshold: Annotated[float, Field(allow_inf_nan=False)] | None = Field(
         None, description="the metric's threshold"
     )
-    helped: bool = Field(description="it improved by at least 10 %; for a use near its limit: the use rose")
+    helped: bool = Field(description="the metric ended good or 10 % better, and the earlier limit was too low")
     message: Text = ""
 
 

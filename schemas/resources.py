@@ -190,7 +190,10 @@ class NodeCapacity(Message):
     reserved: Amount
     available: Amount
     allocatable: Amount | None = Field(None, description="total × overcommit − reserved; absent: total − reserved")
-    unlimited: tuple[str, ...] = Field((), description="containers without a limit; their measured use counts")
+    unlimited: tuple[str, ...] = Field(
+        (),
+        description="containers without a limit; their measured use counts, but not CPU below a higher priority",
+    )
     reservations: tuple[str, ...] = Field(
         (), description="workload and action_id of each action that holds capacity, at most 32"
     )

@@ -1,6 +1,6 @@
 """The raises of an episode, and the degraded metric before and after them. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Self
 
@@ -80,6 +80,12 @@ class Step:
     at: float = 0.0
 
 
+def worst_before(steps: Sequence[Step]) -> Reading:
+    """The worst reading that led to a raise. The first is often only just over the threshold."""
+    first = steps[0].before
+    return min((one.before for one in steps if one.before.metric == first.metric), key=lambda one: one.gain(first))
+
+
 @dataclass(frozen=True, kw_only=True)
 class Result:
     """How the metric ended after the raises of an episode."""
@@ -95,7 +101,7 @@ class Result:
         return {name: limit for step in reversed(self.steps) for name, limit in step.came_from.items()}
 
     def __str__(self) -> str:
-        before, after = self.steps[0].before, self.after
+        before, after = worst_before(self.steps), self.after
         target = {name: limit for step in self.steps for name, limit in step.target.items()}
         if before.metric in USE_METRICS:
             kinds = [kind for name, kind in ROOMS.items() if name in target] or list(ROOMS.values())

@@ -5,7 +5,7 @@ from typing import Final, TypedDict
 
 from components.common.repeater import request_id
 from components.policy_manager.demand import baseline
-from components.policy_manager.effect import Result
+from components.policy_manager.effect import Result, worst_before
 from components.policy_manager.reconcile import Move, Plan
 from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT
 from schemas.allocation import WorkloadDemand
@@ -91,7 +91,7 @@ def effects_of(
     node: str, workload: str, result: Result, stamp: Callable[[], Stamp], *, needed: bool
 ) -> Iterator[PerfEffect]:
     """The verdict of an episode, once for each of its raises."""
-    before = result.steps[0].before
+    before = worst_before(result.steps)
     for step in result.steps:
         yield PerfEffect(
             event_id=step.event_id,

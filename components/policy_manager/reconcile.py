@@ -174,7 +174,7 @@ def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) ->
 
 def _worthwhile(plan: Plan, name: str, share: int) -> bool:
     limit = plan.facts.limits[name]
-    called_for = plan.facts.episode.urgent or share in (plan.demands[name].limit, baseline(plan.facts, name))
+    called_for = share in (plan.demands[name].limit, baseline(plan.facts, name))
     return called_for or abs(share - limit) >= tuning.DEADBAND * limit
 
 

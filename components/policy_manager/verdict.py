@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from components.policy_manager import tuning
 from components.policy_manager.demand import ceiling
-from components.policy_manager.effect import Reading, Result, Step, used_by
+from components.policy_manager.effect import Reading, Result, Step, used_by, worst_before
 from components.policy_manager.facts import Facts
 from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, GaveUp, Record
 from schemas.diagnosis import Bottleneck
@@ -22,7 +22,7 @@ def at_recovery(facts: Facts, event: PerfEvent) -> Record:
     if found is None:
         return facts.record
     after = replace(steps[0].before, value=found.value, used=used_by(event), at=facts.now)
-    return _with_result(facts, after, better=not found.over or after.gain(steps[0].before) >= tuning.DEADBAND)
+    return _with_result(facts, after, better=not found.over or after.gain(worst_before(steps)) >= tuning.DEADBAND)
 
 
 def while_late(facts: Facts, previous: Reading | None) -> Record:
@@ -32,12 +32,12 @@ def while_late(facts: Facts, previous: Reading | None) -> Record:
         return _resumed(record) if now and _worse_since_giving_up(episode.gave_up, now) else record
     if not _out_of_patience(facts, now) and _may_still_help(facts, now, previous):
         return record
-    first = episode.steps[0].before
-    if now.metric != first.metric:  # such as a metric that fell silent; the raises wait for its return
+    before = worst_before(episode.steps)
+    if now.metric != before.metric:  # such as a metric that fell silent; the raises wait for its return
         return record
-    better = now.metric in USE_METRICS or now.gain(first) >= tuning.DEADBAND
+    better = now.metric in USE_METRICS or now.gain(before) >= tuning.DEADBAND
     if _files_never_fit(facts):  # any cache helps a little
-        better = _half_as_good(first, now)
+        better = _half_as_good(before, now)
     record = _with_result(facts, now, better=better)
     if better and not _out_of_patience(facts, now):
         return record

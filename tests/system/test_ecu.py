@@ -67,7 +67,7 @@ def test_on_a_busy_node_a_container_without_a_cpu_limit_gets_more_weight(bench: 
     latency_ms = slow_until_changed(lambda: container.value("cpu", "cpu.shares"))
     with bench.another_client(packed=True, mqtt5=True) as ecu, reporting(ecu, container.name, latency_ms):
         outcome(bench, container.name, "COMPLETED", since)
-    assert container.value("cpu", "cpu.shares") == "2048"
+    assert container.value("cpu", "cpu.shares") == "4096"
     assert container.quota_and_period[0] == -1, "and no limit"
 
 

@@ -211,3 +211,21 @@ def test_beside_sleepers_that_overcommit_the_node_a_raise_needs_overcommit(own_p
         outcome = system.client.await_message("perf/outcome", lambda _: True, timeout_s=WITHIN_S)
         assert (cpu(job) > 100) == (overcommit == 2)
         assert ("overcommit = { cpu = 2.0 }" in outcome["message"]) == (overcommit == 1)
+
+
+@pytest.mark.parametrize("linked_by", ["label", "pod"])
+def test_the_server_behind_a_late_proxy_is_raised_for_it(system, podman, linked_by):
+    front, tiles, labels, how = f"front-{linked_by}", f"tiles-{linked_by}", {"piriscale.latency-ms": 300}, {}
+    if linked_by == "pod":
+        podman.command("pod", "create", "--infra=false", "--share=", "chain")
+        how = {"options": ["--pod=chain", "--network=host"]}
+    else:
+        labels["piriscale.depends-on"] = tiles
+    proxy = programs.program(podman, front, "/bin/busybox", "sleep", "1000", cpus=0.1, labels=labels, **how)
+    server = programs.nginx(podman, tiles, port := free_port(), cpus=0.05, memory_mib=64, **how)
+    with Users(port, lambda _: 15) as users, system.another_client() as ecu:
+        until(lambda: len(users.answers) >= 3, lambda: users.answers)
+        with reporting(ecu, front, lambda: 1000 * users.lately(3)):
+            until(lambda: cpu(server) > 50 and heard(system, "perf/recovered", front), story(system, tiles))
+    assert heard(system, "scaling/action", tiles)[0]["cause"]["for_workload"] == front
+    assert cpu(proxy) == 100

@@ -136,7 +136,7 @@ def test_nginx_with_two_labels(system, podman):
     labels = {"piriscale.latency-ms": "60", "piriscale.probe": f":{port}/health"}
     box = programs.nginx(podman, "web", port, cpus=0.1, labels=labels)
     await_value(system, "web")
-    with load(f"http://127.0.0.1:{port}/page", 4):
+    with load(f"http://127.0.0.1:{port}/page", 2):
         assert_helped(system, box, 10_000)
     listed = {one["workload_id"]: one for one in json.loads(sources(system, "--json"))["sources"]}
     assert listed["web"]["value"] > 0 and listed["web"]["address"] == f"http://127.0.0.1:{port}/health"
