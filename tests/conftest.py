@@ -3,6 +3,7 @@
 import os
 import signal
 import sys
+from collections import Counter
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -46,3 +47,14 @@ def pytest_collection_modifyitems(items):
             item.add_marker("alone")
         if item.get_closest_marker("alone") or item.get_closest_marker("extended"):
             item.add_marker("slow")
+
+
+def pytest_terminal_summary(terminalreporter):
+    """Say what was left out, one line for each reason. pytest's own list has one for each test."""
+    reasons = Counter(
+        one.longrepr[2].removeprefix("Skipped: ") for one in terminalreporter.stats.get("skipped", ())
+    )
+    if reasons:
+        terminalreporter.section("left out")
+    for reason, count in reasons.most_common():
+        terminalreporter.line(f"{count:5} × {reason}")

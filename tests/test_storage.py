@@ -333,3 +333,18 @@ def test_its_cache_does_not_grow_with_the_file(tmp_path):
     with contextlib.closing(Database(tmp_path / "words.sqlite3", ONE)) as database:
         ((size,),) = database.query("PRAGMA cache_size")
     assert -512 <= size < 0, "a negative size counts KiB"
+
+
+def test_a_small_commit_writes_little_also_in_a_file_converted_as_the_upgrade_page_says(tmp_path: Path) -> None:
+    page = (Path(__file__).parents[1] / "components/docs/upgrading.md").read_text()
+    old = sqlite3.connect(tmp_path / "old")
+    old.executescript("PRAGMA journal_mode = WAL; CREATE TABLE t (x); PRAGMA user_version = 1")
+    old.executescript(page.partition("sqlite3 FILE '")[2].partition("'")[0])
+    old.close()
+    for name in ("old", "new"):
+        database, log = Database(tmp_path / name, ("CREATE TABLE t (x)",)), tmp_path / f"{name}-wal"
+        before = log.stat().st_size
+        with database.transaction() as connection:
+            connection.execute("INSERT INTO t VALUES (1)")
+        assert 0 < log.stat().st_size - before < 2048
+        database.close()

@@ -239,6 +239,7 @@ class TestLiving:
 
     def test_what_it_saved_and_cannot_read_again_is_set_aside(self, tmp_path: Path) -> None:
         """As after it was filled up to its memory_limit: it never started again."""
+        require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
         saved = tmp_path / "data" / "mosquitto.db"
         saved.parent.mkdir()
         saved.write_bytes(b"no store of messages")
@@ -248,6 +249,7 @@ class TestLiving:
 
     def test_a_damaged_database_is_kept_although_mosquitto_2_1_replaces_it(self, tmp_path, monkeypatch) -> None:
         """The script does what 2.1.2 does when it cannot read the file: it saves an empty one, and logs on."""
+        require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
         saved, program = tmp_path / "data" / "mosquitto.db", tmp_path / "mosquitto"
         program.write_text(
             f'#!/bin/sh\ngrep -qs damaged {saved} || exec {mosquitto.find_mosquitto()} "$@"\n'

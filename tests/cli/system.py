@@ -57,6 +57,8 @@ class Configuration:
     @contextmanager
     def child(self, *arguments: str, within: Sequence[str] = (), program: Path | None = None) -> Iterator["Child"]:
         """Run a command as a process of its own, begun by the command `within`, perhaps from a file."""
+        if "up" in arguments:
+            require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
         if program is not None:
             program.write_text(PROGRAM, encoding="utf-8")
         process = subprocess.Popen(

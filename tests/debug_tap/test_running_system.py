@@ -95,6 +95,8 @@ def seen(system: Configuration) -> Iterator[Explorer]:
         # The last topics to appear.
         advice = [f"debug/scaling/recommendation/{NODE}/sim-{number + 1}" for number in range(CONTAINERS)]
         until(lambda: all(map(watching.of, advice)), "recommendations are shown")
+        states = [f"debug/resources/state/{NODE}/sim-{number + 1}" for number in range(CONTAINERS)]
+        until(lambda: all(map(watching.of, states)), "all states are shown")
         yield watching
 
 
@@ -147,12 +149,15 @@ def test_who_comes_later_sees_the_same_retained_values(system: Configuration, se
         until(lambda: f"debug/resources/state/{NODE}/sim-{CONTAINERS}" in later.retained, "of all")
         states = {f"resources/state/{NODE}/sim-{number + 1}" for number in range(CONTAINERS)}
         until(lambda: all(topic in later.retained for topic in states), "and their originals")
-        time.sleep(0.5)  # whatever else is retained
-    originals = {topic for topic in later.retained if not topic.startswith((DEBUG_PREFIX, "$SYS/"))}
-    mirrors = {topic.removeprefix(DEBUG_PREFIX) for topic in later.retained if topic.startswith(DEBUG_PREFIX)}
 
-    assert mirrors == originals
-    assert len(originals) > CONTAINERS
+        def mirrored() -> bool:
+            topics = {topic for topic in list(later.retained) if not topic.startswith("$SYS/")}
+            mirrors = {topic for topic in topics if topic.startswith(DEBUG_PREFIX)}
+            just_begun = set(later.heard) - topics  # their mirrors were still under way
+            return mirrors == {DEBUG_PREFIX + topic for topic in topics - mirrors} - just_begun
+
+        until(lambda: all(DEBUG_PREFIX + topic in later.retained for topic in states), "each with its mirror")
+        until(mirrored, "whatever else is retained has a mirror, and nothing else has")
 
 
 def test_a_mirror_goes_with_its_original(system: Configuration, seen: Explorer) -> None:
