@@ -335,10 +335,12 @@ class Workload:
         """Whether the degradation continues after a change of limits, or after an event without a cause.
 
         The first case needs a full window after the change. The second needs better evidence.
-        An OOM kill that was not reported yet is a reason, too.
+        An OOM kill that was not reported yet is a reason, too, and so is memory that has begun to run out.
         """
         if self.pending_kills is not None and self._memory is not None:
             return True
+        if MEMORY not in episode.told and self._memory in self._over(now):
+            return self.can_judge(episode, now)
         changed = self.changed_at > episode.raised_at
         best = Grade.CACHE_SHORT if self.use is not None and self.use.memory_refaults else Grade.CONCLUSIVE
         if not changed and (episode.grade >= best or self.grade(episode, now) <= episode.grade):

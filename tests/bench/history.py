@@ -34,9 +34,10 @@ def run(scale: Scale, progress: Progress) -> Report:
         with closing(store.database):
             for hours_ago in progress.each(range(scale.of(168, short=2), 0, -1), "hours"):
                 at_ms = round((time.time() - 3599 * hours_ago) * 1000)
+                entries = []
                 for number in range(50):
                     unique = f"act-{hours_ago}-{number}-"
-                    store.write(
+                    entries.extend(
                         Entry(
                             kind,
                             unique + key.removeprefix("act-"),
@@ -47,6 +48,7 @@ def run(scale: Scale, progress: Progress) -> Report:
                         )
                         for kind, key, node, body in rows
                     )
+                store.write(entries)
         report.add("the file", (week / "history.sqlite3").stat().st_size / 2**20, "MiB", most=64, absolute=True)
         for command in progress.each(COMMANDS, "commands"):
             pairs = [(took_s(command, week), took_s(command, one)) for _ in range(scale.of(3, short=1))]

@@ -243,7 +243,7 @@ def _show_journals(scalings: list[Entry] | None, decisions: list[Entry] | None, 
         return scalings is not None if one.end.action_id else not one.needs
 
     _show("scalings", "ENDED", scalings, Role.ACTION_CONTROLLER)
-    rest = decisions and [one for one in decisions if not is_told(one)]
+    rest = decisions and [replace(one, effect=None) if scalings else one for one in decisions if not is_told(one)]
     if rest != []:
         _show("other decisions", "DECIDED", rest, Role.POLICY_MANAGER)
     if notices:

@@ -84,7 +84,7 @@ def lines_of(episode: Episode) -> Iterator[Line]:
     if (worst := episode.worst) is not None:
         latest = episode.latest if episode.state is EpisodeState.OPEN else None
         values = {
-            "now": latest.value if latest else None,
+            "lately": latest.value if latest else None,
             "worst": None if episode.partial else worst.value,
             "threshold": worst.threshold,
         }

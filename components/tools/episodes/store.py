@@ -29,6 +29,8 @@ _SELECT: Final = (
 )
 LOG_SHARE: Final = 16
 """The write-ahead log is emptied at this fraction of `max_size`. Twice as much is kept free for it."""
+BATCH_BYTES: Final = 256 * 1024
+"""Kept free for one transaction, which is written before old entries are dropped."""
 DROPPED_SHARE: Final = 100
 """This fraction of a kind's entries is dropped at once."""
 
@@ -108,8 +110,9 @@ class Store:
     def __init__(self, path: Path | None, max_bytes: int) -> None:
         """Open or create the file; None: in memory."""
         self.database = Database(path, _MIGRATIONS)
-        pages = max_bytes // self._number("PRAGMA page_size")
-        self._pages_max = pages - 2 * pages // LOG_SHARE
+        page_bytes = self._number("PRAGMA page_size")
+        pages = max_bytes // page_bytes
+        self._pages_max = pages - 2 * pages // LOG_SHARE - BATCH_BYTES // page_bytes
         self.database.query(f"PRAGMA wal_autocheckpoint = {pages // LOG_SHARE}")
         self.database.query(f"PRAGMA journal_size_limit = {max_bytes // LOG_SHARE}")
         if self._number("PRAGMA page_count") > pages:  # `max_size` was lowered

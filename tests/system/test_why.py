@@ -1,0 +1,204 @@
+"""Each cause of slowness, made with real containers: `why` names it, and names no other."""
+
+import contextlib
+import json
+import os
+import subprocess
+import time
+
+import pytest
+
+from tests.bench.drive.load import Users
+from tests.cli.system import Configuration
+from tests.fixtures import programs
+from tests.fixtures.broker import free_port
+from tests.fixtures.podman import Box
+from tests.node_agent.pods import Pod
+from tests.system.bench import NODE, running
+from tests.system.test_ecu import BUSY, reporting, slow_until_changed
+
+pytestmark = [pytest.mark.alone, pytest.mark.extended]
+
+WITHIN_S = 40
+CPUS = os.cpu_count()
+THRESHOLD = {"piriscale.latency-ms": 100}
+GROWS = """
+import time
+heap = []
+for _ in range(90):
+    heap.append(b"x" * (1 << 20))
+    time.sleep(0.2 * (len(heap) > 25))
+time.sleep(1000)
+"""
+REREADS = """
+import os, time
+file = os.open("/srv/map", os.O_RDONLY)
+os.fsync(file)
+os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
+while True:
+    for mib in range(48):
+        os.pread(file, 1 << 20, mib << 20)
+        time.sleep(0.01)
+"""
+
+
+@pytest.fixture(scope="module")
+def system(module_podman):
+    with running(
+        {"podman_url": module_podman.url, "metrics_interval_s": 1}, resource_manager={"absent_hold_s": 0}
+    ) as up:
+        yield up
+        assert "Traceback" not in (log := up.log), [line for line in log.splitlines() if "Traceback" in line][:3]
+
+
+@pytest.fixture
+def podman(module_podman, system):
+    yield module_podman
+    module_podman.command("rm", "--all", "--force", "--time", "0")
+
+
+def cli(system, *words):
+    return Configuration(system.configuration, system.port).cli(*words)
+
+
+def why(system, name, cause, state="OPEN"):
+    """The answer, once it has named this cause three times in a row. Beside it may stand only the short limit."""
+    end, times, found = time.monotonic() + WITHIN_S, 0, {}
+    while times < 3:
+        assert time.monotonic() < end, "\n".join(found.get("text", ()))
+        time.sleep(0.3)
+        found = json.loads(cli(system, "why", name, "--json").stdout or "{}")
+        episode = found.get("episode") or {}
+        times = times + 1 if (found.get("cause"), episode.get("state")) == (cause, state) else 0
+    print(*found["text"], sep="\n  ")
+    obstacle = cause in ("PARENT_LIMIT", "NODE_FULL", "MAXIMUM", "THREADS", "PAUSED", "OBSERVING")
+    assert {one["bottleneck"] for one in episode.get("diagnoses", ())} <= {cause, obstacle and "CPU_LIMIT"}
+    assert len(found["text"]) <= 11
+    return found
+
+
+def named(found):
+    return found["episode"]["diagnoses"][0]["workloads"]
+
+
+def busy(podman, name, cpus=0.1, labels=(), **how):
+    return programs.xz(podman, name, cpus=cpus, memory_mib=64, labels={**THRESHOLD, **dict(labels)}, **how)
+
+
+@contextlib.contextmanager
+def late(system, name, latency_ms=450):
+    with system.another_client() as ecu, reporting(ecu, name, latency_ms):
+        yield
+
+
+def test_its_own_cpu_limit(system, podman):
+    port = free_port()
+    programs.nginx(
+        podman, "web", port, cpus=0.1, memory_mib=64, labels={**THRESHOLD, "piriscale.probe": f":{port}/health"}
+    )
+    with Users(port, lambda _: 25):
+        found = why(system, "web", "CPU_LIMIT", "RECOVERED")
+    assert found["episode"]["effect"]["helped"]
+    assert "web" in found["episode"]["raised"]
+    assert "--cpus=" in cli(system, *found["remedy"]["paste"].split()[1:]).stdout
+
+
+def test_its_memory(system, podman):
+    box = programs.python(podman, "heap", GROWS, cpus=0.5, memory_mib=64, labels=THRESHOLD)
+    with late(system, "heap", slow_until_changed(lambda: box.memory)):
+        why(system, "heap", "MEMORY_LIMIT", "RECOVERED")
+
+
+def test_its_cache(system, podman):
+    files = {"map": os.urandom(48 << 20)}
+    box = programs.python(podman, "maps", REREADS, cpus=1, memory_mib=40, labels=THRESHOLD, files=files)
+    with late(system, "maps", slow_until_changed(lambda: box.memory)):
+        why(system, "maps", "PAGE_CACHE", "RECOVERED")
+
+
+def test_neighbours(system, podman):
+    one_processor = ["--cpuset-cpus=0"]
+    podman.run("bystander", cpus=0.05)
+    programs.xz(podman, "hog", options=[*one_processor, "--cpu-shares=65536"])
+    busy(podman, "crowded", 0.5, options=one_processor)
+    with late(system, "crowded"):
+        found = why(system, "crowded", "NEIGHBOURS")
+        assert named(found) == ["hog"]
+        assert cli(system, *found["remedy"]["paste"].split()[1:]).exit_code == 0
+
+
+def test_load_outside_containers(system, podman):
+    programs.xz(podman, "innocent", cpus=0.1, memory_mib=64)
+    busy(podman, "pushed", 1)
+    with contextlib.ExitStack() as cleanup:
+        for _ in range(2 * CPUS):
+            script = f"while ((SECONDS < {2 * WITHIN_S})); do :; done"
+            cleanup.callback(cleanup.enter_context(subprocess.Popen(["bash", "-c", script])).kill)
+        with late(system, "pushed"):
+            assert "innocent" not in "".join(why(system, "pushed", "OUTSIDE_LOAD")["text"])
+        (line,) = (line for line in cli(system, "status").stdout.splitlines() if line.startswith(NODE))
+    assert float(line.split()[1]) > 0.8 * CPUS
+
+
+@pytest.mark.parametrize("cpus", [0.2, None], ids=["limited", "unlimited"])
+def test_its_pod(system, podman, cpus):
+    name = f"member-{cpus}"
+    with Pod(podman) as pod:
+        member = podman.run(name, *BUSY, cpus=cpus, labels=THRESHOLD, options=["--pod", "pod"])
+        pod.limit(Box(podman, name, member), cpu_millicores=200, memory_mib=128)
+        with late(system, name):
+            assert "podman pod create" in why(system, name, "PARENT_LIMIT")["remedy"]["text"]
+
+
+def test_a_full_node(system, podman):
+    podman.run("holder", cpus=round(0.9 * CPUS - 0.1, 2))
+    busy(podman, "waiter")
+    with late(system, "waiter"):
+        assert named(why(system, "waiter", "NODE_FULL")) == ["holder"]
+        assert "it waits for holder" in cli(system, "status").stdout
+
+
+def test_its_maximum(system, podman):
+    busy(podman, "capped", labels={"piriscale.cpu-max": "200m"})
+    with late(system, "capped"):
+        assert why(system, "capped", "MAXIMUM")["remedy"]["paste"] == "--label piriscale.cpu-max=400m"
+
+
+@pytest.mark.parametrize("cpus", [0.5, 1.5])
+def test_all_of_its_threads(system, podman, cpus):
+    busy(podman, f"single-{cpus}", cpus)
+    with late(system, f"single-{cpus}"):
+        why(system, f"single-{cpus}", "THREADS")
+
+
+def test_no_samples_and_no_threshold(system, podman):
+    busy(podman, "silent")
+    podman.run("plain", cpus=0.1)
+    why(system, "silent", "NO_SAMPLES", None)
+    why(system, "plain", "NO_THRESHOLD", None)
+
+
+def test_paused(system, podman):
+    cli(system, "pause", "--workload", "held")
+    box = busy(podman, "held")
+    with late(system, "held", slow_until_changed(lambda: box.quota_and_period)):
+        cli(system, *why(system, "held", "PAUSED")["remedy"]["paste"].split()[1:])
+        why(system, "held", "PAUSED", "RECOVERED")
+
+
+def test_observing(system, podman):
+    busy(podman, "observed", labels={"piriscale.observe": "true"})
+    with late(system, "observed"):
+        assert why(system, "observed", "OBSERVING")["episode"]["raised"] == {}
+
+
+def test_nothing_of_its_own_and_then_what_it_depends_on(system, podman):
+    tiles = programs.xz(podman, "tiles", cpus=0.1, memory_mib=64)
+    podman.run("proxy", cpus=0.2, labels=THRESHOLD)
+    with late(system, "proxy"):
+        paste = why(system, "proxy", "NONE")["remedy"]["paste"]
+    assert paste == "--label piriscale.depends-on=tiles"
+    podman.run("front", cpus=0.2, labels=THRESHOLD, options=paste.split())
+    with late(system, "front", slow_until_changed(lambda: tiles.quota_and_period)):
+        assert list(why(system, "front", "DEPENDENCY", "RECOVERED")["episode"]["raised"]) == ["tiles"]
+    assert "CPU 0.1 → 0.2, for front" in cli(system, "history", "--workload", "tiles").stdout
