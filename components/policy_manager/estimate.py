@@ -1,6 +1,6 @@
 """The estimator: the CPU limit that a container needs, from the kernel's counters. Pure.
 
-    need = max(use of the last second ÷ cpu_percent, what its bursts take, a limit that still throttles it)
+    need = max(recent use ÷ cpu_percent, what its bursts take, a limit that still throttles it)
 
 A limit counts in each period of 100 ms, so the mean alone says little: 20 ms of work once a second use 20m, and
 take the whole second under that limit. `law.py` acts on the estimate, and `sizing/` turns it into advice.
@@ -82,8 +82,9 @@ class CpuEstimator:
         if self.limit and (last := self.last(tuning.SATURATED_S)):
             self._note_saturation(last, self.limit, signs)
         self._open_second = merged((self._open_second, interval)) if self._open_second else interval
-        # Only the agent's regular sample has a peak, so the second ends with it.
-        if self._open_second.seconds >= (tuning.SECOND_S / 2 if sample.cpu_peak else tuning.SECOND_S):
+        # A second ends with the agent's regular sample, which alone has a peak. Fast ones come in between.
+        regular = sample.cpu_peak or seconds > tuning.SECOND_S / 2
+        if self._open_second.seconds >= tuning.SECOND_S * (0.75 if regular else 2):
             self._close_second(self._open_second, signs)
             self._open_second = None
 
@@ -113,6 +114,11 @@ class CpuEstimator:
         """Whether the newest samples show the container saturated."""
         return self.saturated_at == self.sampled_at > -math.inf
 
+    @property
+    def second_ended(self) -> bool:
+        """Whether the newest sample completed a second."""
+        return self._open_second is None
+
     def need(self, now: float, signs: Signs) -> float | None:
         """The millicores at which the container is just not held back; None: not known."""
         if not self._seconds or now - self.sampled_at > tuning.STALE_S or self.saturated_since <= now:
@@ -120,7 +126,9 @@ class CpuEstimator:
         headroom = 100 / signs.cpu_percent
         # A burst counts if each second has one: the second in which a load ends looks like one, too.
         bursts = min(burst_need(one.used, one.peak) for one in self._seconds)
-        need = max(self._seconds[-1].used * headroom, min(bursts, self.limit or bursts))
+        used, mean = self._seconds[-1].used, merged(self._seconds).used
+        used = mean if abs(used - mean) < tuning.DEADBAND * mean else used  # less noise, but no lag after a step
+        need = max(used * headroom, min(bursts, self.limit or bursts))
         if (second := self.last(tuning.SECOND_S)) and second.throttled_percent >= signs.throttled_percent:
             need = max(need, self.limit or 0)
         if now - self.saturated_at > tuning.CALM_S:
@@ -132,7 +140,8 @@ class CpuEstimator:
         self._seconds.append(second)
         last = self.last(second.seconds - tuning.PERIOD_S / 2)
         reached = self.limit if self.limit and last and last.throttled_percent else 0
-        need = max(second.used * 100 / signs.cpu_percent, burst_need(second.used, second.peak), reached)
+        in_one_period = second.used + (second.peak - second.used) * tuning.PEAK_PERIODS
+        need = max(second.used * 100 / signs.cpu_percent, min(in_one_period, self.limit or math.inf), reached)
         self.peak_needs.add(math.ceil(need), self.sampled_at)
 
 

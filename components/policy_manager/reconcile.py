@@ -112,7 +112,7 @@ def _share(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: fl
     searcher = _searcher(claims, capacity) if name == CPU_LIMIT else None
     giving_way = [plan for plan in claims if searcher and _gives_way(claims[plan], claims[searcher])]
     claims |= {plan: replace(claims[plan], need=0, spare=0) for plan in giving_way}
-    by_name = allocate(capacity, claims.values(), [amount for _, amount in waiting])
+    by_name = _attainable_shares(name, capacity, claims, [amount for _, amount in waiting])
     shares = {plan: by_name[plan.facts.name] for plan in wanted}
 
     frees_much = any(shares[plan] <= limits[plan] * (1 - tuning.DEADBAND) for plan in wanted)
@@ -134,6 +134,19 @@ def _share(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: fl
             _move(plan, name, share, gainer=gainer, for_lender=for_lender)
         if share < min(wanted[plan], max(plan.facts.account(name).need, claims[plan].own, claims[plan].need)):
             _note_lack(node, plan, name, by_name, now)
+
+
+def _attainable_shares(
+    name: str, capacity: int, claims: Mapping[Plan, Claim], waiting: list[int]
+) -> dict[str, int]:
+    """The allocation without falls that are too small to be made. A raise would wait for them in vain."""
+    shares = allocate(capacity, claims.values(), waiting)
+    stay = {
+        plan: replace(one, floor=limit)
+        for plan, one in claims.items()
+        if shares[one.name] < (limit := plan.facts.limits[name]) and KINDS[name].same(shares[one.name], limit)
+    }
+    return _attainable_shares(name, capacity, {**claims, **stay}, waiting) if stay else shares
 
 
 def _searcher(claims: Mapping[Plan, Claim], capacity: int) -> Plan | None:

@@ -51,7 +51,7 @@ def on_capacity(state: State, capacity: NodeCapacity, _work: Work) -> None:
 
 
 def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
-    """Note what containers use. The reconciler looks at that each second, and at a saturation at once."""
+    """Note what containers use. A saturation or a new estimate is acted on at once."""
     state.sizing.sample(metrics, state.settings.mode, work.now)
     for use in metrics.containers:
         if workload := state.known(metrics.node, use.workload_id):
@@ -59,8 +59,9 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
             if workload.usage or workload.involved:
                 workload.usage = workload.usage or Usage()
                 workload.usage.add(use, work.at, Signs.of(workload.policy))
-                account = workload.record.accounts.get(CPU_LIMIT)
-                if workload.usage.cpu.saturated and (account is None or account.need <= account.given):
+                cpu, account = workload.usage.cpu, workload.record.accounts.get(CPU_LIMIT)
+                news = cpu.saturated or cpu.second_ended
+                if news and workload.involved and (account is None or account.need <= account.given):
                     state.touched(workload)
 
 

@@ -38,6 +38,21 @@ def allocation(record: WorkloadRecord, rows: list[ActionRow], used: Amount | Non
     return cpu, memory
 
 
+def allocations(ledger, settings, node, uses=None):
+    """The allocation of each workload of a node. CPU without a limit does not count below a higher priority."""
+    records = {key: one for key, one in ledger.workloads.data.items() if one.node == node}
+    found = {key: allocation(one, rows_of(ledger, key), (uses or {}).get(key)) for key, one in records.items()}
+
+    def has_no_limit(key):
+        one = records[key]
+        limits = (one.actual, one.desired, *(row.target for row in rows_of(ledger, key)))
+        return one.running and one.actual is not None and not any(each and each.cpu_limit for each in limits)
+
+    priorities = {key: settings.policy_of(key[1]).priority for key in records}
+    highest = max((priorities[key] for key in records if any(found[key]) and not has_no_limit(key)), default=0)
+    return found | {key: (0, found[key][1]) for key in records if priorities[key] < highest and has_no_limit(key)}
+
+
 def rows_of(ledger: Any, key: Key) -> list[ActionRow]:
     """Rows of a workload that have not ended."""
     return [ledger._active_rows[action_id] for action_id in sorted(ledger.active.get(key, ()))]
@@ -53,9 +68,7 @@ def overfull(ledger: Any, settings: Settings, key: Key) -> Iterator[str]:
     record, rows, total = ledger.workloads[key], rows_of(ledger, key), ledger.nodes[key[0]].total
     has, gets = allocation(replace(record, withheld=True), rows), allocation(record, rows)
     reserved = settings.resource_manager.reserved.of(total)
-    here = [
-        allocation(one, rows_of(ledger, one.key)) for one in ledger.workloads.data.values() if one.node == key[0]
-    ]
+    here = allocations(ledger, settings, key[0]).values()
     for place, what in enumerate(("cpu", "memory")):
         taken = sum(amounts[place] for amounts in here) + getattr(reserved, what)
         if gets[place] > has[place] and taken > getattr(total, what):

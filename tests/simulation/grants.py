@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Final
 from components.resource_manager.records import Stage
 from schemas.enums import DesiredOperation, Reason
 from schemas.resources import DesiredReply, DesiredRequest, ValidateReply, ValidateRequest
-from tests.simulation.allocation import allocation, rows_of
+from tests.simulation.allocation import allocation, allocations, rows_of
 from tests.simulation.processes import IDLE_TICK_S, Life
 from tests.simulation.step import Step
 from tests.simulation.uses import Uses
@@ -71,7 +71,7 @@ class Grants:
         if step.opened(action_id) and (untold := self._uses.untold(step.process, node, ledger)):
             raise Violation("1 (grants fit)", f"granted beside {untold}, whose use nobody has told this process")
         uses = {key: self._uses.of(step.process, key) for key in ledger.workloads if key[0] == node}
-        now = {key: allocation(ledger.workloads[key], rows_of(ledger, key), use) for key, use in uses.items()}
+        now = allocations(ledger, self._system.settings, node, uses)
         reserved = self._system.settings.resource_manager.reserved.of(total)
         for place, what in enumerate(("cpu", "memory")):
             taken = sum(amounts[place] for amounts in now.values()) + getattr(reserved, what)

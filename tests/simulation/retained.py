@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Final
 from components.resource_manager.records import Key
 from schemas.codec import Cleared
 from schemas.resources import NodeCapacity, ResourceState
-from tests.simulation.allocation import allocation, rows_of
+from tests.simulation.allocation import allocations
 from tests.simulation.processes import Life
 from tests.simulation.step import Step
 from tests.simulation.world import Violation
@@ -33,7 +33,7 @@ class Retained:
         if step.outputs or step.changed_records:
             self._says_all(step)
         for told in {one.node: one for one in step.said(NodeCapacity)}.values():
-            _room_is_true(step, told)
+            _room_is_true(step, told, self._system.settings)
         if type(step.item) is Cleared and step.item.message is ResourceState:
             self._echo_releases_nothing(step, _key(step.item))
         elif type(step.item) is ResourceState and self.new_since is not None:
@@ -66,9 +66,8 @@ def _key(cleared: Cleared) -> Key:
     return cleared.values["node"], cleared.values["workload_id"]
 
 
-def _room_is_true(step: Step, told: NodeCapacity) -> None:
-    here = [one for one in step.ledger.workloads.data.values() if one.node == told.node]
-    taken = [allocation(one, rows_of(step.ledger, one.key)) for one in here]
+def _room_is_true(step: Step, told: NodeCapacity, settings) -> None:
+    taken = allocations(step.ledger, settings, told.node).values()
     cpu, memory = sum(cpu for cpu, _ in taken), sum(memory for _, memory in taken)
     if (told.allocated.cpu, told.allocated.memory) != (cpu, memory):
         raise Violation("2 (room is told as it is)", f"{told.node}: {told.allocated}, not {cpu} and {memory}")
