@@ -58,7 +58,7 @@ class CpuEstimator:
         self.saturated_since = math.inf
         """When the present saturation began. Half a second without one ends it; another limit does not."""
         self.threads: int | None = None
-        """How many threads wanted a processor at once, when it was last saturated."""
+        """How many threads wanted a processor at once, when its limit last held them back."""
         self.peak_needs, self.peak_uses = Peaks(), Peaks()
         self._under_limit: deque[Interval] = deque(maxlen=round(2 * tuning.SECOND_S / tuning.PERIOD_S))
         """The newest samples that were taken wholly under `limit`."""
@@ -81,6 +81,7 @@ class CpuEstimator:
             self._under_limit.clear()
         if self.limit and (last := self.last(tuning.SATURATED_S)):
             self._note_saturation(last, self.limit, signs)
+            self._count_threads(last, self.limit, signs)
         self._open_second = merged((self._open_second, interval)) if self._open_second else interval
         # A second ends with the agent's regular sample, which alone has a peak. Fast ones come in between.
         regular = sample.cpu_peak or seconds > tuning.SECOND_S / 2
@@ -91,14 +92,16 @@ class CpuEstimator:
     def _note_saturation(self, last: Interval, limit: int, signs: Signs) -> None:
         if signs.saturated(last.used, limit, last.throttled_percent):
             self.saturated_at, self.saturated_since = self.sampled_at, min(self.saturated_since, self.sampled_at)
-            self.threads = _threads(min(last.used, limit), last)
-            return
-        if self.sampled_at - self.saturated_at >= tuning.SECOND_S / 2 and self.last(tuning.SECOND_S / 2):
+        elif self.sampled_at - self.saturated_at >= tuning.SECOND_S / 2 and self.last(tuning.SECOND_S / 2):
             self.saturated_since = math.inf
-        if (_threads(limit, last) or 0) > (self.threads or 0) and limit >= (
-            self.threads or 0
-        ) * MILLICORES_PER_CPU:
-            self.threads = None  # so few threads could not have reached this limit
+
+    def _count_threads(self, last: Interval, limit: int, signs: Signs) -> None:
+        """Count the threads while the limit holds them back. One throttled period does not refute a count."""
+        at_count = self.threads is not None and limit >= self.threads * MILLICORES_PER_CPU
+        if self.saturated or (not at_count and last.throttled_ms and signs.near_limit(last.used, limit)):
+            self.threads = _threads(limit, last)
+        elif at_count and (second := self.last(tuning.SECOND_S)) and second.throttled_ms:
+            self.threads = _threads(limit, second)
 
     def last(self, seconds: float) -> Interval | None:
         """The use of at least the last seconds; None: `limit` has not been sampled for so long."""
@@ -145,10 +148,10 @@ class CpuEstimator:
         self.peak_needs.add(math.ceil(need), self.sampled_at)
 
 
-def _threads(used: float, throttled: Interval) -> int | None:
-    """The kernel adds up throttled time over processors. With the use, that is how many were wanted at once."""
+def _threads(limit: int, throttled: Interval) -> int | None:
+    """The kernel adds up throttled time over processors. With the limit, that is how many were wanted at once."""
     if not throttled.throttled_ms:
         return None
-    wanted = used + throttled.throttled_ms / throttled.seconds / 2
+    wanted = limit + throttled.throttled_ms / throttled.seconds / 2
     # Half of the throttled time counts: a thread that moves is throttled on two processors.
     return max(1, math.ceil(wanted / MILLICORES_PER_CPU - tuning.DEADBAND / 2))
