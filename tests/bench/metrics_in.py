@@ -7,7 +7,6 @@ import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Any, Final
 
 from tests.bench.agents import node_name
@@ -30,6 +29,20 @@ MONITORING: Final = {
     "thresholds": [{"workload": "app-*", "cpu_percent": 90, "memory_percent": 1000}],
 }
 SETTLE_S: Final = 2.0
+COUNTING: Final = """
+import os, sys, threading, time
+from components.common.shell.counters import Counters
+from components.tools.cli.main import main
+made, make = [], Counters.__init__
+Counters.__init__ = lambda self, role: make(self, role) or made.append(self.received)
+def tell(file):
+    while True:
+        os.pwrite(file, b"%20d" % sum(one.collect()[0].samples[0].value for one in made), 0)
+        time.sleep(0.05)
+threading.Thread(target=tell, args=(os.open(sys.argv.pop(1), os.O_WRONLY),), daemon=True).start()
+main()
+"""
+"""piriscale, which also writes its count of messages to a file. Under overload, a scrape takes many seconds."""
 
 
 class Server:
@@ -38,9 +51,11 @@ class Server:
     def __init__(self, running: Plant, sections: Mapping[str, Any], name: str = "monitoring_server") -> None:
         self.port = free_port()
         configuration = running.configure(sections, name)
-        program = str(Path(sys.executable).with_name("piriscale"))
+        self._count = running.folder / f"{name}.count"
+        self._count.write_text("0")
+        program = (sys.executable, "-P", "-c", COUNTING, str(self._count))
         options = ["-c", str(configuration), "--metrics-port", str(self.port)]
-        running.spawn(name, [program, "run", "monitoring_server", *options])
+        running.spawn(name, [*program, "run", "monitoring_server", *options])
         self.pid = running.processes[name].pid
 
     def await_ready(self, client: ForeignClient) -> None:
@@ -50,7 +65,7 @@ class Server:
 
     @property
     def handled(self) -> int:
-        return int(scraped(self.port, "piriscale_messages_total", direction="in"))
+        return int(self._count.read_text())
 
     @property
     def dropped(self) -> int:
