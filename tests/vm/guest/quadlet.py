@@ -46,14 +46,18 @@ def update_then(bench: Bench, *act: str) -> Cell:
     return kept_or_lost(bench, "quadlet", cpu=900, memory=200)
 
 
+def folder() -> Path:
+    """Where this user's quadlets are."""
+    return Path("/etc/containers/systemd") if os.geteuid() == 0 else Path.home() / ".config/containers/systemd"
+
+
 @contextmanager
 def running(bench: Bench) -> Iterator[list[str]]:
     """A container named "quadlet", started by systemd; the beginning of its systemctl's command line."""
     root = os.geteuid() == 0
-    folder = Path("/etc/containers/systemd") if root else Path.home() / ".config/containers/systemd"
-    folder.mkdir(parents=True, exist_ok=True)
+    folder().mkdir(parents=True, exist_ok=True)
     unit = UNIT.format(image=bench.image, manager=bench.manager)
-    (folder / f"{SERVICE}.container").write_text(unit, encoding="utf-8")
+    (folder() / f"{SERVICE}.container").write_text(unit, encoding="utf-8")
     systemctl = ["systemctl", *([] if root else ["--user"])]
     run(*systemctl, "daemon-reload")
     run(*systemctl, "start", SERVICE)
@@ -61,4 +65,4 @@ def running(bench: Bench) -> Iterator[list[str]]:
         yield systemctl
     finally:
         run(*systemctl, "stop", SERVICE)
-        (folder / f"{SERVICE}.container").unlink()
+        (folder() / f"{SERVICE}.container").unlink()
