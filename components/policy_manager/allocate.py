@@ -1,7 +1,7 @@
 """How one resource of one node is shared. Pure."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 
@@ -36,23 +36,30 @@ class Claim:
     """The baseline of a lender that does not need it."""
     spare: int = 0
     """Its demand with the spare, as far as it has that."""
+    margin: int = 0
+    """The part of that which it gives up for applications, but not for a job."""
 
-    def levels(self) -> Iterator[tuple[tuple[int, ...], int]]:
-        """Each limit that it asks for, with its rank. A lower rank is served first."""
+    def levels(self, last_application: int) -> Iterator[tuple[tuple[int, ...], int]]:
+        """Each limit that it asks for, with its rank. A lower rank is served first.
+
+        `last_application` is the lowest priority of an urgent claim.
+        """
         yield (Tier.OWN, -self.priority), self.own
         yield (Tier.KEPT, -self.priority), self.kept
-        yield (Tier.DEMAND, -self.priority, 0 if self.urgent else 1), self.need
-        yield (Tier.DEMAND, -self.priority, 2), self.idle
+        yield (Tier.DEMAND, -self.priority, 0 if self.urgent else 2), self.need
+        yield (Tier.DEMAND, -last_application, 1), self.margin
+        yield (Tier.DEMAND, -self.priority, 3), self.idle
         yield (Tier.SPARE, -self.priority), self.spare
 
 
-def allocate(capacity: int, claims: Iterable[Claim], waiting: Sequence[int] = ()) -> dict[str, int]:
+def allocate(capacity: int, claims: Collection[Claim], waiting: Sequence[int] = ()) -> dict[str, int]:
     """The limit of each workload. `waiting` has the amounts that people's actions wait for, the first first."""
     shares: dict[str, int] = {}
     ranks: defaultdict[tuple[int, ...], dict[str, int]] = defaultdict(dict, {(Tier.WAITING,): {}})
+    last_application = min((claim.priority for claim in claims if claim.urgent), default=0)
     for claim in claims:
         shares[claim.name] = claim.floor
-        for rank, level in claim.levels():
+        for rank, level in claim.levels(last_application):
             ranks[rank][claim.name] = level
     free = max(0, capacity - sum(shares.values()))
     for rank, levels in sorted(ranks.items()):

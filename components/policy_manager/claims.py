@@ -6,7 +6,8 @@ from typing import Final
 from components.policy_manager.allocate import Claim
 from components.policy_manager.demand import baseline
 from components.policy_manager.facts import Facts
-from components.policy_manager.record import MEMORY_LIMIT
+from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT
+from components.policy_manager.tuning import DEADBAND
 from schemas.limits import ROOMS, Amount, Limits
 
 LENDER_KEEPS: Final = 1.25
@@ -38,6 +39,7 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
     if name == MEMORY_LIMIT:  # cache yields to a higher rank, so it is need and no floor
         need = max(need, facts.usage.cache_need)
         least = max(least, facts.safe_memory(own, this_run=not lends) or limit)
+    follows_use = name == CPU_LIMIT and facts.account(name).urgent and need > own
     return Claim(
         name=facts.name,
         priority=policy.priority,
@@ -48,6 +50,7 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
         urgent=facts.account(name).urgent or facts.boosted,
         idle=own,
         spare=min(limit, wanted),
+        margin=min(limit, wanted, round(need * (1 + DEADBAND))) if follows_use else 0,
     )
 
 

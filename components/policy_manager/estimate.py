@@ -11,10 +11,10 @@ from collections import deque
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from components.common.signs import Signs
+from components.common.signs import CpuSigns, Signs
 from components.policy_manager import tuning
 from components.policy_manager.peaks import Peaks
-from schemas.metrics import ContainerUse
+from schemas.metrics import ContainerUse, Strain
 from schemas.units import MILLICORES_PER_CPU
 
 
@@ -33,6 +33,12 @@ class Interval(NamedTuple):
     peak: float = 0.0
     throttled_percent: float = 0.0
     throttled_ms: float = 0.0
+    pressure_percent: float = 0.0
+
+    def shows(self, signs: Signs, limit: int | None) -> CpuSigns:
+        """The signs of a shortage under a limit."""
+        strain = Strain(cpu_throttled_percent=self.throttled_percent, cpu_pressure_percent=self.pressure_percent)
+        return signs.cpu(self.used, limit, strain)
 
 
 def merged(parts: Sequence[Interval]) -> Interval:
@@ -44,6 +50,7 @@ def merged(parts: Sequence[Interval]) -> Interval:
         max(one.peak for one in parts),
         sum(one.throttled_percent * one.seconds for one in parts) / seconds,
         sum(one.throttled_ms for one in parts),
+        sum(one.pressure_percent * one.seconds for one in parts) / seconds,
     )
 
 
@@ -71,8 +78,12 @@ class CpuEstimator:
             return
         self.sampled_at = now
         seconds = seconds if seconds < tuning.STALE_S else tuning.PERIOD_S
-        throttling = (sample.cpu_throttled_percent or 0, sample.cpu_throttled_ms or 0)
-        interval = Interval(seconds, sample.usage.cpu, sample.cpu_peak or 0, *throttling)
+        strain = (
+            sample.cpu_throttled_percent or 0,
+            sample.cpu_throttled_ms or 0,
+            sample.cpu_pressure_percent or 0,
+        )
+        interval = Interval(seconds, sample.usage.cpu, sample.cpu_peak or 0, *strain)
         self.peak_uses.add(max(sample.usage.cpu, sample.cpu_peak or 0), now)
         if sample.limits.cpu_limit == self.limit:
             self._under_limit.append(interval)
@@ -131,8 +142,10 @@ class CpuEstimator:
         bursts = min(burst_need(one.used, one.peak) for one in self._seconds)
         used, mean = self._seconds[-1].used, merged(self._seconds).used
         used = mean if abs(used - mean) < tuning.DEADBAND * mean else used  # less noise, but no lag after a step
+        if self._seconds[-1].shows(signs, self.limit).waits:  # its use may have dipped because others ran
+            used = max(one.used for one in self._seconds)
         need = max(used * headroom, min(bursts, self.limit or bursts))
-        if (second := self.last(tuning.SECOND_S)) and second.throttled_percent >= signs.throttled_percent:
+        if (second := self.last(tuning.SECOND_S)) and second.shows(signs, self.limit).throttled:
             need = max(need, self.limit or 0)
         if now - self.saturated_at > tuning.CALM_S:
             return need

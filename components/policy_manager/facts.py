@@ -12,7 +12,6 @@ from components.policy_manager.estimate import Interval
 from components.policy_manager.record import CPU_LIMIT, Account, Episode, Record
 from components.policy_manager.usage import Usage
 from schemas.limits import CPU
-from schemas.metrics import Strain
 
 
 class Neighbourhood(NamedTuple):
@@ -94,13 +93,9 @@ class Facts:
 
     @property
     def cpu_short(self) -> bool:
-        """Whether the newest samples show the CPU limit short. Bursts show only in a whole second."""
+        """Whether the newest samples show the workload short of CPU. Bursts show only in a whole second."""
         uses = (one for one in map(self.cpu_use, (tuning.SATURATED_S, tuning.SECOND_S)) if one)
-        limit = self.usage.cpu.limit
-        return any(
-            self.signs.cpu(one.used, limit, Strain(cpu_throttled_percent=one.throttled_percent)).short
-            for one in uses
-        )
+        return any(any(one.shows(self.signs, self.usage.cpu.limit)) for one in uses)
 
     @property
     def cpu_need(self) -> int | None:

@@ -15,6 +15,7 @@ from schemas.enums import CauseType
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, ROOMS, SCALED
 from schemas.scaling import Cause
+from schemas.units import MILLICORES_PER_CPU
 
 PEAK_FRESH_S: Final = 2.0
 """A lender is lowered only on a report of its peak need that is younger than this."""
@@ -151,17 +152,19 @@ def _attainable_shares(
 
 def _searcher(claims: Mapping[Plan, Claim], capacity: int) -> Plan | None:
     """The most important application that searches for its need, if its next step would find the node full."""
-    searching = [
-        plan
-        for plan, one in claims.items()
-        if one.urgent and plan.facts.now - plan.facts.record.searched_at < tuning.CALM_S
-    ]
+    searching = [plan for plan, one in claims.items() if one.urgent and _searches(plan.facts)]
     asked = {plan: max(one.floor, one.own, one.need) for plan, one in claims.items()}
     for plan in searching:
         next_step = max(asked[plan], plan.facts.limits[CPU_LIMIT]) * plan.facts.policy.factor
         asked[plan] = min(round(next_step), ceiling(plan.facts, CPU_LIMIT).limit)
     fits = sum(asked.values()) <= capacity
     return None if fits else max(searching, key=lambda plan: claims[plan].priority, default=None)
+
+
+def _searches(facts: Facts) -> bool:
+    """Whether a search has just taken a step, or its queue is still being worked off."""
+    drains = facts.record.episode is not None and (facts.cpu_short or not facts.cpu_use(tuning.SATURATED_S))
+    return facts.now - facts.record.searched_at < (tuning.DRAIN_S if drains else tuning.CALM_S)
 
 
 def _gives_way(job: Claim, searcher: Claim) -> bool:
@@ -181,14 +184,20 @@ def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) ->
         peak = report.peak if report is not None and fresh and returnable else None
         found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed)
         yield (
-            replace(found, need=0) if plan.workload.stopped and wanted[plan] <= plan.facts.limits[name] else found
+            replace(found, need=0, margin=0)
+            if plan.workload.stopped and wanted[plan] <= plan.facts.limits[name]
+            else found
         )
 
 
 def _worthwhile(plan: Plan, name: str, share: int) -> bool:
     limit = plan.facts.limits[name]
     called_for = share in (plan.demands[name].limit, baseline(plan.facts, name))
-    return called_for or abs(share - limit) >= tuning.DEADBAND * limit
+    # Each action costs the node CPU, so a job gets no crumbs.
+    scale = (
+        MILLICORES_PER_CPU if name == CPU_LIMIT and share > limit and not plan.facts.account(name).urgent else 0
+    )
+    return called_for or abs(share - limit) >= tuning.DEADBAND * max(limit, scale)
 
 
 def _move(
