@@ -1,7 +1,7 @@
 """The HTTP probe: the response time is the latency.
 
 MonitoringServer needs several bad samples. So a probe hurries for a moment when something changes: a sample
-crosses the threshold, or the container reaches its CPU limit or gets another one.
+crosses the threshold, or the container reaches its CPU limit, or gets another one while it is slow.
 """
 
 import math
@@ -49,7 +49,7 @@ class Probe(Source):
         """From seconds to the metric's unit."""
         self._bad_s = self.threshold.value / self._factor if self.threshold else math.inf
         self._timeout_s = max(TIMEOUT_S, 2 * self._bad_s) if self.threshold else TIMEOUT_S
-        self._asked_at = self._sampled_at = self._hurry_until = -math.inf
+        self._asked_at = self._sampled_at = self._hurry_until = self._watch_until = -math.inf
         self._open: dict[float, bool] = {}
         """The open requests by their start, each with whether it has given its sample."""
         self._times_s: deque[float] = deque()
@@ -71,7 +71,9 @@ class Probe(Source):
         at_once = OPEN_MAX
         if self._fastest_s is None:  # it may be costly, or overloaded since its start
             pause_s, at_once = (UNKNOWN_PAUSE_S, UNKNOWN_OPEN_MAX) if self._use and self._use[1] else (pause_s, 1)
-        hurried = self._asked_at + pause_s <= began < self._hurry_until and not self._times_s
+        hurried = (
+            self._asked_at + pause_s <= began < max(self._hurry_until, self._watch_until) and not self._times_s
+        )
         if len(self._open) >= (at_once if hurried else 1) or not (self.schedule.due(began) or hurried):
             return None
         self._asked_at, self._open[began] = began, False
@@ -120,10 +122,16 @@ class Probe(Source):
         self._bad_samples = self._bad_samples + 1 if took_s > self._bad_s else 0
 
     def see(self, use: ContainerUse, now: Instant) -> None:
-        """Hurry when the container reaches its CPU limit, or gets another one."""
-        limit, at_limit = use.limits.cpu_limit, DEFAULT_SIGNS.cpu_in(use).short
+        """Hurry while the container is newly at its CPU limit, and when it gets another one while it is slow."""
+        limit, signs = use.limits.cpu_limit, DEFAULT_SIGNS.cpu_in(use)
+        # A limit that follows the use is always near, so throttling decides where it is known.
+        at_limit = signs.near_limit if use.cpu_throttled_percent is None else signs.throttled
         before, self._use = self._use, (limit, at_limit)
-        if self.threshold and before is not None and (limit != before[0] or at_limit > before[1]):
+        if not self.threshold or before is None:
+            return
+        if at_limit != before[1]:
+            self._watch_until = now.monotonic + HURRY_S * at_limit
+        if limit != before[0] and self._bad:
             self._hurry(now)
 
     def _hurry(self, now: Instant) -> None:

@@ -9,8 +9,9 @@ from components.policy_manager.record import CPU_LIMIT, Falls
 
 def damped(facts: Facts, estimate: int) -> int:
     """The need that an estimate leads to. An uneven load falls only with its peaks, unless others are late."""
-    account = facts.account(CPU_LIMIT)
-    if estimate < account.need and _standing(facts).wrong >= tuning.WRONG_FALLS and not facts.keeps_others_late:
+    account, falls = facts.account(CPU_LIMIT), _standing(facts)
+    ended = not falls.pauses and _peak(facts, tuning.CALM_S) < account.need / 2
+    if estimate < account.need and falls.wrong >= tuning.WRONG_FALLS and not (ended or facts.keeps_others_late):
         estimate = max(estimate, _peak(facts))
         if estimate > account.need * (1 - tuning.CLEAR_DROP):
             return account.need
@@ -29,7 +30,11 @@ def falls_after(facts: Facts, need: int) -> Falls:
     falls, before = _standing(facts), facts.account(CPU_LIMIT).need
     if need < before:
         return replace(falls, came_from=falls.came_from or _peak(facts), at=facts.now)
-    return Falls(wrong=min(falls.wrong + 1, tuning.WRONG_FALLS)) if need > before and falls.came_from else falls
+    if need == before or not falls.came_from:
+        return falls
+    return Falls(
+        wrong=min(falls.wrong + 1, tuning.WRONG_FALLS), pauses=falls.pauses or before <= falls.came_from / 2
+    )
 
 
 def _standing(facts: Facts) -> Falls:
@@ -39,5 +44,5 @@ def _standing(facts: Facts) -> Falls:
     return Falls() if falls.came_from and right else falls
 
 
-def _peak(facts: Facts) -> int:
-    return facts.usage.cpu.peak_needs.since(facts.now - tuning.PEAKS_S) or 0
+def _peak(facts: Facts, over_s: float = tuning.PEAKS_S) -> int:
+    return facts.usage.cpu.peak_needs.since(facts.now - over_s) or 0

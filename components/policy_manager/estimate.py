@@ -107,12 +107,12 @@ class CpuEstimator:
             self.saturated_since = math.inf
 
     def _count_threads(self, last: Interval, limit: int, signs: Signs) -> None:
-        """Count the threads while the limit holds them back. One throttled period does not refute a count."""
-        at_count = self.threads is not None and limit >= self.threads * MILLICORES_PER_CPU
-        if self.saturated or (not at_count and last.throttled_ms and signs.near_limit(last.used, limit)):
-            self.threads = _threads(limit, last)
-        elif at_count and (second := self.last(tuning.SECOND_S)) and second.throttled_ms:
-            self.threads = _threads(limit, second)
+        """Count the threads while the limit holds them back. A count rises only when it has proved too low."""
+        if self.threads is not None and limit >= self.threads * MILLICORES_PER_CPU:
+            proof = last if self.saturated else self.last(tuning.SECOND_S)
+            self.threads = (proof and _threads(limit, proof)) or self.threads
+        elif signs.near_limit(last.used, limit) and (threads := _threads(limit, last)):
+            self.threads = min(threads, self.threads or threads)
 
     def last(self, seconds: float) -> Interval | None:
         """The use of at least the last seconds; None: `limit` has not been sampled for so long."""

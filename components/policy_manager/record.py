@@ -117,6 +117,8 @@ class Falls:
 
     wrong: int = 0
     """How many in a row were followed by a rise."""
+    pauses: bool = False
+    """Whether one of them was a pause: the need had fallen to half of its peak."""
     came_from: int = 0
     """The peak need when the falls began; 0: the need has risen since."""
     at: float = LONG_AGO

@@ -78,7 +78,7 @@ def test_a_costly_endpoint_is_not_made_slow_by_the_probe():
     adapter.answer = Answer(200, b"", 0.05)
     adapter.advance(1.5, run=True)
     adapter.deliver(use(10))
-    adapter.deliver(use(10, limit=400))
+    adapter.deliver(use(200))
     assert 3 <= len(values(adapter.advance(2, run=True))) <= 5
 
 
@@ -117,3 +117,10 @@ def test_requests_to_an_endpoint_that_never_was_fast_overlap_only_at_the_cpu_lim
     adapter.deliver(use(cpu))
     adapter.advance(1.9)
     assert len(adapter.calls) == open_requests
+
+
+def test_a_healthy_container_whose_limit_follows_its_use_is_asked_once_a_second():
+    adapter = probing()
+    for limit, cpu, throttled in ((600, 400, 0), (500, 450, 100), (500, 390, 0), (550, 450, 0)):
+        adapter.deliver(use(cpu, limit, cpu_throttled_percent=throttled))
+    assert len(values(adapter.advance(3, run=True))) <= 4

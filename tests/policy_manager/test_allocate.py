@@ -30,7 +30,7 @@ seeded = settings(derandomize=True, max_examples=300)
 
 
 def most(claim):
-    return max(claim.floor, *(level for _, level in claim.levels()))
+    return max(claim.floor, *(level for _, level in claim.levels(0)))
 
 
 @seeded

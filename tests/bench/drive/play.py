@@ -65,6 +65,23 @@ class Result(NamedTuple):
     timeline: str
 
 
+class RequestCost:
+    """The CPU time of a request, measured as the play goes on. The speed of a virtual machine drifts by half."""
+
+    ANSWERS = 30
+
+    def __init__(self, seconds: float, container: str) -> None:
+        self.seconds, self._container = seconds, container
+        self._before: tuple[Counters, int] | None = None
+
+    def update(self, sample: dict[str, Counters], answered: int) -> None:
+        now = sample[self._container]
+        before, earlier = self._before = self._before or (now, answered)
+        if answered - earlier >= self.ANSWERS:
+            self.seconds = now.cpus_since(before) * (now.at_s - before.at_s) / (answered - earlier)
+            self._before = now, answered
+
+
 @contextmanager
 def node_under(row: Row, **sections: Any) -> Iterator[tuple[PrivatePodman, Up | None]]:
     """A Podman, with piriscale if the row has it."""
@@ -149,11 +166,15 @@ def play(
         list(_sample(boxes, captains, time.monotonic() + (SETTLE_S if up or captains else 0), time.monotonic()))
         leak = programs.python(podman, "leak", LEAK, **_limits(row, 0, 64)) if scenario.leak else None
         samples, leaked_mib = [], memory_mib(leak) if leak else 0
-        began, served = time.monotonic(), {}
+        began, served, costs = time.monotonic(), {}, {}
         for name, program, load in zip(ports, scenario.programs, loads, strict=False):
-            served[name] = load, stack.enter_context(users_of(ports[name], load, costs_s[program]))
+            costs[name] = cost = RequestCost(costs_s[program], "server" if program == "proxied" else name)
+            users = Users(ports[name], lambda at, load=load, cost=cost: load(at) / cost.seconds)
+            served[name] = load, stack.enter_context(users)
         for sample in _sample(boxes, captains, began + scenario.seconds, began):
             samples.append(sample)
+            for name, (_, users) in served.items():
+                costs[name].update(sample, len(users.answers))
             leaked_mib = max(leaked_mib, memory_mib(leak)) if leak else 0
         time.sleep(3 * THRESHOLD_MS / 1000)  # a request that is still open then was late
     return Result(
