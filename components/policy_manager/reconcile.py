@@ -163,7 +163,7 @@ def _searcher(claims: Mapping[Plan, Claim], capacity: int) -> Plan | None:
 
 def _searches(facts: Facts) -> bool:
     """Whether a search has just taken a step, or its queue is still being worked off."""
-    drains = facts.record.episode is not None and (facts.cpu_short or not facts.cpu_use(tuning.SATURATED_S))
+    drains = facts.record.episode is not None and facts.cpu_short
     return facts.now - facts.record.searched_at < (tuning.DRAIN_S if drains else tuning.CALM_S)
 
 

@@ -70,6 +70,13 @@ def test_equals_share_max_min_fairly():
     assert allocate(1400, claims) == {"a": 200, "b": 600, "c": 600}
 
 
+def test_a_margin_yields_to_any_application_but_not_to_a_job():
+    first = Claim(name="first", priority=100, floor=0, need=500, margin=550, spare=900, urgent=True)
+    for urgent, keeps in ((True, 500), (False, 550)):
+        other = Claim(name="other", priority=0, floor=0, need=1000, urgent=urgent)
+        assert allocate(1000, [first, other])["first"] == keeps
+
+
 def test_the_order_of_ranks():
     claims = [
         Claim(name="spare", priority=100, floor=0, spare=100),
