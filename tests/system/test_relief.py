@@ -96,7 +96,7 @@ def test_a_container_whose_process_was_killed_for_want_of_memory_gets_more(
     told = client.await_message("perf/degraded", lambda body: body["workload_id"] == grows.name)
     # Now and then a sample sees the memory fill up. The event then comes before the kill.
     seen_filling = told["usage"]["memory"] > 0.8 * told["limits"]["memory_limit"]
-    assert told["strain"]["oom_kills"] >= 1 or seen_filling, told
+    assert seen_filling or told["strain"]["oom_kills"] >= 1, told
     began = time.monotonic()
     while grows.memory < 64 * 2**20:
         assert time.monotonic() - began < WITHIN_S
