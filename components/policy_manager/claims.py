@@ -50,7 +50,7 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
         urgent=facts.account(name).urgent or facts.boosted,
         idle=own,
         spare=min(limit, wanted),
-        margin=min(limit, wanted, round(need * (1 + DEADBAND))) if follows_use else 0,
+        margin=min(limit, wanted, round(need * (1 + DEADBAND / 2))) if follows_use else 0,
     )
 
 

@@ -10,7 +10,7 @@ from components.policy_manager.record import CPU_LIMIT, Falls
 def damped(facts: Facts, estimate: int) -> int:
     """The need that an estimate leads to. An uneven load falls only with its peaks, unless others are late."""
     account, falls = facts.account(CPU_LIMIT), _standing(facts)
-    ended = not falls.pauses and _peak(facts, tuning.CALM_S) < account.need / 2
+    ended = not falls.pauses and _peak(facts, 2 * tuning.CALM_S) < account.need / 2
     if estimate < account.need and falls.wrong >= tuning.WRONG_FALLS and not (ended or facts.keeps_others_late):
         estimate = max(estimate, _peak(facts))
         if estimate > account.need * (1 - tuning.CLEAR_DROP):

@@ -167,4 +167,4 @@ def _threads(limit: int, throttled: Interval) -> int | None:
         return None
     wanted = limit + throttled.throttled_ms / throttled.seconds / 2
     # Half of the throttled time counts: a thread that moves is throttled on two processors.
-    return max(1, math.ceil(wanted / MILLICORES_PER_CPU - tuning.DEADBAND / 2))
+    return math.ceil(max(limit / MILLICORES_PER_CPU, wanted / MILLICORES_PER_CPU - tuning.DEADBAND / 2))
