@@ -126,8 +126,7 @@ def _take_in(
     cause = cause if agent.has_reported else ReconcileCause.STARTUP
     # A rename or a rollback below takes a new generation. That must not hide a fence above the known one.
     known = {
-        one.workload_id: work.ledger.generations.get((report.node, one.workload_id), 0)
-        for one in report.containers
+        one.workload_id: work.ledger.last_generation((report.node, one.workload_id)) for one in report.containers
     }
     for container in _renamed(work, report, stamp):
         _seen(work, report.node, container, stamp, cause, known[container.workload_id])
@@ -143,7 +142,7 @@ def _seen(
     if record is None:
         if stamp < work.agent(node).counted:
             return  # a late report: a newer complete snapshot no longer named the container
-        generation = work.ledger.generations.get(key, 0)
+        generation = work.ledger.last_generation(key)
         dormant, since = not container.running, work.now.epoch_ms
         record = WorkloadRecord(*key, generation=generation, since=since, dormant=dormant)
     if not work.newer(record, stamp):

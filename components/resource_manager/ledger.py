@@ -37,7 +37,7 @@ _MIGRATIONS: Final = (
     """,
     # Records have more keys, among them further kinds of limit. All have defaults, so the bodies stay as they are.
     "CREATE TABLE notice (at_ms INTEGER NOT NULL, node TEXT, workload TEXT, message TEXT NOT NULL)",
-    # Labels have more keys, such as the stable name. All have defaults.
+    # Labels have more keys, such as the stable name. All have defaults. `meta` may have a `generation_floor`.
     "SELECT 1",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
@@ -45,6 +45,8 @@ KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
 CLOSED_MAX: Final = 50_000
 """The most closed rows kept. Endless requests would otherwise fill the disk."""
 NOTICES_MAX: Final = 1000
+REMOVED_NAMES_MAX: Final = 10_000
+"""The most names without a workload that keep a generation of their own. Jobs may have random names."""
 
 _NODE, _WORKLOAD, _ACTION = TypeAdapter(NodeRecord), TypeAdapter(WorkloadRecord), TypeAdapter(ActionRow)
 _NO_TRIAL: Final[Mapping[str, Share]] = MappingProxyType({})
@@ -128,12 +130,14 @@ class Ledger:
         self.nodes: Table[str, NodeRecord] = Table()
         self.workloads: Table[Key, WorkloadRecord] = Table()
         self.generations: Table[Key, int] = Table()
-        """The highest generation ever used for a name. It is kept when the container goes."""
+        """The highest generation ever used for a name. It outlives the container; see `last_generation`."""
         self._active_rows: Table[str, ActionRow] = Table()
         self.tables = tables_of(self)
         """The tables that change all together or not at all. The owner adds others that are not stored."""
         meta = {str(key): str(value) for key, value in self.database.query("SELECT key, value FROM meta")}
         self._generation_base = int(meta.get("generation_base", epoch_s))
+        self._generation_floor = int(meta.get("generation_floor", 0))
+        """The highest generation of all names that were pruned from `generations`."""
         self._flags.update({flag: meta.get(flag) == "yes" for flag in _Flag})
         self._load()
         if "generation_base" not in meta:
@@ -218,6 +222,10 @@ class Ledger:
         count = f"{self._opened_s}.{record.reconciles + 1}"
         return request_id("reconcile", record.node, record.name, record.generation, count)
 
+    def last_generation(self, key: Key) -> int:
+        """The highest generation that a name may have had. An unknown name may be one that was pruned."""
+        return self.generations.get(key, self._generation_floor)
+
     def next_generation(self, record: WorkloadRecord) -> int:
         """A generation above all that this name ever had: in the ledger, at agents, or in retained state.
 
@@ -226,14 +234,14 @@ class Ledger:
         """
         fenced = record.fence.generation if record.fence else 0
         base = max(self._generation_base, self._opened_s)
-        return max(base, record.generation, self.generations.get(record.key, 0), fenced) + 1
+        return max(base, record.generation, self.last_generation(record.key), fenced) + 1
 
     # Changes: in memory at once, on disk with `commit`.
 
     def begin_recovery(self, key: Key, generation: int) -> None:
         """Grant nothing for now: a newer ledger reached this generation, and its grants are unknown here."""
         self._flags[_Flag.REPLACES_LOST] = True
-        self.generations[key] = max(self.generations.get(key, 0), generation)
+        self.generations[key] = max(self.last_generation(key), generation)
 
     def end_recovery(self) -> None:
         """Note that the grants of a lost ledger have expired."""
@@ -242,11 +250,11 @@ class Ledger:
     doubt, trust = begin_recovery, end_recovery  # their released names
 
     def save(self, record: WorkloadRecord) -> None:
-        """Save a workload. Its generation is remembered for ever."""
+        """Save a workload, and remember its generation."""
         self.workloads[record.key] = record
         self.by_node[record.node].setdefault(record.name, Share())
         self._uncounted.add(record.key)
-        if record.generation > self.generations.get(record.key, 0):
+        if record.generation > self.last_generation(record.key):
             self.generations[record.key] = record.generation
 
     def remove(self, key: Key) -> None:
@@ -329,7 +337,7 @@ class Ledger:
         )
 
     def prune(self, now_ms: int, keep: int = CLOSED_MAX) -> None:
-        """Forget rows that closed more than a day ago, or before the latest `keep`; and surplus notices."""
+        """Forget rows that closed more than a day ago, or before the latest `keep`; surplus notices and names."""
         with self.database.transaction() as connection:
             connection.execute(
                 "DELETE FROM actions WHERE closed_ms > 0 AND closed_ms < max(?, ifnull("
@@ -340,3 +348,19 @@ class Ledger:
                 "DELETE FROM notice WHERE rowid <= (SELECT max(rowid) FROM notice) - ?",
                 (NOTICES_MAX,),
             )
+        if not (self.takes_over or self.replaces_lost):  # a floor would hide the states that are yet to be adopted
+            self._prune_generations()
+
+    def _prune_generations(self) -> None:
+        """Replace the lowest generations of removed names by one floor, so that none is used again."""
+        removed = sorted((number, key) for key, number in self.generations.items() if key not in self.workloads)
+        surplus = {key: number for number, key in removed[:-REMOVED_NAMES_MAX]}
+        if not surplus:
+            return
+        floor = max(self._generation_floor, *surplus.values())
+        with self.database.transaction() as connection:
+            connection.executemany("DELETE FROM generations WHERE node = ? AND name = ?", list(surplus))
+            connection.execute("INSERT OR REPLACE INTO meta VALUES ('generation_floor', ?)", (str(floor),))
+        self._generation_floor = floor
+        for key in surplus:
+            del self.generations.data[key]  # already stored, so no commit or undo may see it

@@ -80,7 +80,7 @@ def take_over(work: UnitOfWork, received: ResourceState) -> None:
     """Adopt a newer retained desired state, if the ledger was lost or a fence proves it to be old."""
     key = (received.node, received.workload_id)
     record = work.ledger.workloads.get(key)
-    known = record.generation if record else work.ledger.generations.get(key, 0)
+    known = record.generation if record else work.ledger.last_generation(key)
     if (
         received.generation <= known
         or received.desired is None

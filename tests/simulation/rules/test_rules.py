@@ -77,7 +77,7 @@ RULES = {
         "a generation is forgotten with its container",
         "resource_manager/ledger.py",
         "save",
-        "record.generation > self.generations.get(record.key, 0)",
+        "record.generation > self.last_generation(record.key)",
         "False",
     ),
     "rollback-to-synchronized": Rule(
