@@ -24,6 +24,8 @@ ANSWERS_KEPT: Final = 512
 """How many answers to manual changes are kept for repeats. Answers to commands are kept with their fence."""
 NAMES_MAX: Final = 65_536
 """Fences are never forgotten, so their number is bounded: a sender may invent names."""
+RECONCILE_PREFIX: Final = "reconcile:"
+"""How the action id of a reconcile begins. `schemas.scaling.OURS` reserves it."""
 
 _HandKey = tuple[str, str, str]
 
@@ -92,7 +94,10 @@ class Commands:
             return [self._reply(request, _refused(Reason.INVALID_TARGET, text), name)]
         deadline_s = DEADLINE_DEFAULT_S if request.deadline_ms is None else request.deadline_ms / 1000
         deadline, lifted = now.monotonic + deadline_s, frozenset(ROOMS).intersection(request.unlimited or ())
-        order = UpdateOrder(request.workload_id, request.limits, deadline, request.runtime_id, lifted)
+        is_reconcile = (request.action_id or "").startswith(RECONCILE_PREFIX)
+        order = UpdateOrder(
+            request.workload_id, request.limits, deadline, request.runtime_id, lifted, is_reconcile
+        )
         write = Write(name, request, order)
         known = self._known_by_hand(write) if write.by_hand else self._known_command(write)
         if known is not None:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from components.common.component import Refusal
 from components.node_agent.identity import labelled_policy
 from components.node_agent.podman.kinds import CGROUP_KINDS, SCALE_UNIT
+from components.node_agent.podman.units import WEIGHT
 from components.node_agent.runtime import (
     Container,
     ContainerRuntime,
@@ -40,6 +41,8 @@ class UpdateOrder:
     """The full id of the intended container; None: whichever container has the name."""
     lifted: frozenset[str] = frozenset()
     """Limits of `target` that mean "unlimited", and are lifted once they are in force."""
+    is_reconcile: bool = False
+    """Whether `target` is a desired state to restore. A refused CPU weight then holds back no other limit."""
 
 
 @dataclass(frozen=True)
@@ -161,6 +164,12 @@ class UpdateProcedure:
         if changes.empty:
             message = f"{container.name} already has {_in_force(order.target, present.limits)}; nothing to do"
             return replace(seen, success=True, message=message)
+        if (
+            order.is_reconcile
+            and changes.cpu_shares
+            and (refusal := self._runtime.refuse_changes(container, changes.only([WEIGHT])))
+        ):
+            return self._update_without_weight(order, container, refusal, wrote=wrote)
         margin_mib = 0 if _keeps_own_memory(container, order.target) else self._margin_mib
         refusal = refuse_target(order.target, changes, present, self._runtime.host(), margin_mib)
         if (
@@ -185,6 +194,16 @@ class UpdateProcedure:
             return self._verify(order.target, changes, failure, done, container)
         except ContainerRuntimeError as unread:
             return done.failed(_unknown(unread.refusal, failure))
+
+    def _update_without_weight(
+        self, order: UpdateOrder, container: Container, refusal: Refusal, *, wrote: bool
+    ) -> Updated:
+        """Write all limits but the CPU weight. If only the weight is missing then, fail with its refusal."""
+        others = order.target.only(order.target.by_name.keys() - {WEIGHT})
+        result = self._update(replace(order, target=others), container, wrote=wrote)
+        if result.success and mismatches(order.target, result.actual or Limits()):
+            return replace(result, success=False).failed(refusal)
+        return result
 
     def _write(self, container: Container, calls: list[Limits]) -> ContainerRuntimeError | None:
         """Call the runtime, and return its error if any. If lowering one limit fails, no other limit is raised.

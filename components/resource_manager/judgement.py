@@ -5,7 +5,7 @@ After a target was recorded, the outcome of an action is the verdict given here.
 
 from typing import Final
 
-from components.resource_manager.drift import note_correction, repeat, try_later
+from components.resource_manager.drift import consider, note_correction, repeat, try_later
 from components.resource_manager.ending import (
     close,
     confirm,
@@ -31,13 +31,14 @@ from components.resource_manager.records import (
     verdict_of,
 )
 from components.resource_manager.unit_of_work import UnitOfWork
-from schemas.enums import Reason, SyncState, UpdateResult, Verdict
+from schemas.enums import Reason, ReconcileCause, SyncState, UpdateResult, Verdict
 from schemas.limits import Limits, mismatches
 from schemas.resources import ActualReply, ActualReport, credible
 from schemas.wording import difference
 
 LOST_AFTER_S: Final = 5.0
 """An attempt that is this late is sent again: ActionController lost it while it waited to retry."""
+_WEIGHT: Final = frozenset({"cpu_shares"})
 
 
 def judge(work: UnitOfWork, report: ActualReport) -> None:
@@ -167,5 +168,25 @@ def _judge_reconcile(
         repeat(work, work.save(replace(record, reconcile=again)), first_s=patience)
         return failure
     ended = failed(failure.reason, failure.message)
-    try_later(work, end_reconcile(work, record, ended), failure)
+    record = end_reconcile(work, record, ended)
+    if _only_weight_is_unsupported(report, record.desired_limits):
+        _release_weight(work, record, failure.message, under_way.cause)
+    else:
+        try_later(work, record, failure)
     return ended
+
+
+def _only_weight_is_unsupported(report: ActualReport, desired: Limits) -> bool:
+    """Whether the agent refused the CPU weight, and all other desired limits are in force."""
+    refused = report.reason is Reason.UNSUPPORTED
+    return refused and report.actual is not None and set(mismatches(desired, report.actual)) == _WEIGHT
+
+
+def _release_weight(work: UnitOfWork, record: WorkloadRecord, why: str, cause: ReconcileCause) -> None:
+    """Stop desiring a CPU weight that can have no effect. Each later action would carry it, and be refused."""
+    work.notice(*record.key, f"{why}. The desired weight ({record.desired_limits.only(_WEIGHT)}) was dropped")
+    record = release_limits(work, record, _WEIGHT)
+    if not record.managed:
+        for row in work.ledger.active_rows(record.key):
+            free(work, row)
+    consider(work, record, cause)

@@ -203,3 +203,17 @@ def test_a_weight_needs_a_second_member_in_a_pod(pod, box, update):
     assert update(member, cpu_shares=4096).reason is Reason.UNSUPPORTED
     box(options=["--pod", "pod"])
     assert update(member, cpu_shares=4096).success
+
+
+def test_a_reconcile_restores_the_limits_beside_a_refused_weight(in_unit, tmp_path: Path) -> None:
+    app = in_unit(cpus=0.2)
+    agent = LiveAgent(app.podman.url, tmp_path)
+    desired = {"workload_id": app.name, "cpu_limit": 400, "cpu_shares": 8192}
+    try:
+        agent.wait_for_report(app.name, lambda report: report.running)
+        action = agent.update(action_id="a-1", generation=1, **desired)
+        reconcile = agent.update(action_id="reconcile:1", generation=2, **desired)
+    finally:
+        agent.stop()
+    assert (action.reason, action.actual.cpu_limit) == (Reason.UNSUPPORTED, 200)
+    assert (reconcile.success, reconcile.reason, reconcile.actual.cpu_limit) == (False, Reason.UNSUPPORTED, 400)
