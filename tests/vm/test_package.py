@@ -46,6 +46,12 @@ node = "hpc-1"
 [[monitoring.thresholds]]
 workload = "navigation"
 latency_ms = 300
+[[policy]]
+workload = "navigation"
+max = {{ cpu = "400m" }}  # a search would pass this limit between two looks
+undo = false
+restore_after_s = "never"
+reclaim = false
 TOML
 {PATIENT} own.toml
 piriscale up --temporary -c own.toml >up.log 2>&1 & echo $! >up.pid
