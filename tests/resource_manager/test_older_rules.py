@@ -1,0 +1,18 @@
+"""The access rules of release 0.2.0 do not let ResourceManager read `scaling/demand`. It works without."""
+
+from pathlib import Path
+
+from schemas.topics import Role
+from tests.security.running import running, settings_for
+from tests.security.secured import OBSERVER, secured, until
+from tests.security.test_denials import change_rules
+
+
+def test_it_works_where_mosquitto_withholds_the_demand(tmp_path: Path) -> None:
+    with secured(["resource_manager", "node_agent/a"]) as broker, broker.client(OBSERVER) as observer:
+        change_rules(broker, "topic read scaling/demand/+/+")
+        observer.subscribe("resources/capacity/a")
+        settings = settings_for(broker, tmp_path)
+        with running(Role.RESOURCE_MANAGER, settings) as manager, running(Role.NODE_AGENT, settings):
+            until(lambda: bool(observer.heard), "the node's capacity is published")
+            assert manager.problems() == []
