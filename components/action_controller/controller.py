@@ -11,7 +11,13 @@ from prometheus_client.core import Metric
 from components.action_controller.exposition import Exposition
 from components.action_controller.journal import Journal
 from components.action_controller.nodes import Node
-from components.action_controller.refusals import OPEN_MAX, REFUSED_MAX, give_back, too_many, unreadable
+from components.action_controller.refusals import (
+    OPEN_MAX,
+    REFUSED_MAX,
+    decline_reconcile,
+    refuse_overload,
+    unreadable,
+)
 from components.action_controller.task import Key, Task, task_of_reconcile, task_resumed
 from components.action_controller.workflow import Step, Workflow
 from components.common.component import Instant, Output, Refusal
@@ -57,23 +63,23 @@ class ActionController(Durable):
         """The reconcile under way on a workload; beside it an action may wait for capacity."""
         self._refused: dict[str, ScalingStatus] = {}
         """Final statuses of the latest actions refused without acceptance. A duplicate gets the same status."""
-        self._sent: dict[str, float] = {}
+        self._final_sent_at: dict[str, float] = {}
         """When each final status was sent that may not have arrived. The next start sends these again."""
-        self._connected = math.inf
+        self._connected_at = math.inf
         """When the connection was made. Infinite while disconnected: messages may then reach nobody."""
         self.handlers = {
             ScalingAction: self._on_action,
             SignedAction: self._on_action,
-            Reconcile: self._reconcile,
-            ValidateReply: self._validated,
-            DesiredReply: partial(self._reply, self._workflow.recorded),
-            UpdateReply: partial(self._reply, self._workflow.updated),
-            ActualReply: partial(self._reply, self._workflow.confirmed),
-            NodeCapacity: self._capacity,
-            NodeInfo: self._info,
-            NodeSnapshot: self._snapshot,
-            BadRequest: self._bad_request,
-            Cleared: self._cleared,
+            Reconcile: self._on_reconcile,
+            ValidateReply: self._on_validate_reply,
+            DesiredReply: partial(self._on_reply, self._workflow.on_desired_reply),
+            UpdateReply: partial(self._on_reply, self._workflow.on_update_reply),
+            ActualReply: partial(self._on_reply, self._workflow.on_actual_reply),
+            NodeCapacity: self._on_capacity,
+            NodeInfo: self._on_info,
+            NodeSnapshot: self._on_snapshot,
+            BadRequest: self._on_bad_request,
+            Cleared: self._on_cleared,
         }
 
     @property
@@ -88,7 +94,7 @@ class ActionController(Durable):
     def start(self, now: Instant) -> list[Output]:
         """Resume the actions that a crash interrupted, and resend final statuses that may have been lost."""
         unpublished = self._journal.unpublished()
-        self._sent = {final.action_id: now.monotonic for final in unpublished}
+        self._final_sent_at = {final.action_id: now.monotonic for final in unpublished}
         out: list[Output] = [*unpublished]
         for action, accepted_ms in self._journal.open_actions():
             out += self._admit(task_resumed(action, accepted_ms, now), now)
@@ -96,12 +102,12 @@ class ActionController(Durable):
 
     def connected(self, now: Instant) -> list[Output]:
         """Repeat all unanswered requests at once."""
-        self._connected = now.monotonic
+        self._connected_at = now.monotonic
         return super().connected(now)
 
     def disconnected(self, now: Instant) -> None:
         """Note that messages sent from now on may reach nobody, and may be lost with this process."""
-        self._connected = math.inf
+        self._connected_at = math.inf
 
     def failed(self, item: object, error: Exception, now: Instant) -> list[Output] | None:
         """Refuse an action that could not be stored. Open tasks continue when the journal works again."""
@@ -115,12 +121,12 @@ class ActionController(Durable):
         """Run due retries, end tasks that waited too long, and note which final statuses were published."""
         self._retry_early(now)
         for task in [t for t in self._tasks.values() if t.due is not None and t.due <= now.monotonic]:
-            yield from self._follow(task, task.ending or self._workflow.due(task, now), now)
+            yield from self._apply_step(task, task.ending or self._workflow.due(task, now), now)
         cutoff = now.monotonic - PUBLISHED_AFTER_S
-        if published := [one for one, at in self._sent.items() if max(at, self._connected) <= cutoff]:
+        if published := [one for one, at in self._final_sent_at.items() if max(at, self._connected_at) <= cutoff]:
             self._journal.mark_published(published)
             for action_id in published:
-                del self._sent[action_id]
+                del self._final_sent_at[action_id]
 
     def prune(self, now: Instant) -> list[Output]:
         """Forget old final statuses."""
@@ -131,10 +137,10 @@ class ActionController(Durable):
         """Retry at once when a restarted agent has announced itself, or the container was replaced."""
         for task in self._tasks.values():
             node = self._nodes.get(task.action.node) if task.waits_to_retry else None
-            if node and node.boot_id > max(task.boot_id, task.met_boot):
-                task.met_boot, task.due = node.boot_id, now.monotonic
-            if node and not task.met_replacement and node.has_replaced(task.name, task.runtime_id):
-                task.met_replacement, task.due = True, now.monotonic
+            if node and node.boot_id > max(task.boot_id, task.retried_for_boot):
+                task.retried_for_boot, task.due = node.boot_id, now.monotonic
+            if node and not task.retried_for_replacement and node.has_replaced(task.name, task.runtime_id):
+                task.retried_for_replacement, task.due = True, now.monotonic
 
     def _on_action(self, action: ScalingAction, now: Instant) -> list[Output]:
         """Take an action. Where names are proved, only PolicyManager may use its causes."""
@@ -149,7 +155,7 @@ class ActionController(Durable):
         known = self._refused.get(action.action_id) or self._journal.final_of(action.action_id)
         if known is not None:
             return [known.model_copy(update={"wire": action.wire})]
-        if refusal := too_many(self._tasks.values(), action.asked_by, names_proved=self._names_proved):
+        if refusal := refuse_overload(self._tasks.values(), action.asked_by, names_proved=self._names_proved):
             return [self._refuse(action, refusal, now)]
         if action.node in self._nodes:
             name = self._nodes[action.node].aliases.name_of(action.workload_id)
@@ -158,7 +164,7 @@ class ActionController(Durable):
         task = Task(action, now, entered=now.monotonic)
         return [task.status(), *self._admit(task, now)]
 
-    def _bad_request(self, bad: BadRequest, now: Instant) -> list[Output]:
+    def _on_bad_request(self, bad: BadRequest, now: Instant) -> list[Output]:
         action_id = bad.identity.get("action_id", "")
         has_reserved_id = self._names_proved and action_id.startswith(OURS)
         if has_reserved_id or action_id in self._tasks or not issubclass(bad.request, ScalingAction):
@@ -186,58 +192,60 @@ class ActionController(Durable):
         """
         self._tasks[task.id] = task
         if refusal := (self._nodes.get(task.action.node) or Node()).refusal(task.action):
-            return self._end(task, refusal, now)
+            return self._reject_task(task, refusal, now)
         if task.action.dry_run:
-            return self._follow(task, self._workflow.begin(task, now), now)
+            return self._apply_step(task, self._workflow.begin(task, now), now)
         lane = self._lanes.setdefault(task.key, [])
         older = [one for one in lane if one.waits_for_capacity or (one is not lane[0] and not one.resumed_ms)]
         lane.append(task)
-        out = [message for one in older for message in self._end(one, SUPERSEDED, now)]
+        out = [message for one in older for message in self._reject_task(one, SUPERSEDED, now)]
         return out + self._preempt_reconcile(task.key, now) + self._begin_next(task.key, now)
 
     def _begin_next(self, key: Key, now: Instant) -> list[Output]:
         """Begin the action whose turn it is, if its workload is free."""
-        if not self._is_awaited(key) or key in self._reconciling:
+        if not self._has_waiting_action(key) or key in self._reconciling:
             return []
         task = self._lanes[key][0]
         node = self._nodes.get(task.action.node)
         term = node.term if node and node.seems_to_fit(task.action) and not task.resumed_ms else None
-        return self._follow(task, self._workflow.begin(task, now, term), now)
+        return self._apply_step(task, self._workflow.begin(task, now, term), now)
 
-    def _is_awaited(self, key: Key) -> bool:
+    def _has_waiting_action(self, key: Key) -> bool:
         """Whether an action waits for its workload to be free."""
         lane = self._lanes.get(key)
         return lane is not None and lane[0].waits_for_turn
 
-    def _reconcile(self, reconcile: Reconcile, now: Instant) -> list[Output]:
+    def _on_reconcile(self, reconcile: Reconcile, now: Instant) -> list[Output]:
         """Begin a reconcile, unless an action is running. An action that waits for capacity does not count."""
         if reconcile.action_id in self._tasks:
             return []
         key = (reconcile.node, reconcile.workload_id)
-        at_work = key in self._lanes and not self._lanes[key][0].waits_for_capacity
-        if at_work or self._journal.final_of(reconcile.action_id) is not None:
-            return [give_back(reconcile)]
+        action_runs = key in self._lanes and not self._lanes[key][0].waits_for_capacity
+        if action_runs or self._journal.final_of(reconcile.action_id) is not None:
+            return [decline_reconcile(reconcile)]
         if key in self._reconciling or len(self._tasks) >= OPEN_MAX:
             return []  # an earlier reconcile is about to end; this one is repeated
         task = task_of_reconcile(reconcile, now)
         self._tasks[task.id] = self._reconciling[key] = task
-        return [task.status(), *self._follow(task, self._workflow.begin(task, now), now)]
+        return [task.status(), *self._apply_step(task, self._workflow.begin(task, now), now)]
 
     def _preempt_reconcile(self, key: Key, now: Instant) -> list[Output]:
         """Have a reconcile give way to an action that waits for it."""
         task = self._reconciling.get(key)
-        if task is None or not self._is_awaited(key):
+        if task is None or not self._has_waiting_action(key):
             return []
-        return self._follow(task, self._workflow.give_way(task, now), now)
+        return self._apply_step(task, self._workflow.preempt_reconcile(task, now), now)
 
-    def _reply(self, step: Callable[[Task, _Reply, Instant], Step], reply: _Reply, now: Instant) -> list[Output]:
+    def _on_reply(
+        self, step: Callable[[Task, _Reply, Instant], Step], reply: _Reply, now: Instant
+    ) -> list[Output]:
         """Go on with the task that waits for this reply."""
         task = self._workflow.waiting_for(reply.in_reply_to)
         if task is None:
             return []  # answered before, given up, or somebody else's
-        return self._follow(task, step(task, reply, now), now) + self._preempt_reconcile(task.key, now)
+        return self._apply_step(task, step(task, reply, now), now) + self._preempt_reconcile(task.key, now)
 
-    def _validated(self, reply: ValidateReply, now: Instant) -> list[Output]:
+    def _on_validate_reply(self, reply: ValidateReply, now: Instant) -> list[Output]:
         task = self._workflow.waiting_for(reply.in_reply_to)
         if (
             task
@@ -245,25 +253,25 @@ class ActionController(Durable):
             and reply.workload_id != task.key[1]
             and task in self._lanes.get(task.key, [])
         ):
-            return self._move(task, reply, now)
-        return self._reply(self._workflow.validated, reply, now)
+            return self._move_to_lane(task, reply, now)
+        return self._on_reply(self._workflow.on_validate_reply, reply, now)
 
-    def _move(self, task: Task, reply: ValidateReply, now: Instant) -> list[Output]:
+    def _move_to_lane(self, task: Task, reply: ValidateReply, now: Instant) -> list[Output]:
         """Move an action to its container's lane. The action gave an id that no node had reported yet."""
         before, named = task.key, task.action.model_copy(update={"workload_id": reply.workload_id})
         key = (named.node, named.workload_id)
         if not task.resumed_ms and any(one.accepted > task.accepted for one in self._lanes.get(key, [])):
-            return self._end(task, SUPERSEDED, now)
-        self._leave(task)
+            return self._reject_task(task, SUPERSEDED, now)
+        self._leave_lane(task)
         if key in self._lanes or key in self._reconciling:
-            self._workflow.stop_asking(task)
+            self._workflow.cancel_request(task)
             out = self._admit(task_resumed(named, task.accepted.epoch_ms, now), now)
         else:
             task.action, self._lanes[key] = named, [task]
-            out = self._follow(task, self._workflow.validated(task, reply, now), now)
+            out = self._apply_step(task, self._workflow.on_validate_reply(task, reply, now), now)
         return out + self._begin_next(before, now)
 
-    def _capacity(self, capacity: NodeCapacity, now: Instant) -> list[Output]:
+    def _on_capacity(self, capacity: NodeCapacity, now: Instant) -> list[Output]:
         """Let every action that waits for capacity on this node try again, the most urgent first."""
         node = self._nodes[capacity.node]
         before, node.available = node.available, capacity.available
@@ -275,42 +283,44 @@ class ActionController(Durable):
             one for one in self._tasks.values() if one.waits_for_capacity and one.action.node == capacity.node
         ]
         for task in sorted(waiting, key=lambda one: -one.urgency(now.monotonic)):
-            out += self._follow(task, self._workflow.wake(task, now), now)
+            out += self._apply_step(task, self._workflow.validate_again(task, now), now)
         return out
 
-    def _info(self, info: NodeInfo, now: Instant) -> list[Output]:
+    def _on_info(self, info: NodeInfo, now: Instant) -> list[Output]:
         """Repeat unanswered updates when an agent restarts: they may have been sent before it subscribed."""
         if not credible(info.boot_id, now.epoch_ms) or not self._nodes[info.node].update(info):
             return []
         return [*self._workflow.unanswered_updates(info.node, now)]
 
-    def _snapshot(self, snapshot: NodeSnapshot, _now: Instant) -> list[Output]:
+    def _on_snapshot(self, snapshot: NodeSnapshot, _now: Instant) -> list[Output]:
         self._nodes[snapshot.node].aliases.learn(snapshot)
         return []
 
-    def _cleared(self, item: Cleared, _now: Instant) -> list[Output]:
+    def _on_cleared(self, item: Cleared, _now: Instant) -> list[Output]:
         if item.message is NodeInfo:
             self._nodes.pop(item.values["node"], None)
         return []
 
-    def _follow(self, task: Task, step: Step, now: Instant) -> list[Output]:
+    def _apply_step(self, task: Task, step: Step, now: Instant) -> list[Output]:
         """Publish a step's messages; a final status ends the task and lets the next one start.
 
         A newer action supersedes one that waits for capacity.
         """
         if isinstance(step, ScalingStatus):
-            return self._close(task, step, now)
+            return self._finish_task(task, step, now)
         out: list[Output] = list(step)
         if task.waits_for_capacity and len(self._lanes[task.key]) > 1:
-            out += self._end(task, SUPERSEDED, now)
+            out += self._reject_task(task, SUPERSEDED, now)
         return out
 
-    def _end(self, task: Task, refusal: Refusal, now: Instant) -> list[Output]:
-        return self._close(task, task.final(ActionOutcome.REJECTED, refusal.reason, refusal.message, now), now)
+    def _reject_task(self, task: Task, refusal: Refusal, now: Instant) -> list[Output]:
+        return self._finish_task(
+            task, task.final(ActionOutcome.REJECTED, refusal.reason, refusal.message, now), now
+        )
 
-    def _close(self, task: Task, final: ScalingStatus, now: Instant) -> list[Output]:
+    def _finish_task(self, task: Task, final: ScalingStatus, now: Instant) -> list[Output]:
         """Store the final status first. Only then publish it and free the workload for the next action."""
-        self._workflow.stop_asking(task)
+        self._workflow.cancel_request(task)
         final = task.ending or final
         try:
             self._journal.end(task.action, final, task.accepted.epoch_ms, now.epoch_ms)
@@ -318,14 +328,14 @@ class ActionController(Durable):
             task.ending, task.due = final, now.monotonic + STORE_AGAIN_S
             return []
         self._exposition.ended(final)
-        self._sent[task.id] = now.monotonic
+        self._final_sent_at[task.id] = now.monotonic
         self._tasks.pop(task.id, None)
         if self._reconciling.get(task.key) is task:
             del self._reconciling[task.key]
-        self._leave(task)
+        self._leave_lane(task)
         return [final, *self._begin_next(task.key, now)]
 
-    def _leave(self, task: Task) -> None:
+    def _leave_lane(self, task: Task) -> None:
         others = [one for one in self._lanes.pop(task.key, []) if one is not task]
         if others:
             self._lanes[task.key] = others

@@ -21,7 +21,7 @@ NAMELESS: Final = "-"
 """The placeholder in a status for a name that the action lacked."""
 
 
-def too_many(tasks: Collection[Task], asked_by: str | None, *, names_proved: bool) -> Refusal | None:
+def refuse_overload(tasks: Collection[Task], asked_by: str | None, *, names_proved: bool) -> Refusal | None:
     """Why one more action of this identity is too many; None: it is not. Unknown senders count as one."""
     then = "are under way; ask again, with a new id, when some have ended"
     if len(tasks) >= OPEN_MAX:
@@ -48,7 +48,7 @@ def unreadable(bad: BadRequest) -> ScalingStatus:
     )
 
 
-def give_back(reconcile: Reconcile) -> ActualReport:
+def decline_reconcile(reconcile: Reconcile) -> ActualReport:
     """The report of a reconcile that is not begun: an action has precedence, or it ended before."""
     return ActualReport(
         id=request_id(reconcile.action_id, "report", reconcile.attempt),

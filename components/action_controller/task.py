@@ -59,9 +59,9 @@ class Task:
     runtime_id: str = ""
     boot_id: int = 0
     """The boot of the agent that the update is meant for."""
-    met_boot: int = 0
+    retried_for_boot: int = 0
     """The latest agent boot for which a retry came early."""
-    met_replacement: bool = False
+    retried_for_replacement: bool = False
     """Whether a retry came early because the container was replaced."""
     reason: Reason | None = None
     message: str = ""

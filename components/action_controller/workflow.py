@@ -4,7 +4,7 @@ Each step sends a request that is repeated until its answer comes. A step return
 final status when the task ends with it.
 
 If a grant is likely, RECORD is sent ahead, together with the validation. That saves two hops and one wait for the
-disk. `begin` sends it, `_record` waits for its answer, and `recorded` sends an ordinary RECORD if it failed.
+disk. `begin` sends it, `_record` awaits its answer, and `on_desired_reply` sends an ordinary RECORD if it failed.
 """
 
 from collections.abc import Sequence
@@ -76,25 +76,25 @@ class Workflow:
             reserve=not action.dry_run,
             keeps_room=action.keeps_room,
         )
-        return self._ask(task, Phase.VALIDATING, request, now)
+        return self._send_request(task, Phase.VALIDATING, request, now)
 
-    def validated(self, task: Task, reply: ValidateReply, now: Instant) -> Step:
+    def on_validate_reply(self, task: Task, reply: ValidateReply, now: Instant) -> Step:
         """Go on after the validation: record, wait, ask again, or end."""
         task.workload = reply.workload_id
         if reply.verdict is not None:
-            return self._judged(task, reply, now)
+            return self._end_with_verdict(task, reply, now)
         task.reason, task.message = reply.reason, reply.message
         if reply.allowed:
-            return self._would_happen(task, reply, now) if task.action.dry_run else self._record(task, now)
+            return self._end_dry_run(task, reply, now) if task.action.dry_run else self._record(task, now)
         if reply.reason is Reason.EXPIRED:
-            return self.wake(task, now)  # an earlier process run had reached a higher attempt
+            return self.validate_again(task, now)  # an earlier process run had reached a higher attempt
         if reply.reason in TEMPORARY:
             return self._validate_later(task, now)
         if reply.reason in SHORTAGES and task.action.on_shortage is OnShortage.WAIT and not task.action.dry_run:
-            return self._wait(task, now)
-        return self._give_up(task, now)
+            return self._wait_for_capacity(task, now)
+        return self._reject_action(task, now)
 
-    def _would_happen(self, task: Task, reply: ValidateReply, now: Instant) -> ScalingStatus:
+    def _end_dry_run(self, task: Task, reply: ValidateReply, now: Instant) -> ScalingStatus:
         free = reply.available
         text = f"would be granted on {task.action.node}: {task.action.target}"
         if free is not None:
@@ -106,16 +106,16 @@ class Workflow:
         """Retry after a temporary refusal, a bounded number of times."""
         task.refusals += 1
         if task.refusals > self._settings.retries:
-            return self._give_up(task, now)
+            return self._reject_action(task, now)
         if at_once:
-            return self.wake(task, now)
-        self.stop_asking(task)
+            return self.validate_again(task, now)
+        self.cancel_request(task)
         task.due = now.monotonic + self._settings.retry_interval_s
         return []
 
-    def _wait(self, task: Task, now: Instant) -> Step:
+    def _wait_for_capacity(self, task: Task, now: Instant) -> Step:
         """Wait for capacity without holding any: freed capacity wakes the task, its deadline ends it."""
-        self.stop_asking(task)
+        self.cancel_request(task)
         if now.monotonic >= task.wait_until:
             text = f"no capacity became free within {task.action.wait_s:g} s: {task.message}"
             return task.final(ActionOutcome.REJECTED, Reason.EXPIRED, text, now)
@@ -123,16 +123,18 @@ class Workflow:
         task.due = min(task.wait_until, now.monotonic + RECHECK_S)
         return [task.status()]
 
-    def wake(self, task: Task, now: Instant) -> Step:
+    def validate_again(self, task: Task, now: Instant) -> Step:
         """Ask again, with an attempt above those that an earlier process run may have used."""
         task.attempt = task.next_attempt(now)
         return self._validate(task, now)
 
-    def _give_up(self, task: Task, now: Instant) -> Step:
+    def _reject_action(self, task: Task, now: Instant) -> Step:
         """Reject the action. If a RECORD may still be carried out, abandon the action first."""
         if task.reason is Reason.STORAGE_ERROR and task.record_sent:
             task.abandoned = True
-            return self._ask(task, Phase.RECORDING, self._desired_request(task, DesiredOperation.ABANDON), now)
+            return self._send_request(
+                task, Phase.RECORDING, self._desired_request(task, DesiredOperation.ABANDON), now
+            )
         return task.final(ActionOutcome.REJECTED, task.reason, task.message, now)
 
     def _record(self, task: Task, now: Instant) -> Step:
@@ -143,10 +145,10 @@ class Workflow:
             and now.monotonic < task.entered + FIRST_REPEAT_S
         ):
             # The RECORD left together with the validation. From now on it is awaited, and repeated.
-            status, _sent_already = self._ask(task, Phase.RECORDING, task.record_ahead, now)
+            status, _sent_already = self._send_request(task, Phase.RECORDING, task.record_ahead, now)
             return [status]
         task.record_ahead = None  # its answer came long ago, if there was one
-        return self._ask(task, Phase.RECORDING, self._desired_request(task, DesiredOperation.RECORD), now)
+        return self._send_request(task, Phase.RECORDING, self._desired_request(task, DesiredOperation.RECORD), now)
 
     def _desired_request(self, task: Task, operation: DesiredOperation, term: str | None = None) -> DesiredRequest:
         return DesiredRequest(
@@ -160,7 +162,7 @@ class Workflow:
             term=term,
         )
 
-    def recorded(self, task: Task, reply: DesiredReply, now: Instant) -> Step:
+    def on_desired_reply(self, task: Task, reply: DesiredReply, now: Instant) -> Step:
         """Go on after RECORD or ABANDON: update, validate again, or end."""
         ahead, task.record_ahead = task.record_ahead, None
         if ahead and not reply.success:
@@ -173,11 +175,11 @@ class Workflow:
             task.runtime_id, task.boot_id = reply.runtime_id, reply.boot_id
             return self._update(task, now)
         if reply.verdict is not None:
-            return self._judged(task, reply, now)
+            return self._end_with_verdict(task, reply, now)
         task.reason, task.message = reply.reason, reply.message
         if reply.reason in TEMPORARY or reply.reason is Reason.EXPIRED:
             return self._validate_later(task, now, at_once=reply.reason is Reason.EXPIRED)
-        return self._give_up(task, now)
+        return self._reject_action(task, now)
 
     def _update(self, task: Task, now: Instant) -> Step:
         desired = task.desired or task.action.target
@@ -194,11 +196,11 @@ class Workflow:
             unlimited=task.reconcile.unlimited if task.reconcile else None,
             **desired.by_name,
         )
-        out = self._ask(task, Phase.UPDATING, request, now)
+        out = self._send_request(task, Phase.UPDATING, request, now)
         task.due = now.monotonic + self._settings.deadline_ms / 1000 + ANSWER_GRACE_S
         return out
 
-    def updated(self, task: Task, reply: UpdateReply, now: Instant) -> Step:
+    def on_update_reply(self, task: Task, reply: UpdateReply, now: Instant) -> Step:
         """Report the agent's answer to ResourceManager, which judges it."""
         ahead = reply.fence is not None and reply.fence.generation == task.generation
         superseded = reply.reason is Reason.SUPERSEDED and task.reconcile is None
@@ -222,14 +224,14 @@ class Workflow:
             now.monotonic, lambda sent: isinstance(sent, UpdateRequest) and sent.node == node
         )
 
-    def _no_answer(self, task: Task, now: Instant) -> Step:
+    def _report_timeout(self, task: Task, now: Instant) -> Step:
         """Give up on an agent that does not answer, and let ResourceManager judge."""
         waited = self._settings.deadline_ms / 1000 + ANSWER_GRACE_S
         text = f"the agent of {task.action.node} did not answer within {waited:g} s; is it running and connected?"
         task.actual = None
         return self._report(task, now, UpdateResult.FAILED, Reason.NODE_UNAVAILABLE, text)
 
-    def give_way(self, task: Task, now: Instant) -> Step:
+    def preempt_reconcile(self, task: Task, now: Instant) -> Step:
         """End a reconcile because an action arrived."""
         if task.ending is not None:
             return []
@@ -262,20 +264,20 @@ class Workflow:
         if reply is not None:
             report = report.model_copy(update={name: getattr(reply, name) for name in _OBSERVED})
         task.reason, task.message = reason, text
-        return self._ask(task, Phase.CONFIRMING, report, now)
+        return self._send_request(task, Phase.CONFIRMING, report, now)
 
-    def confirmed(self, task: Task, reply: ActualReply, now: Instant) -> Step:
+    def on_actual_reply(self, task: Task, reply: ActualReply, now: Instant) -> Step:
         """End with the verdict, or try again later."""
         if reply.verdict is not Verdict.RETRY:
             if reply.desired is not None:
                 task.desired, task.generation = reply.desired, reply.generation
-            return self._judged(task, reply, now)
+            return self._end_with_verdict(task, reply, now)
         task.reason, task.message = reply.reason, reply.message
-        self.stop_asking(task)
+        self.cancel_request(task)
         task.due = now.monotonic + self._settings.retry_interval_s
         return [task.status()]
 
-    def _judged(
+    def _end_with_verdict(
         self, task: Task, reply: ValidateReply | DesiredReply | ActualReply, now: Instant
     ) -> ScalingStatus:
         """End with ResourceManager's verdict."""
@@ -289,11 +291,11 @@ class Workflow:
         """Continue a task that is due: for a retry, a check for capacity, or a timeout."""
         task.due = None
         if task.phase is Phase.UPDATING:
-            return self._no_answer(task, now)
+            return self._report_timeout(task, now)
         if task.phase is Phase.WAITING and now.monotonic >= task.wait_until:
-            return self._wait(task, now)
+            return self._wait_for_capacity(task, now)
         if task.phase is not Phase.CONFIRMING:
-            return self.wake(task, now)
+            return self.validate_again(task, now)
         task.attempt += 1
         return self._update(task, now) if task.reconcile is not None else self._record(task, now)
 
@@ -301,15 +303,15 @@ class Workflow:
         """The task that waits for the answer to a request."""
         return self._waiting.get(request_id)
 
-    def _ask(self, task: Task, phase: Phase, request: Request, now: Instant) -> list[Message]:
-        self.stop_asking(task)
+    def _send_request(self, task: Task, phase: Phase, request: Request, now: Instant) -> list[Message]:
+        self.cancel_request(task)
         if phase is not task.phase or phase is Phase.VALIDATING:
             task.enter(phase, now.monotonic)
         task.request_id = request.id
         self._waiting[request.id] = task
         return [task.status(), self._repeater.repeat(request.id, request, now.monotonic)]
 
-    def stop_asking(self, task: Task) -> None:
+    def cancel_request(self, task: Task) -> None:
         """Stop repeating the task's request, and forget its deadline."""
         task.due = None
         if task.request_id is not None:

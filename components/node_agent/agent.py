@@ -89,7 +89,12 @@ class NodeAgent(Component):
         )
         here = {"node": mine.node, "boot_id": boot_id, "machine": machine}
         self._snapshots = Snapshots(
-            here, observer, self._reporter, mine.sync_interval_s, self._seen_all, self._commands.unseen
+            here,
+            observer,
+            self._reporter,
+            mine.sync_interval_s,
+            self._seen_all,
+            self._commands.note_listing_failure,
         )
         self._status_requests = StatusRequests(here, observer, self._reporter)
         self._sampler = Sampler(mine, observer, self._reporter, node_use, self._seen, self._observed)
@@ -160,7 +165,9 @@ class NodeAgent(Component):
             self.renewal = f"others know boot {known} of this agent, but this is only boot {self.boot_id}"
 
     def _answer_bad(self, bad: BadRequest, _now: Instant) -> list[Output]:
-        return [self._commands.bad(bad) if bad.request is UpdateRequest else self._status_requests.bad(bad)]
+        return [
+            self._commands.answer_invalid(bad) if bad.request is UpdateRequest else self._status_requests.bad(bad)
+        ]
 
     def _policy(self, container: Container) -> PolicySettings:
         key = (container.id, container.name)
@@ -199,7 +206,7 @@ class NodeAgent(Component):
     def _seen_all(self, seen: Observation, now: Instant) -> list[Output]:
         """Containers were observed for a snapshot."""
         if seen.complete:
-            self._commands.seen(seen.containers)
+            self._commands.note_containers(seen.containers)
             self._reporter.seen(seen)
             self._sampler.learn(seen, now)
             there = self._policies.keys() & {(one.id, one.name) for one in seen.containers}

@@ -27,7 +27,7 @@ NAMES_MAX: Final = 65_536
 RECONCILE_PREFIX: Final = "reconcile:"
 """How the action id of a reconcile begins. `schemas.scaling.OURS` reserves it."""
 
-_HandKey = tuple[str, str, str]
+_ManualKey = tuple[str, str, str]
 
 
 @dataclass
@@ -66,7 +66,7 @@ class Commands:
         self._settled = settled
         self.turns = Turns(settling)
         self._fenced: dict[str, Fenced] = {}
-        self._by_hand: OrderedDict[_HandKey, UpdateReply | None] = OrderedDict()
+        self._manual_answers: OrderedDict[_ManualKey, UpdateReply | None] = OrderedDict()
         self._ids: dict[str, str] = {}
         """Container ids by name, as last seen."""
         self._all_seen = False
@@ -99,7 +99,7 @@ class Commands:
             request.workload_id, request.limits, deadline, request.runtime_id, lifted, is_reconcile
         )
         write = Write(name, request, order)
-        known = self._known_by_hand(write) if write.by_hand else self._known_command(write)
+        known = self._answer_manual_repeat(write) if write.by_hand else self._check_fence(write)
         if known is not None:
             return known
         if request.limits.empty:
@@ -111,7 +111,7 @@ class Commands:
             return [self._answer(write, _refused(Reason.OVERLOADED, text))]
         text = "a newer request for this container came before this one had its turn"
         superseded = [self._answer(displaced, _refused(Reason.SUPERSEDED, text))] if displaced else []
-        return [*superseded, *self._begin()]
+        return [*superseded, *self._start_writes()]
 
     def _name_of(self, workload: str) -> str:
         """The name under which a container is fenced and queued. An unknown name or id is returned as it is."""
@@ -119,7 +119,7 @@ class Commands:
             return workload
         return next((name for name, full_id in self._ids.items() if full_id == workload), workload)
 
-    def _known_command(self, write: Write) -> list[Output] | None:
+    def _check_fence(self, write: Write) -> list[Output] | None:
         """Raise the fence for a new command and return None. For any other command, return its answer, if any."""
         name, request, fence = write.name, write.request, _fence(write.request)
         known, action_id = self._fenced.get(name), request.action_id or ""
@@ -137,58 +137,58 @@ class Commands:
         if known.answer is None:
             self.turns.renew(write)
             return []
-        return [_again(known.answer, request)]
+        return [_repeat_answer(known.answer, request)]
 
-    def _known_by_hand(self, write: Write) -> list[Output] | None:
+    def _answer_manual_repeat(self, write: Write) -> list[Output] | None:
         """The answer to a repeated manual change; None: the change is new."""
-        key = _hand_key(write)
-        if key in self._by_hand:
-            answer = self._by_hand[key]
-            return [] if answer is None else [_again(answer, write.request)]
-        self._by_hand[key] = None
-        if len(self._by_hand) > ANSWERS_KEPT:
-            self._by_hand.popitem(last=False)
+        key = _manual_key(write)
+        if key in self._manual_answers:
+            answer = self._manual_answers[key]
+            return [] if answer is None else [_repeat_answer(answer, write.request)]
+        self._manual_answers[key] = None
+        if len(self._manual_answers) > ANSWERS_KEPT:
+            self._manual_answers.popitem(last=False)
         return None
 
     # Execution.
 
-    def _begin(self) -> list[Output]:
-        """Start the writes that may begin. Each runs in a worker thread, and its result comes to `_done`."""
+    def _start_writes(self) -> list[Output]:
+        """Start the writes that may begin. Each runs in a worker thread; its result comes to `_on_write_done`."""
         if self._settling and not self._all_seen:
             return []  # the names of the unsettled containers are not known yet
         return [
             call(
                 "update",
                 partial(self._procedure.run, write.order),
-                partial(self._done, write),
-                partial(self._crashed, write),
+                partial(self._on_write_done, write),
+                partial(self._on_write_crashed, write),
                 write.request,
             )
             for write in self.turns.begin(self._ids.get)
         ]
 
-    def _done(self, write: Write, result: Updated, now: Instant) -> list[Output]:
+    def _on_write_done(self, write: Write, result: Updated, now: Instant) -> list[Output]:
         """Answer a write that ended, and begin those that waited for it."""
         write = self.turns.finished(write, now.monotonic)
         if result.wrote and not write.by_hand:
-            self._wrote(write)
+            self._mark_written(write)
         if result.container is not None:
             self._ids[result.container.name] = result.container.id
             if result.broken:
                 self._settling.begin(result.container.id, now.monotonic)
-        outputs = [self._answer(write, result), *self._begin(), *self._settling.poll(now, self.tick)]
+        outputs = [self._answer(write, result), *self._start_writes(), *self._settling.poll(now, self.tick)]
         return [*outputs, *self._changed(now)] if result.wrote else outputs
 
-    def _crashed(self, write: Write, error: Exception, now: Instant) -> list[Output]:
+    def _on_write_crashed(self, write: Write, error: Exception, now: Instant) -> list[Output]:
         """A bug ended a write. Its progress is unknown, so its container stays busy for a while."""
         write = self.turns.finished(write, now.monotonic)
         if write.name in self._ids:
             self._settling.begin(self._ids[write.name], now.monotonic)
         if not write.by_hand:
-            self._wrote(write)
-        return [self._answer(write, _refused(Reason.RUNTIME_ERROR, explain(error))), *self._begin()]
+            self._mark_written(write)
+        return [self._answer(write, _refused(Reason.RUNTIME_ERROR, explain(error))), *self._start_writes()]
 
-    def _wrote(self, write: Write) -> None:
+    def _mark_written(self, write: Write) -> None:
         fenced = self._fenced.get(write.name)
         if fenced is not None and fenced.fence.generation == write.request.generation:
             fenced.written = True
@@ -201,15 +201,15 @@ class Commands:
         for write in self.turns.expired(now.monotonic):
             text = f"{write.name} was busy until the deadline; nothing was begun"
             outputs.append(self._answer(write, _refused(Reason.RUNTIME_TIMEOUT, text)))
-        outputs += [*self._begin(), *self._settling.poll(now, self.tick)]
+        outputs += [*self._start_writes(), *self._settling.poll(now, self.tick)]
         return [*outputs, *self._settled(now)] if settled else outputs
 
-    def seen(self, containers: Sequence[Container]) -> None:
+    def note_containers(self, containers: Sequence[Container]) -> None:
         """Learn the complete list of containers."""
         self._ids = {container.name: container.id for container in containers}
         self._all_seen = True
 
-    def unseen(self, why: str) -> list[Output]:
+    def note_listing_failure(self, why: str) -> list[Output]:
         """Listing the containers failed. If it never succeeded and writes are unsettled, refuse waiting writes."""
         if self._all_seen or not self._settling:
             return []
@@ -217,7 +217,7 @@ class Commands:
 
     # Answers.
 
-    def bad(self, bad: BadRequest) -> UpdateReply:
+    def answer_invalid(self, bad: BadRequest) -> UpdateReply:
         """The answer to an invalid request."""
         fields: dict[str, Any] = {**bad.identity, "attempt": 0, "wire": bad.wire}
         request = UpdateRequest.model_construct(**fields)
@@ -232,12 +232,12 @@ class Commands:
         """Build the reply to a request, and keep it for a repeat."""
         reply = self._reply(write.request, result, write.name)
         if write.by_hand:
-            self._by_hand[_hand_key(write)] = reply
+            self._manual_answers[_manual_key(write)] = reply
             return reply
         fenced, generation = self._fenced.get(write.name), write.request.generation
         if fenced is None or fenced.fence.generation != generation:
             return reply  # it is no longer known whether anything was written
-        if fenced.written or not self.turns.at_work(write.name, generation):
+        if fenced.written or not self.turns.is_writing(write.name, generation):
             reply = reply.model_copy(update={"written": fenced.written})
         if fenced.fence == _fence(write.request):
             fenced.answer = reply
@@ -278,10 +278,10 @@ def _fence(request: UpdateRequest) -> Fence:
     return Fence(generation=request.generation or 0, attempt=request.attempt)
 
 
-def _hand_key(write: Write) -> _HandKey:
+def _manual_key(write: Write) -> _ManualKey:
     """The same id with other limits is another request: people reuse ids."""
     return write.request.id, write.name, write.request.limits.model_dump_json(exclude_none=True)
 
 
-def _again(answer: UpdateReply, request: UpdateRequest) -> UpdateReply:
+def _repeat_answer(answer: UpdateReply, request: UpdateRequest) -> UpdateReply:
     return answer.model_copy(update={"in_reply_to": request.id, "wire": request.wire})

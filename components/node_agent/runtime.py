@@ -55,25 +55,25 @@ class Container:
     started_at: int = 0
     """UTC epoch ms; 0: never started."""
     pid: int = 0
-    """Its first process in the host's PID namespace; 0: none."""
+    """The container's first process in the host's PID namespace; 0: none."""
     restarts: bool = False
-    """Its restart policy may start it again when this run ends."""
+    """Whether a restart policy may start the container again when this run ends."""
     infra: bool = False
-    """Whether it only holds the namespaces of a pod."""
+    """Whether the container only holds the namespaces of a pod."""
     pod: str = ""
     created_with: Limits | None = None
-    """Its initial limits; None: not inspected yet. Podman 5.1 and later forget them, so: the first ones seen."""
+    """The initial limits; None: not inspected yet. Podman 5.1 and later forget them, so: the first ones seen."""
     starts_with: Limits | None = None
     """The limits that the runtime has stored for its next start; None: not inspected yet."""
     address: str | None = None
     """The IP address at which this machine reaches it; None: it has none, or is not inspected yet."""
     exit_code: int | None = None
-    """How its last run ended; None: it runs, or never ran."""
+    """How the container's last run ended; None: it runs, or never ran."""
     oom_killed: bool | None = None
     """Whether the kernel ended that run for lack of memory; None: not known."""
     labels: Mapping[str, str] = field(default_factory=lambda: _NOTHING)
     further_labels: OwnPolicy | None = None
-    """What its annotations, its pod and its Pullpiri model say; None: nothing, or it is not inspected yet."""
+    """What the container's annotations, pod and Pullpiri model say; None: nothing, or not inspected yet."""
 
     @property
     def alive(self) -> bool:

@@ -86,19 +86,19 @@ class Turns:
     def begin(self, id_of: Callable[[str], str | None]) -> list[Write]:
         """Make the waiting writes active whose turn has come, and return them."""
         free = ACTIVE_MAX - len(self._active)
-        ready = [write for write in self._waiting.values() if not self._is_held(write, id_of)][:free]
+        ready = [write for write in self._waiting.values() if not self._must_wait(write, id_of)][:free]
         for write in ready:
             del self._waiting[write.name]
             self._active[write.name] = write
             self._active_ids[write.name] = write.order.runtime_id or id_of(write.name) or write.name
         return ready
 
-    def _is_held(self, write: Write, id_of: Callable[[str], str | None]) -> bool:
+    def _must_wait(self, write: Write, id_of: Callable[[str], str | None]) -> bool:
         if write.name in self._active:
             return True
         return (write.order.runtime_id or id_of(write.name)) in self._settling
 
-    def at_work(self, name: str, generation: int | None) -> bool:
+    def is_writing(self, name: str, generation: int | None) -> bool:
         """Whether a write of this generation is under way: nobody knows yet whether it changes anything."""
         active = self._active.get(name)
         return active is not None and active.request.generation == generation
@@ -141,7 +141,7 @@ class Settling:
         self._intents = intents
         self._settle_s = settle_s
         self._until: dict[str, float] = {}
-        self._elsewhere: set[str] = set()
+        self._of_other_origin: set[str] = set()
         """Containers whose call has another origin than this agent's, so that its end cannot be known."""
         self._poller = Poller("orphans")
 
@@ -151,12 +151,12 @@ class Settling:
         for container_id, began in self._intents.pending().items():
             self.begin(container_id, now)
             if not began or began != origin:
-                self._elsewhere.add(container_id)
+                self._of_other_origin.add(container_id)
 
     def begin(self, container_id: str, now: float) -> None:
         """A call on this container lost its caller."""
         self._until[container_id] = now + self._settle_s
-        self._elsewhere.discard(container_id)
+        self._of_other_origin.discard(container_id)
         self._poller.due_at = now
 
     def __contains__(self, container_id: object) -> bool:
@@ -169,25 +169,25 @@ class Settling:
 
     def poll(self, now: Instant, then: Callable[[Instant], list[Output]]) -> list[Output]:
         """Ask the runtime which calls have ended, when that is due; `then` is called after the answer."""
-        breaks = {key: until for key, until in self._until.items() if key not in self._elsewhere}
-        if not breaks or not self._poller.due(now):
+        deadlines = {key: until for key, until in self._until.items() if key not in self._of_other_origin}
+        if not deadlines or not self._poller.due(now):
             return []
         self._poller.due_at = now.monotonic + POLL_S
 
         def answered(ended: frozenset[str], now: Instant) -> list[Output]:
-            self._end(ended, breaks, now.monotonic)
+            self._end(ended, deadlines, now.monotonic)
             return then(now)
 
-        return self._poller.poll(partial(self._ended, breaks), answered)
+        return self._poller.poll(partial(self._ended, deadlines), answered)
 
-    def _ended(self, breaks: Mapping[str, float]) -> frozenset[str]:
+    def _ended(self, deadlines: Mapping[str, float]) -> frozenset[str]:
         """The containers whose call is known to have ended. Blocks."""
-        return frozenset(filter(self._runtime.has_ended, breaks))
+        return frozenset(filter(self._runtime.has_ended, deadlines))
 
-    def _end(self, ended: frozenset[str], breaks: Mapping[str, float], now: float) -> None:
+    def _end(self, ended: frozenset[str], deadlines: Mapping[str, float], now: float) -> None:
         """Mark ended calls as settled. The answer does not cover a call that broke after the question."""
         for container_id in ended:
-            if self._until.get(container_id) == breaks[container_id]:
+            if self._until.get(container_id) == deadlines[container_id]:
                 self._until[container_id] = now
 
     def over(self, now: float) -> list[str]:
@@ -195,6 +195,6 @@ class Settling:
         over = [container_id for container_id, until in self._until.items() if until <= now]
         for container_id in over:
             del self._until[container_id]
-            self._elsewhere.discard(container_id)
+            self._of_other_origin.discard(container_id)
             self._intents.end(container_id)
         return over

@@ -1,7 +1,7 @@
 """One update of one container: check it, write, read back from the kernel, judge.
 
-It blocks, so it runs outside the component. It uses only the runtime, the intent store, the stamps and the clock
-that it is given. So a simulation can run it step by step.
+An update blocks, so it runs outside the component. It uses only the runtime, the intent store, the stamps and the
+clock that it is given. So a simulation can run it step by step.
 """
 
 from collections.abc import Callable
@@ -98,7 +98,7 @@ class UpdateProcedure:
     def run(self, order: UpdateOrder) -> Updated:
         """Check, write, read back, compare. Errors of the runtime become part of the result."""
         if self._clock() > order.deadline:
-            return Updated().failed(_too_late(order))
+            return Updated().failed(_deadline_passed(order))
         try:
             container = self._runtime.resolve(order.workload)
         except ContainerRuntimeError as error:
@@ -126,7 +126,7 @@ class UpdateProcedure:
             try:
                 now = self._runtime.resolve(order.workload)
             except ContainerRuntimeError as error:
-                return result.failed(_unknown(error.refusal, None))
+                return result.failed(_limits_unknown(error.refusal, None))
             # Podman may not know yet that the container ended.
             dead = result.reason is Reason.NOT_RUNNING and (ran.restarting or ran.restarts)
             ended = dead or result.restarted or now.restarting or now.pid != ran.pid
@@ -160,9 +160,11 @@ class UpdateProcedure:
         present = self._runtime.read(container)
         seen = Updated(container=container, actual=present.limits, seq=seq, wrote=wrote)
         resend = container.id in self._interrupted
-        changes = order.target if resend else _changes(order.target, present.limits)
+        changes = order.target if resend else _limits_to_write(order.target, present.limits)
         if changes.empty:
-            message = f"{container.name} already has {_in_force(order.target, present.limits)}; nothing to do"
+            message = (
+                f"{container.name} already has {_describe_in_force(order.target, present.limits)}; nothing to do"
+            )
             return replace(seen, success=True, message=message)
         if (
             order.is_reconcile
@@ -170,10 +172,10 @@ class UpdateProcedure:
             and (refusal := self._runtime.refuse_changes(container, changes.only([WEIGHT])))
         ):
             return self._update_without_weight(order, container, refusal, wrote=wrote)
-        margin_mib = 0 if _keeps_own_memory(container, order.target) else self._margin_mib
+        margin_mib = 0 if _keeps_initial_memory(container, order.target) else self._margin_mib
         refusal = refuse_target(order.target, changes, present, self._runtime.host(), margin_mib)
         if (
-            refusal := _refuse_held(container, changes)
+            refusal := _refuse_unreadable_bound(container, changes)
             or refusal
             or self._runtime.refuse_changes(container, changes)
         ):
@@ -184,7 +186,7 @@ class UpdateProcedure:
             return seen.failed(Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}"))
         if self._clock() > order.deadline:
             self._intents.end(container.id)
-            return seen.failed(_too_late(order))
+            return seen.failed(_deadline_passed(order))
         failure = self._write(container, steps(changes, present.limits))
         broken = isinstance(failure, RuntimeTimeoutError)
         if not broken:
@@ -193,7 +195,7 @@ class UpdateProcedure:
         try:
             return self._verify(order.target, changes, failure, done, container)
         except ContainerRuntimeError as unread:
-            return done.failed(_unknown(unread.refusal, failure))
+            return done.failed(_limits_unknown(unread.refusal, failure))
 
     def _update_without_weight(
         self, order: UpdateOrder, container: Container, refusal: Refusal, *, wrote: bool
@@ -231,14 +233,14 @@ class UpdateProcedure:
             # Gone, stopped, or started again meanwhile.
             now = self._runtime.resolve(ran.name)
             if refusal := refuse_container(now, ran.id):
-                return done.failed(_unknown(refusal, failure))
+                return done.failed(_limits_unknown(refusal, failure))
             restarted = now.restarts and now.pid != ran.pid
             seq, done = self._stamp(), replace(done, container=now, restarted=restarted)
             actual = self._runtime.read(now).limits
         return judge(target, changes, failure, replace(done, seq=seq), actual)
 
 
-def _changes(target: Limits, present: Limits) -> Limits:
+def _limits_to_write(target: Limits, present: Limits) -> Limits:
     """The part of a target that is to be written.
 
     A limit in force that may be the target rounded up is written too: most runtimes do not round.
@@ -252,13 +254,13 @@ def _changes(target: Limits, present: Limits) -> Limits:
     return target.only({*mismatches(target, present), *higher})
 
 
-def _keeps_own_memory(container: Container, target: Limits) -> bool:
+def _keeps_initial_memory(container: Container, target: Limits) -> bool:
     """Whether a target leaves a container the memory it was created with. Going back there needs no margin.
 
     Its owner chose that limit, however tight. The recent peak must still fit, or cgroup v2 would kill at once.
     """
-    own = container.created_with.memory_limit if container.created_with else None
-    return own is not None and (target.memory_limit or 0) >= own
+    initial_mib = container.created_with.memory_limit if container.created_with else None
+    return initial_mib is not None and (target.memory_limit or 0) >= initial_mib
 
 
 def steps(changes: Limits, present: Limits) -> list[Limits]:
@@ -297,18 +299,18 @@ def judge(
     return done.failed(Refusal(Reason.VERIFY_FAILED, text))
 
 
-def _in_force(target: Limits, present: Limits) -> str:
+def _describe_in_force(target: Limits, present: Limits) -> str:
     """Describe the limits in force for a target that needs no change, and the requested values if they differ."""
     held, near = present.only(target.by_name), target.unlike(present)
     return str(held) if near.empty else f"{held}, which counts as the {near} asked for"
 
 
-def _unknown(why: Refusal, error: ContainerRuntimeError | None) -> Refusal:
+def _limits_unknown(why: Refusal, error: ContainerRuntimeError | None) -> Refusal:
     cause = "" if error is None else f". {error}"
     return Refusal(why.reason, f"{why.message}; what is in force is not known{cause}")
 
 
-def _too_late(order: UpdateOrder) -> Refusal:
+def _deadline_passed(order: UpdateOrder) -> Refusal:
     text = f"the deadline passed before {order.workload} could be written to; nothing was begun"
     return Refusal(Reason.RUNTIME_TIMEOUT, text)
 
@@ -321,19 +323,19 @@ def refuse_container(container: Container, runtime_id: str | None) -> Refusal | 
     if container.infra:
         text = f"{container.name} is the infra container of pod {container.pod[:12]}; scale the containers in it"
         return Refusal(Reason.UNSUPPORTED, text)
-    own = labelled_policy(container)
-    if own is not None and own.untouchable:
-        return Refusal(Reason.UNSUPPORTED, own.refusal(container.name))
+    labels = labelled_policy(container)
+    if labels is not None and labels.untouchable:
+        return Refusal(Reason.UNSUPPORTED, labels.refusal(container.name))
     if not (container.alive or container.restarting):
         text = f"{container.name} does not run; start it first, limits of stopped containers cannot be changed"
         return Refusal(Reason.NOT_RUNNING, text)
     return None
 
 
-def _refuse_held(container: Container, changes: Limits) -> Refusal | None:
+def _refuse_unreadable_bound(container: Container, changes: Limits) -> Refusal | None:
     """Refuse to change a limit whose bound cannot be read from the container's labels."""
-    own = labelled_policy(container)
-    if held := sorted(own.held & changes.by_name.keys() if own else ()):
+    labels = labelled_policy(container)
+    if held := sorted(labels.held & changes.by_name.keys() if labels else ()):
         text = f"{held[0]} of {container.name} stays as it is: a label with its bound is unreadable; correct it"
         return Refusal(Reason.UNSUPPORTED, text)
     return None
@@ -349,12 +351,14 @@ def refuse_target(
     for name, wanted in target.by_name.items():
         if name in changes.by_name or KINDS[name].within:  # a limit that others cap may change with them
             refuse = CGROUP_KINDS[name].refuse
-            if refusal := refuse(target, present, margin_mib) or _refuse_too_much(name, wanted, present, host):
+            if refusal := refuse(target, present, margin_mib) or _refuse_above_ceiling(
+                name, wanted, present, host
+            ):
                 return refusal
     return None
 
 
-def _refuse_too_much(name: str, wanted: Value, present: Enforced, host: Host) -> Refusal | None:
+def _refuse_above_ceiling(name: str, wanted: Value, present: Enforced, host: Host) -> Refusal | None:
     """Refuse more than the node has, or than the container's pod, unit or slice allows."""
     kind, whole, allowed = KINDS[name], getattr(host.limits, name), getattr(present.parents, name)
     text = f"{name} {kind.show(wanted)} is more than the"

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from components.common.component import Refusal
-from components.resource_manager.ending import end_reconcile, free, start_lease
+from components.resource_manager.ending import end_reconcile, free_reservation, start_lease
 from components.resource_manager.live import KeptCapacity
 from components.resource_manager.records import (
     ActionRow,
@@ -40,12 +40,12 @@ CAUSES_MAX: Final = 1000
 
 def validate(work: UnitOfWork, request: ValidateRequest) -> None:
     """Answer `resources/validate`: whether limits may be given. Reserve capacity for them if asked to."""
-    if _is_coming(work, request.node):
+    if _awaits_first_report(work, request.node):
         return
-    found = find(work, request.node, request.workload_id, request.wanted)
+    found = find_workload(work, request.node, request.workload_id, request.wanted)
     record = found if isinstance(found, WorkloadRecord) else None
     available = work.available(request.node)
-    result = _no_reservation(request) or _grant(work, request, found)
+    result = _refuse_reservation(request) or _grant(work, request, found)
     work.send(
         ValidateReply(
             in_reply_to=request.id,
@@ -62,13 +62,13 @@ def validate(work: UnitOfWork, request: ValidateRequest) -> None:
     )
 
 
-def _is_coming(work: UnitOfWork, name: str) -> bool:
+def _awaits_first_report(work: UnitOfWork, name: str) -> bool:
     """Whether a node's agent has just connected, and has yet to report the node's size or containers."""
     agent = work.agent(name)
-    return agent.here and not work.node(name).reported and work.now.monotonic < agent.coming_until
+    return agent.connected and not work.node(name).reported and work.now.monotonic < agent.first_report_by
 
 
-def _no_reservation(request: ValidateRequest) -> Refusal | None:
+def _refuse_reservation(request: ValidateRequest) -> Refusal | None:
     """Why this request may not reserve. A broker with access rules already keeps other senders out."""
     text, sender = "", (request.source or "").partition("/")[0]
     if request.reserve and request.action_id is None:
@@ -82,7 +82,7 @@ def _grant(work: UnitOfWork, request: ValidateRequest, found: WorkloadRecord | R
     """Grant the limits, or return why not. With `reserve` the answer is stored, and a grant holds capacity."""
     wanted = request.wanted
     if not request.reserve:
-        return found if isinstance(found, Refusal) else _refusal(work, request, found, wanted) or Granted()
+        return found if isinstance(found, Refusal) else _refuse_limits(work, request, found, wanted) or Granted()
     row = work.ledger.row(str(request.action_id))
     if row is not None and (row.ended is not None or row.open):
         # After a crash an action begins again, possibly at an attempt that was once refused. Its finished steps
@@ -98,12 +98,12 @@ def _grant(work: UnitOfWork, request: ValidateRequest, found: WorkloadRecord | R
     if isinstance(found, Refusal):
         refusal: Refusal | None = found
     else:
-        refusal = _refusal(work, request, found, wanted)
+        refusal = _refuse_limits(work, request, found, wanted)
         _keep_capacity(work, request, found, wanted, refusal)
     name = request.workload_id if isinstance(found, Refusal) else found.name
     fresh = ActionRow(str(request.action_id), request.node, name, Stage.RESERVED, request.attempt, wanted)
     if refusal is not None:
-        free(work, fresh.answered(refusal))  # a late copy cannot open it
+        free_reservation(work, fresh.answered(refusal))  # a late copy cannot open it
         return refusal
     work.ledger.save_row(fresh)
     start_lease(work, fresh.action_id)
@@ -113,14 +113,14 @@ def _grant(work: UnitOfWork, request: ValidateRequest, found: WorkloadRecord | R
     return Granted()
 
 
-def find(work: UnitOfWork, node_name: str, workload_id: str, wanted: Limits) -> WorkloadRecord | Refusal:
+def find_workload(work: UnitOfWork, node_name: str, workload_id: str, wanted: Limits) -> WorkloadRecord | Refusal:
     """Find a workload that can take `wanted`, by its name, full container id, or Pullpiri model."""
     node, agent = work.node(node_name), work.agent(node_name)
     unknown = node_name not in work.ledger.nodes
     if unknown and work.ledger.replaces_lost:
         text = f"the ledger was lost, and the agent of {node_name} has not reported since; try again in a moment"
         return Refusal(Reason.OVERLOADED, text)
-    if unknown and not agent.here:
+    if unknown and not agent.connected:
         known = ", ".join(sorted(work.ledger.nodes)[:8]) or "none"
         text = f"node {node_name} is unknown: its agent never connected; known nodes: {known}"
         return Refusal(Reason.UNKNOWN_NODE, text)
@@ -133,7 +133,7 @@ def find(work: UnitOfWork, node_name: str, workload_id: str, wanted: Limits) -> 
         silent = "is connected, but does not report its limits. Read its log, then restart it"
         text = f"the agent of {node_name} {silent if agent.silent else away}"
         return Refusal(Reason.NODE_UNAVAILABLE, text)
-    record = work.ledger.workloads.get((node_name, workload_id)) or _by_alias(work, node_name, workload_id)
+    record = work.ledger.workloads.get((node_name, workload_id)) or _find_by_alias(work, node_name, workload_id)
     if isinstance(record, Refusal):
         return record
     if record is None or (record.dormant and record.managed):
@@ -144,7 +144,7 @@ def find(work: UnitOfWork, node_name: str, workload_id: str, wanted: Limits) -> 
     return record
 
 
-def _by_alias(work: UnitOfWork, node: str, wanted: str) -> WorkloadRecord | Refusal | None:
+def _find_by_alias(work: UnitOfWork, node: str, wanted: str) -> WorkloadRecord | Refusal | None:
     """The workload of a container's full id, else the only running one with this stable name or model."""
     here = work.ledger.workloads_of(node)
     same_id = next((record for record in here if record.runtime_id == wanted), None)
@@ -157,10 +157,12 @@ def _by_alias(work: UnitOfWork, node: str, wanted: str) -> WorkloadRecord | Refu
     return same_id or next(iter(named), None)
 
 
-def _refusal(work: UnitOfWork, request: ValidateRequest, record: WorkloadRecord, wanted: Limits) -> Refusal | None:
+def _refuse_limits(
+    work: UnitOfWork, request: ValidateRequest, record: WorkloadRecord, wanted: Limits
+) -> Refusal | None:
     if record.policy is not None and record.policy.untouchable:
         return Refusal(Reason.UNSUPPORTED, record.policy.refusal(record.name))
-    if text := why_held(record, wanted):
+    if text := why_bound_unreadable(record, wanted):
         return Refusal(Reason.UNSUPPORTED, text)
     generation = record.generation if record.managed else 0
     if request.base_generation is not None and request.base_generation != generation:
@@ -173,14 +175,14 @@ def _refusal(work: UnitOfWork, request: ValidateRequest, record: WorkloadRecord,
     if work.ledger.replaces_lost:
         text = "the ledger was rebuilt and may not know every reservation yet; try again in a moment"
         return Refusal(Reason.OVERLOADED, text)
-    if unknown := unmeasured(work, record.node):
+    if unknown := unmeasured_workloads(work, record.node):
         text = f"the agent of {record.node} has not reported yet what its unlimited containers use ({unknown[0]})"
         return Refusal(Reason.OVERLOADED, f"{text}; try again in a moment")
     refusal = why_no_capacity(work, record, wanted)
-    return refusal and _explained(work, record, wanted, refusal)
+    return refusal and _explain_shortage(work, record, wanted, refusal)
 
 
-def why_held(record: WorkloadRecord, wanted: Limits) -> str:
+def why_bound_unreadable(record: WorkloadRecord, wanted: Limits) -> str:
     """Why `wanted` may not be put in force: it changes a limit whose bound is unreadable. Empty: it does not."""
     labels = record.policy
     held = wanted.only(labels.held) if labels else Limits()
@@ -195,7 +197,7 @@ def why_held(record: WorkloadRecord, wanted: Limits) -> str:
     )
 
 
-def unmeasured(work: UnitOfWork, node: str) -> tuple[str, ...]:
+def unmeasured_workloads(work: UnitOfWork, node: str) -> tuple[str, ...]:
     """Unlimited containers whose use is not known, since their agent has not reported since our own start.
 
     A change of usage alone is not stored, so a new process has only old values.
@@ -247,7 +249,7 @@ def _kept_for_others(work: UnitOfWork, record: WorkloadRecord) -> Amount:
     return kept
 
 
-def _explained(work: UnitOfWork, asking: WorkloadRecord, wanted: Limits, refusal: Refusal) -> Refusal:
+def _explain_shortage(work: UnitOfWork, asking: WorkloadRecord, wanted: Limits, refusal: Refusal) -> Refusal:
     """Add to a shortage who holds the capacity, and the remedy if the node is overcommitted."""
     kind = SHORTAGES.get(refusal.reason)
     if kind is None:
@@ -257,11 +259,11 @@ def _explained(work: UnitOfWork, asking: WorkloadRecord, wanted: Limits, refusal
     if kind.room(capacity.allocated) > kind.room(capacity.grantable) > 0:
         remedy = f"{asking.node} is overcommitted: {overcommit_remedy(kind, capacity, more)}"
     return Refusal(
-        refusal.reason, ". ".join(filter(None, [refusal.message, _holders(work, asking, kind), remedy]))
+        refusal.reason, ". ".join(filter(None, [refusal.message, _describe_holders(work, asking, kind), remedy]))
     )
 
 
-def _holders(work: UnitOfWork, asking: WorkloadRecord, one: Kind) -> str:
+def _describe_holders(work: UnitOfWork, asking: WorkloadRecord, one: Kind) -> str:
     """Name the workloads that hold the capacity. Absent holders come first, with the end of their hold."""
     others = [record for record in work.ledger.workloads_of(asking.node) if record.key != asking.key]
     held = [(not record.running, one.room(work.allocated(record)), record) for record in others]

@@ -4,9 +4,9 @@ from typing import Final
 
 from components.common.pullpiri.labels import labels_of
 from components.resource_manager import holds, presence
-from components.resource_manager.admission import why_held
-from components.resource_manager.drift import consider
-from components.resource_manager.ending import container_gone, lease_answered, release, release_limits
+from components.resource_manager.admission import why_bound_unreadable
+from components.resource_manager.drift import check_drift
+from components.resource_manager.ending import cancel_open_work, judge_expired_lease, release, release_limits
 from components.resource_manager.live import Live, Query
 from components.resource_manager.records import (
     ABSENT,
@@ -36,19 +36,19 @@ MODELS_NAMED: Final = 5
 WAITS_FOR_A_START: Final = "restarts by itself; the desired limits are applied when it keeps running"
 
 
-def snapshot(work: UnitOfWork, report: NodeSnapshot) -> None:
+def on_snapshot(work: UnitOfWork, report: NodeSnapshot) -> None:
     """Take in all containers of a node."""
     node = presence.node_of(work, report)
-    if presence.outdated(work, node, report.boot_id):
+    if presence.reject_outdated_boot(work, node, report.boot_id):
         return
     if not node.heard:
         work.ledger.nodes[report.node] = node = replace(node, heard=True)
-    cause = _take_in(work, node, report, CAUSE_OF[report.trigger])
+    cause = _apply_report(work, node, report, CAUSE_OF[report.trigger])
     for record in work.ledger.workloads_of(report.node):  # what was taken over must fit beside all the others
         if record.withheld and record.running and not record.confirmed_generation:
-            consider(work, presence.admit_again(work, record), cause)
+            check_drift(work, presence.admit_again(work, record), cause)
     if not report.truncated:
-        presence.missed(work, report)
+        presence.note_missing_containers(work, report)
         holds.end_obsolete(work, report)
     _note_unread_models(work, report.node)
 
@@ -77,13 +77,13 @@ def unread_models(live: Live) -> str | None:
     )
 
 
-def status(work: UnitOfWork, report: StatusReply) -> None:
+def on_status_reply(work: UnitOfWork, report: StatusReply) -> None:
     """Take in an agent's answer, also for an action that waits for it."""
-    _take_in_answer(work, report)
-    lease_answered(work, report)
+    _apply_status_reply(work, report)
+    judge_expired_lease(work, report)
 
 
-def _take_in_answer(work: UnitOfWork, report: StatusReply) -> None:
+def _apply_status_reply(work: UnitOfWork, report: StatusReply) -> None:
     """An answer proves nothing about containers that it does not name."""
     if not report.success or report.node not in work.ledger.nodes:
         return
@@ -93,10 +93,10 @@ def _take_in_answer(work: UnitOfWork, report: StatusReply) -> None:
     if Query.ALL.is_answered_by(report):
         work.live.requests.answered((Query.ALL, report.node))
     if presence.reveals_forgery(work, report):
-        later = presence.new_boot(work, node, node.boot_id + 1)  # above all reports sent in the agent's name
-        presence.outdated(work, later, report.boot_id)
+        later = presence.note_boot(work, node, node.boot_id + 1)  # above all reports sent in the agent's name
+        presence.reject_outdated_boot(work, later, report.boot_id)
         return
-    _take_in(work, node, report, ReconcileCause.PERIODIC)
+    _apply_report(work, node, report, ReconcileCause.PERIODIC)
 
 
 def judge_ended(work: UnitOfWork) -> None:
@@ -109,18 +109,18 @@ def judge_ended(work: UnitOfWork) -> None:
             presence.note_absent(work, record)  # it was confirmed late
         elif record.sync_state is SyncState.SYNCHRONIZED and not work.agent(record.node).reachable:
             text = f"the agent of {record.node} is away; what is in force there is not known"
-            presence.unobserved(work, record, text)
+            presence.mark_unobserved(work, record, text)
         elif record.confirmed_generation == record.generation:
-            consider(work, record, ReconcileCause.UPDATE)
+            check_drift(work, record, ReconcileCause.UPDATE)
 
 
-def _take_in(
+def _apply_report(
     work: UnitOfWork, node: NodeRecord, report: NodeSnapshot | StatusReply, cause: ReconcileCause
 ) -> ReconcileCause:
     """Take in an agent's report. Returns the cause for reconciles: STARTUP for the first since our start."""
     stamp = (report.boot_id, report.seq)
     presence.note_heartbeat(work, report.node, stamp)
-    presence.new_boot(work, node, report.boot_id)
+    presence.note_boot(work, node, report.boot_id)
     agent = work.agent(report.node)
     work.live.agents[report.node] = replace(agent, has_reported=True)
     cause = cause if agent.has_reported else ReconcileCause.STARTUP
@@ -128,12 +128,12 @@ def _take_in(
     known = {
         one.workload_id: work.ledger.last_generation((report.node, one.workload_id)) for one in report.containers
     }
-    for container in _renamed(work, report, stamp):
-        _seen(work, report.node, container, stamp, cause, known[container.workload_id])
+    for container in _apply_renames(work, report, stamp):
+        _apply_container_report(work, report.node, container, stamp, cause, known[container.workload_id])
     return cause
 
 
-def _seen(
+def _apply_container_report(
     work: UnitOfWork, node: str, container: ContainerReport, stamp: Stamp, cause: ReconcileCause, known: int
 ) -> None:
     """Take in one container, if this observation is newer than the last. `known`: its name's generation before."""
@@ -145,16 +145,16 @@ def _seen(
         generation = work.ledger.last_generation(key)
         dormant, since = not container.running, work.now.epoch_ms
         record = WorkloadRecord(*key, generation=generation, since=since, dormant=dormant)
-    if not work.newer(record, stamp):
+    if not work.is_newer(record, stamp):
         return
     work.live.missing.pop(key, None)
     known = min(known, record.generation)
-    record = _same_workload(work, record, container)
+    record = _release_if_redeployed(work, record, container)
     was_running, was_dormant = record.running, record.dormant
-    if _newly_killed(record, container):
+    if _is_new_oom_kill(record, container):
         record = _hold_killed(work, record, container)
-    record = _release_if_disabled(work, work.save(_observed(work, record, container, stamp)))
-    record = _release_held(work, record)
+    record = _release_if_disabled(work, work.save(_merge_report(work, record, container, stamp)))
+    record = _release_unreadable_bounds(work, record)
     record = presence.recognize_unlimited(work, record)
     record = _check_fence(work, record, known)
     if container.running:
@@ -171,10 +171,10 @@ def _seen(
     elif not container.running and not record.dormant:
         presence.note_absent(work, record)
     else:
-        consider(work, record, cause)
+        check_drift(work, record, cause)
 
 
-def _newly_killed(record: WorkloadRecord, container: ContainerReport) -> bool:
+def _is_new_oom_kill(record: WorkloadRecord, container: ContainerReport) -> bool:
     """Whether the report is the first to tell that this run was killed for lack of memory."""
     known = record.oom_killed and record.start == (container.runtime_id, container.started_at)
     return bool(container.oom_killed) and not (container.running or known)
@@ -201,7 +201,7 @@ def _check_fence(work: UnitOfWork, record: WorkloadRecord, known: int) -> Worklo
     return work.ledger.workloads[record.key]
 
 
-def _observed(
+def _merge_report(
     work: UnitOfWork, record: WorkloadRecord, container: ContainerReport, stamp: Stamp
 ) -> WorkloadRecord:
     """The record, updated from its container's report. Unreported values stay as last known."""
@@ -233,7 +233,7 @@ def _observed(
     )
 
 
-def _same_workload(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
+def _release_if_redeployed(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
     """Forget what was asked for when the name now belongs to a container of another image.
 
     Also when the container was recreated with other limits than before: its owner wants the new limits.
@@ -243,18 +243,18 @@ def _same_workload(work: UnitOfWork, record: WorkloadRecord, container: Containe
         text = f"{record.name} has another image now; its earlier limits do not apply"
         if record.managed:
             work.notice(*record.key, f"{text} ({record.desired})")
-        record = release(work, container_gone(work, record, text))
-    born = _first_reported(work, record, container)
-    if born is None:
+        record = release(work, cancel_open_work(work, record, text))
+    creation_limits = _new_creation_limits(work, record, container)
+    if creation_limits is None:
         return record
-    if record.managed and record.created_with not in (None, born):
+    if record.managed and record.created_with not in (None, creation_limits):
         text = (
-            f"re-created with {born} (before: {record.created_with}). These limits stay. "
+            f"re-created with {creation_limits} (before: {record.created_with}). These limits stay. "
             f"The desired limits ({record.desired}) were dropped; scale it again if you need them"
         )
         work.notice(*record.key, text)
-        record = replace(release(work, container_gone(work, record, text)), message=text)
-    return work.save(replace(record, created_with=born, created_id=container.runtime_id))
+        record = replace(release(work, cancel_open_work(work, record, text)), message=text)
+    return work.save(replace(record, created_with=creation_limits, created_id=container.runtime_id))
 
 
 def _release_if_disabled(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
@@ -263,21 +263,21 @@ def _release_if_disabled(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRe
         return record
     text = f"{record.policy.refusal(record.name)}; the desired limits ({record.desired}) were dropped"
     work.notice(*record.key, text)
-    return work.save(replace(release(work, container_gone(work, record, text)), message=text))
+    return work.save(replace(release(work, cancel_open_work(work, record, text)), message=text))
 
 
-def _release_held(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
+def _release_unreadable_bounds(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     """Forget desired limits that are not in force and whose bound is unreadable: a reconcile would change them."""
-    why = why_held(record, record.desired_limits) if record.running and record.actual_known else ""
+    why = why_bound_unreadable(record, record.desired_limits) if record.running and record.actual_known else ""
     if not why or record.policy is None:
         return record
-    names = record.policy.held.intersection(record.wrong)
+    names = record.policy.held.intersection(record.mismatched)
     text = f"{why}. The desired limits ({record.desired_limits.only(names)}) were dropped"
     work.notice(*record.key, text)
-    return work.save(replace(release_limits(work, container_gone(work, record, text), names), message=text))
+    return work.save(replace(release_limits(work, cancel_open_work(work, record, text), names), message=text))
 
 
-def _first_reported(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> Limits | None:
+def _new_creation_limits(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> Limits | None:
     """The limits a container was created with, at their first report; None: already known, or not trusted.
 
     Since Podman 5.1 these values follow updates, so a report after our update may show our own limits.
@@ -291,7 +291,7 @@ def _first_reported(work: UnitOfWork, record: WorkloadRecord, container: Contain
     return None if lost or container.runtime_id in sent_to else container.created_with
 
 
-def _renamed(work: UnitOfWork, report: NodeSnapshot | StatusReply, stamp: Stamp) -> list[ContainerReport]:
+def _apply_renames(work: UnitOfWork, report: NodeSnapshot | StatusReply, stamp: Stamp) -> list[ContainerReport]:
     """Move a renamed container's desired state to its new name, before the report under that name is applied.
 
     Returns the containers, except those that a late report still calls by an earlier name.
@@ -304,33 +304,33 @@ def _renamed(work: UnitOfWork, report: NodeSnapshot | StatusReply, stamp: Stamp)
         record = by_id.get(container.runtime_id)
         if record is None or record.name == container.workload_id:
             named.append(container)
-        elif work.newer(record, stamp) and not about_one:
+        elif work.is_newer(record, stamp) and not about_one:
             named.append(container)
             moved.append((record, container.workload_id))
     # All containers leave their names before any takes a new one: two may have swapped names.
-    left = [(*_leave(work, record, name), name) for record, name in moved]
+    left = [(*_vacate_name(work, record, name), name) for record, name in moved]
     for record, rows, name in left:
-        _arrive(work, record, rows, name)
+        _move_to_name(work, record, rows, name)
     return named
 
 
-def _leave(work: UnitOfWork, record: WorkloadRecord, name: str) -> tuple[WorkloadRecord, list[ActionRow]]:
+def _vacate_name(work: UnitOfWork, record: WorkloadRecord, name: str) -> tuple[WorkloadRecord, list[ActionRow]]:
     """Give up a name. Returns the actions whose commands may still be written: it is the same container."""
     text = f"{record.name} was renamed to {name}"
     sent = [row for row in work.ledger.active_rows(record.key) if row.stage is not Stage.RESERVED]
-    record = container_gone(work, record, text)
+    record = cancel_open_work(work, record, text)
     work.forget(record.key)
     work.clear(record.key)
     return record, sent
 
 
-def _arrive(work: UnitOfWork, record: WorkloadRecord, sent: list[ActionRow], name: str) -> None:
+def _move_to_name(work: UnitOfWork, record: WorkloadRecord, sent: list[ActionRow], name: str) -> None:
     """Keep a workload under its new name, with a new generation: generations and fences belong to a name."""
     there = work.ledger.workloads.get((record.node, name))
     if not record.managed:
         return  # any desired state of that name is judged as for any other container that takes the name
     if there is not None:
-        container_gone(work, there, f"another container has the name {name} now")
+        cancel_open_work(work, there, f"another container has the name {name} now")
     revision = there.revision if there else 0
     moved = replace(record, name=name, fence=None, attempt=0, confirmed_generation=0, revision=revision)
     generation = work.ledger.next_generation(moved)
@@ -340,5 +340,5 @@ def _arrive(work: UnitOfWork, record: WorkloadRecord, sent: list[ActionRow], nam
     )
     for row in sent:
         held = replace(row, stage=Stage.HELD, verdict=Verdict.FAILED, rollback_generation=generation, closed_ms=0)
-        there_too = f"{name}:{generation}:{row.action_id}"
-        work.ledger.save_row(replace(held, action_id=there_too, workload=name))
+        copy_id = f"{name}:{generation}:{row.action_id}"
+        work.ledger.save_row(replace(held, action_id=copy_id, workload=name))

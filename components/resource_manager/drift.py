@@ -8,7 +8,7 @@ from typing import Final
 
 from components.common.component import Refusal
 from components.common.repeater import FIRST_REPEAT_S, request_id
-from components.resource_manager.ending import confirm
+from components.resource_manager.ending import confirm_desired
 from components.resource_manager.live import ADOPTED, Contest
 from components.resource_manager.records import (
     ATTEMPT_CREDIBLE_MAX,
@@ -27,7 +27,7 @@ from schemas.resources import Reconcile
 from schemas.wording import difference
 
 BACKOFF_LONGEST_S: Final = 300.0
-STEP_AGAIN_S: Final = 1.0
+OUTDATED_RETRY_S: Final = 1.0
 """The first retry delay for a reconcile that ended because the situation had changed. It doubles each time."""
 AGAIN_WITHIN_S: Final = 60.0
 """A limit is contested if somebody changes it again within this time after a correction."""
@@ -38,24 +38,24 @@ QUIET_S: Final = 300.0
 _HEALED_BY_A_REPORT: Final = frozenset({Reason.NODE_UNAVAILABLE, Reason.QUERY_FAILED})
 
 
-def consider(work: UnitOfWork, record: WorkloadRecord, cause: ReconcileCause) -> WorkloadRecord:
+def check_drift(work: UnitOfWork, record: WorkloadRecord, cause: ReconcileCause) -> WorkloadRecord:
     """Check a workload after a new report: heal, note drift, reconcile, as the rules say."""
     if not _may_judge(work, record):
         return record
     if record.confirmed_generation < record.generation:
         rows = work.ledger.active_rows(record.key)
         failed = record.last_failure and any(row.rollback_generation == record.generation for row in rows)
-        return _reconcile(work, record, ReconcileCause.ROLLBACK if failed else cause)
+        return _send_reconcile(work, record, ReconcileCause.ROLLBACK if failed else cause)
     if not record.actual_known:
         return record
-    wrong = record.wrong
-    contest = _contest(work, record, wrong, cause)
+    wrong = record.mismatched
+    contest = _update_contest(work, record, wrong, cause)
     if contest is not None:
-        return _leave_to_other(work, record, wrong, contest)
+        return _report_contest(work, record, wrong, contest)
     if wrong:
-        return _drifted(work, record, wrong, cause)
+        return _handle_drift(work, record, wrong, cause)
     healthy = record.sync_state is SyncState.SYNCHRONIZED and record.confirmed_start == record.start
-    return record if healthy else confirm(work, record, record.stamp)
+    return record if healthy else confirm_desired(work, record, record.stamp)
 
 
 def retry_due(work: UnitOfWork) -> None:
@@ -63,21 +63,21 @@ def retry_due(work: UnitOfWork) -> None:
     now = work.now.monotonic
     for key in [key for key, at in work.live.retry_at.items() if at <= now]:
         del work.live.retry_at[key]
-        _consider_again(work, key, ReconcileCause.PERIODIC)
+        _check_drift_of(work, key, ReconcileCause.PERIODIC)
     for key, contest in list(work.live.contests.items()):
         record = work.ledger.workloads.get(key)
         if record is None or not record.managed or (contest.seen is None and now >= contest.at + OFTEN_S):
             del work.live.contests[key]
         elif contest.seen is not None and now >= contest.changed_at + QUIET_S:
-            consider(work, record, ReconcileCause.PERIODIC)
+            check_drift(work, record, ReconcileCause.PERIODIC)
     for key in list(work.ledger.active):
-        _consider_again(work, key, ReconcileCause.ROLLBACK)
+        _check_drift_of(work, key, ReconcileCause.ROLLBACK)
 
 
-def _consider_again(work: UnitOfWork, key: Key, cause: ReconcileCause) -> None:
+def _check_drift_of(work: UnitOfWork, key: Key, cause: ReconcileCause) -> None:
     record = work.ledger.workloads.get(key)
     if record is not None:
-        consider(work, record, cause)
+        check_drift(work, record, cause)
 
 
 def _may_judge(work: UnitOfWork, record: WorkloadRecord) -> bool:
@@ -95,29 +95,33 @@ def _report_heals(record: WorkloadRecord) -> bool:
     return record.sync_state is SyncState.FAILED and record.reason in _HEALED_BY_A_REPORT
 
 
-def _drifted(work: UnitOfWork, record: WorkloadRecord, wrong: list[str], cause: ReconcileCause) -> WorkloadRecord:
+def _handle_drift(
+    work: UnitOfWork, record: WorkloadRecord, wrong: list[str], cause: ReconcileCause
+) -> WorkloadRecord:
     text = difference(record.desired_limits, record.in_force, wrong)
     same_start = record.confirmed_start == record.start
     changed = set(wrong) & set(record.in_force.by_name) if work.rules.drift == "adopt" and same_start else set()
     if changed:
-        record = _adopt(work, record, record.in_force.only(changed))
+        record = _adopt_limits(work, record, record.in_force.only(changed))
         if changed == set(wrong):
-            return work.save(replace(confirm(work, record, record.stamp), message=f"adopted: {text}"))
-        return _reconcile(work, record, cause)  # what was removed is put back, together with what was adopted
-    leave_it = work.rules.drift == "report" and same_start
+            return work.save(replace(confirm_desired(work, record, record.stamp), message=f"adopted: {text}"))
+        return _send_reconcile(work, record, cause)  # what was removed is put back, together with what was adopted
+    report_only = work.rules.drift == "report" and same_start
     before = record.sync_state
-    record = work.save(record, SyncEvent.REAPPEARED if leave_it and _report_heals(record) else SyncEvent.DRIFTED)
+    record = work.save(
+        record, SyncEvent.REAPPEARED if report_only and _report_heals(record) else SyncEvent.DRIFTED
+    )
     if record.sync_state is SyncState.DRIFT_DETECTED:
         record = work.save(replace(record, reason=None, message=text))
         if before is not SyncState.DRIFT_DETECTED:
             work.count(work.live.drifts, record.node, cause)
-    if leave_it:
+    if report_only:
         return record
     by_others = same_start or record.confirmed_start == NO_START
-    return _reconcile(work, record, cause, frozenset(wrong) if by_others else frozenset())
+    return _send_reconcile(work, record, cause, frozenset(wrong) if by_others else frozenset())
 
 
-def _adopt(work: UnitOfWork, record: WorkloadRecord, present: Limits) -> WorkloadRecord:
+def _adopt_limits(work: UnitOfWork, record: WorkloadRecord, present: Limits) -> WorkloadRecord:
     """Take limits that others gave a running container as the desired ones; not confirmed yet."""
     work.count(work.live.drifts, record.node, ADOPTED)
     adopted = replace(
@@ -133,7 +137,7 @@ def _adopt(work: UnitOfWork, record: WorkloadRecord, present: Limits) -> Workloa
 # Reconciles: sent, repeated until they are reported, tried again later.
 
 
-def _reconcile(
+def _send_reconcile(
     work: UnitOfWork, record: WorkloadRecord, cause: ReconcileCause, corrects: frozenset[str] = frozenset()
 ) -> WorkloadRecord:
     """Send a reconcile, to be repeated until it is reported; it `corrects` what others changed."""
@@ -156,11 +160,11 @@ def _reconcile(
         corrects=corrects,
     )
     record = work.save(replace(record, reconcile=under_way, reconciles=record.reconciles + 1))
-    work.send(repeat(work, record))
+    work.send(repeat_reconcile(work, record))
     return record
 
 
-def repeat(work: UnitOfWork, record: WorkloadRecord, *, first_s: float = FIRST_REPEAT_S) -> Message:
+def repeat_reconcile(work: UnitOfWork, record: WorkloadRecord, *, first_s: float = FIRST_REPEAT_S) -> Message:
     """Repeat an open reconcile until its report arrives. The first repeat comes after `first_s`."""
     under_way = record.reconcile
     if under_way is None or record.desired is None:
@@ -182,14 +186,14 @@ def repeat(work: UnitOfWork, record: WorkloadRecord, *, first_s: float = FIRST_R
     return work.live.requests.repeat((Reconcile, record.key), message, work.now.monotonic, first_s=first_s)
 
 
-def try_later(work: UnitOfWork, record: WorkloadRecord, failure: Refusal) -> None:
+def schedule_retry(work: UnitOfWork, record: WorkloadRecord, failure: Refusal) -> None:
     """Retry with growing delays. A reconcile that was merely outdated is retried soon and does not set FAILED."""
-    out_of_step = failure.reason in (Reason.EXPIRED, Reason.SUPERSEDED, Reason.UNKNOWN_WORKLOAD)
-    first = STEP_AGAIN_S if out_of_step else 2 * work.settings.action_controller.retry_interval_s
-    wait = min(BACKOFF_LONGEST_S, max(STEP_AGAIN_S, first) * 2 ** min(10, work.live.backoff[record.key]))
+    is_outdated = failure.reason in (Reason.EXPIRED, Reason.SUPERSEDED, Reason.UNKNOWN_WORKLOAD)
+    first = OUTDATED_RETRY_S if is_outdated else 2 * work.settings.action_controller.retry_interval_s
+    wait = min(BACKOFF_LONGEST_S, max(OUTDATED_RETRY_S, first) * 2 ** min(10, work.live.backoff[record.key]))
     work.live.backoff[record.key] += 1
     work.live.retry_at[record.key] = work.now.monotonic + wait
-    if not out_of_step:
+    if not is_outdated:
         work.fail(record, failure.reason, failure.message)
 
 
@@ -205,7 +209,9 @@ def note_correction(work: UnitOfWork, record: WorkloadRecord, names: frozenset[s
         work.live.contests[record.key] = Contest(record.start, names, times, work.now.monotonic)
 
 
-def _contest(work: UnitOfWork, record: WorkloadRecord, wrong: list[str], cause: ReconcileCause) -> Contest | None:
+def _update_contest(
+    work: UnitOfWork, record: WorkloadRecord, wrong: list[str], cause: ReconcileCause
+) -> Contest | None:
     """Update a workload's contest from the limits in force, and return it; None: there is no contest."""
     now, contest = work.now.monotonic, work.live.contests.get(record.key)
     if contest is not None and contest.start != record.start:
@@ -229,7 +235,7 @@ def _contest(work: UnitOfWork, record: WorkloadRecord, wrong: list[str], cause: 
     return contest
 
 
-def _leave_to_other(
+def _report_contest(
     work: UnitOfWork, record: WorkloadRecord, wrong: list[str], contest: Contest
 ) -> WorkloadRecord:
     """Report that the drift is not corrected, why not, and how to end the contest."""

@@ -34,15 +34,15 @@ _CONCLUSIVE: Final = frozenset({Reason.UNKNOWN_WORKLOAD, Reason.NOT_RUNNING, Rea
 _End = TypeVar("_End", bound=Ended | Refusal)
 
 
-def close(work: UnitOfWork, row: ActionRow, end: _End) -> _End:
+def close_action(work: UnitOfWork, row: ActionRow, end: _End) -> _End:
     """Close a row. A verdict stays the answer for a day. Without a verdict, another attempt is judged again."""
     _end_lease(work, row.action_id)
     work.ended[row.key] = None
-    free(work, row.answered(end))
+    free_reservation(work, row.answered(end))
     return end
 
 
-def defer(work: UnitOfWork, row: ActionRow) -> Ended:
+def defer_to_next_start(work: UnitOfWork, row: ActionRow) -> Ended:
     """End a recorded action on a container that does not run. A reconcile applies it at the next start.
 
     What the container had above the target is free at once, and no later rollback returns to it.
@@ -52,26 +52,26 @@ def defer(work: UnitOfWork, row: ActionRow) -> Ended:
     work.save(replace(record, actual=actual, synchronized=record.desired))
     for held in work.ledger.active_rows(row.key):
         if held.stage is Stage.HELD:
-            free(work, held)
+            free_reservation(work, held)
     why = "was killed for lack of memory" if record.oom_killed else "does not run"
     text = f"{row.workload} {why}, so nothing is in force yet; it gets {row.target} at its next start"
-    return close(work, row, Ended(Verdict.SYNCHRONIZED, None, f"{text} from the same image"))
+    return close_action(work, row, Ended(Verdict.SYNCHRONIZED, None, f"{text} from the same image"))
 
 
-def free(work: UnitOfWork, row: ActionRow) -> None:
+def free_reservation(work: UnitOfWork, row: ActionRow) -> None:
     """Free the capacity of a row's target and rollback."""
     work.ledger.save_row(replace(row, stage=Stage.CLOSED, closed_ms=work.now.epoch_ms))
 
 
-def confirm(work: UnitOfWork, record: WorkloadRecord, stamp: Stamp) -> WorkloadRecord:
+def confirm_desired(work: UnitOfWork, record: WorkloadRecord, stamp: Stamp) -> WorkloadRecord:
     """Note that the kernel shows the present generation; close the rows that waited for that."""
     for row in work.ledger.active_rows(record.key):
         if row.stage is Stage.RECORDED and row.generation == record.generation:
-            close(work, row, SYNCHRONIZED)
+            close_action(work, row, SYNCHRONIZED)
         elif row.stage is Stage.HELD:
-            free(work, row)  # the confirmed generation is the row's rollback, or a later one
+            free_reservation(work, row)  # the confirmed generation is the row's rollback, or a later one
     # A newer observation may already show that the confirmed limits are gone again.
-    lost_since = record.stamp > stamp and (not record.actual_known or bool(record.wrong))
+    lost_since = record.stamp > stamp and (not record.actual_known or bool(record.mismatched))
     confirmed = replace(
         record,
         synchronized=record.desired,
@@ -137,15 +137,15 @@ def release(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     return work.save(released, SyncEvent.RELEASED)
 
 
-def container_gone(work: UnitOfWork, record: WorkloadRecord, text: str) -> WorkloadRecord:
+def cancel_open_work(work: UnitOfWork, record: WorkloadRecord, text: str) -> WorkloadRecord:
     """End all open work on a container that is gone. It cannot run now, and must not if the container returns."""
     for row in work.ledger.active_rows(record.key):
         if row.stage is Stage.RECORDED:
             record = roll_back(work, record, row, Reason.UNKNOWN_WORKLOAD, text)
         elif row.stage is Stage.RESERVED:
-            close(work, row, failed(Reason.UNKNOWN_WORKLOAD, text))
+            close_action(work, row, failed(Reason.UNKNOWN_WORKLOAD, text))
     for row in work.ledger.active_rows(record.key):
-        free(work, row)
+        free_reservation(work, row)
     return end_reconcile(work, record, failed(Reason.UNKNOWN_WORKLOAD, text))
 
 
@@ -159,7 +159,7 @@ def end_reconcile(work: UnitOfWork, record: WorkloadRecord, end: Ended) -> Workl
     row = ActionRow(
         under_way.action_id, *record.key, Stage.CLOSED, under_way.attempt, generation=record.generation
     )
-    free(work, row.answered(end))
+    free_reservation(work, row.answered(end))
     return work.save(replace(record, reconcile=None))
 
 
@@ -186,20 +186,20 @@ def end_recovery(work: UnitOfWork) -> None:
         work.ledger.end_recovery()
 
 
-def expire(work: UnitOfWork) -> None:
+def expire_leases(work: UnitOfWork) -> None:
     """Handle expired leases: free the rows that are not recorded, and ask the agent about the recorded ones."""
     for key in list(work.ledger.active):
         row = work.ledger.open_row(key)
         if row is not None:
-            _expire(work, row)
+            _expire_lease(work, row)
 
 
-def _expire(work: UnitOfWork, row: ActionRow) -> None:
+def _expire_lease(work: UnitOfWork, row: ActionRow) -> None:
     now, lease = work.now.monotonic, work.live.leases.get(row.action_id) or start_lease(work, row.action_id)
     if now < lease.until:
         return
     if row.stage is Stage.RESERVED:
-        close(work, row, Refusal(Reason.EXPIRED, "nothing was recorded before its lease ended"))
+        close_action(work, row, Refusal(Reason.EXPIRED, "nothing was recorded before its lease ended"))
     elif not lease.queried:
         work.live.leases[row.action_id] = Lease(now + ANSWER_WITHIN_S, queried=True)
         question = StatusRequest(
@@ -211,7 +211,7 @@ def _expire(work: UnitOfWork, row: ActionRow) -> None:
         roll_back(work, record, row, Reason.QUERY_FAILED, text)
 
 
-def lease_answered(work: UnitOfWork, report: StatusReply) -> None:
+def judge_expired_lease(work: UnitOfWork, report: StatusReply) -> None:
     """Confirm or roll back a row, depending on the limits that its agent reports."""
     asked = (action_id for action_id, lease in work.live.leases.items() if lease.queried)
     row = next((work.ledger.row(one) for one in asked if request_id(Query.LEASE, one) == report.in_reply_to), None)
@@ -233,4 +233,4 @@ def lease_answered(work: UnitOfWork, report: StatusReply) -> None:
         text = f"its lease ended: {difference(record.desired_limits, here.actual, wrong)}"
         roll_back(work, record, row, Reason.VERIFY_FAILED, text)
     else:
-        confirm(work, record, (report.boot_id, report.seq))
+        confirm_desired(work, record, (report.boot_id, report.seq))

@@ -36,10 +36,10 @@ def yield_to_late(work: UnitOfWork) -> None:
         if late.running and work.agent(late.node).has_reported:
             for kind in ROOMS.values():
                 if lacks := kind.room(demand.less(work.allocated(late))):
-                    _make_room(work, late, kind, lacks)
+                    _free_capacity(work, late, kind, lacks)
 
 
-def _make_room(work: UnitOfWork, late: WorkloadRecord, kind: Kind, lacks: int) -> None:
+def _free_capacity(work: UnitOfWork, late: WorkloadRecord, kind: Kind, lacks: int) -> None:
     """The lowest priority yields first, then the longest absence. No hold ends if even all would free nothing."""
     node = work.node(late.node)
     holders = [
@@ -56,13 +56,13 @@ def _make_room(work: UnitOfWork, late: WorkloadRecord, kind: Kind, lacks: int) -
 
 
 def _may_yield(work: UnitOfWork, record: WorkloadRecord) -> bool:
-    if record.key not in work.live.absent or not _only_holds(work, record):
+    if record.key not in work.live.absent or not _is_idle_hold(work, record):
         return False
     absent_since = work.live.absent[record.key] - work.rules.absent_hold_s
     return work.now.monotonic - absent_since >= RESTART_S and work.policy(record).reclaim
 
 
-def _only_holds(work: UnitOfWork, record: WorkloadRecord) -> bool:
+def _is_idle_hold(work: UnitOfWork, record: WorkloadRecord) -> bool:
     """Whether a workload is in its hold, and no action or write for it is under way."""
     idle = not record.busy and record.reconcile is None and work.ledger.open_row(record.key) is None
     return idle and not (record.running or record.dormant)
@@ -72,7 +72,7 @@ def end_obsolete(work: UnitOfWork, snapshot: NodeSnapshot) -> None:
     """End the holds of removed containers that finished their work, or whose stable name another has now."""
     successors = {one.history_name: one.workload_id for one in snapshot.containers if one.running}
     gone = [one for one in work.ledger.workloads_of(snapshot.node) if work.live.missing[one.key]]
-    for record in (one for one in gone if _only_holds(work, one)):
+    for record in (one for one in gone if _is_idle_hold(work, one)):
         successor = None if record.model else successors.get(record.stable_name)  # a model's members share theirs
         if successor and record.managed:
             work.notice(*record.key, f"replaced by {successor}, which begins with its own limits")

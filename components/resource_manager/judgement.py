@@ -5,13 +5,13 @@ After a target was recorded, the outcome of an action is the verdict given here.
 
 from typing import Final
 
-from components.resource_manager.drift import consider, note_correction, repeat, try_later
+from components.resource_manager.drift import check_drift, note_correction, repeat_reconcile, schedule_retry
 from components.resource_manager.ending import (
-    close,
-    confirm,
-    defer,
+    close_action,
+    confirm_desired,
+    defer_to_next_start,
     end_reconcile,
-    free,
+    free_reservation,
     release_limits,
     roll_back,
     start_lease,
@@ -45,7 +45,7 @@ def judge(work: UnitOfWork, report: ActualReport) -> None:
     """Answer `resources/actual` with the verdict: SYNCHRONIZED, RETRY or FAILED."""
     record = work.ledger.workloads.get((report.node, report.workload_id))
     if record is not None:
-        record = _observe(work, record, report)
+        record = _record_observation(work, record, report)
     row = work.ledger.row(report.action_id)
     if record is not None and record.reconcile and record.reconcile.action_id == report.action_id:
         judged = _judge_reconcile(work, report, record, record.reconcile)
@@ -54,7 +54,7 @@ def judge(work: UnitOfWork, report: ActualReport) -> None:
     else:
         text = "this action is not in the ledger; what it did is judged by the next snapshot"
         unknown = ActionRow(report.action_id, report.node, report.workload_id, Stage.CLOSED, report.attempt)
-        judged = close(work, unknown, failed(Reason.EXPIRED, text))
+        judged = close_action(work, unknown, failed(Reason.EXPIRED, text))
     record = work.ledger.workloads.get((report.node, report.workload_id))
     work.send(
         ActualReply(
@@ -70,10 +70,10 @@ def judge(work: UnitOfWork, report: ActualReport) -> None:
     )
 
 
-def _observe(work: UnitOfWork, record: WorkloadRecord, report: ActualReport) -> WorkloadRecord:
+def _record_observation(work: UnitOfWork, record: WorkloadRecord, report: ActualReport) -> WorkloadRecord:
     """Take over what a report says is in force, if it is newer than what is known."""
     seen, stamp, fence = record, (report.boot_id, report.seq), work.credible(report.fence)
-    if report.actual is not None and work.newer(record, stamp):
+    if report.actual is not None and work.is_newer(record, stamp):
         seen = replace(seen, actual=report.actual, actual_known=True, stamp=stamp)
     if fence is not None and (record.fence is None or fence.key > record.fence.key):
         seen = replace(seen, fence=fence)
@@ -94,16 +94,16 @@ def _judge_action(work: UnitOfWork, report: ActualReport, row: ActionRow) -> End
     record = work.ledger.workloads.get(row.key)
     if row.stage is not Stage.RECORDED or record is None:
         text = "its reservation has ended before anything was recorded"
-        return close(work, row, failed(Reason.EXPIRED, text))
+        return close_action(work, row, failed(Reason.EXPIRED, text))
     if report.generation != row.generation:
         text = f"reported generation {report.generation}, recorded was {row.generation}"
         return Retry(Reason.EXPIRED, text)
     failure = _failure_of(report, record.desired_limits)
     if failure is None:
-        confirm(work, record, (report.boot_id, report.seq))
+        confirm_desired(work, record, (report.boot_id, report.seq))
         return SYNCHRONIZED
     if record.awaits_start and failure.reason in ABSENT:
-        return defer(work, row)
+        return defer_to_next_start(work, row)
     # If the agent restarted, its earlier process may have written what this one refused.
     one_boot = report.boot_id == row.boot_id == work.node(row.node).boot_id
     row = replace(row, untouched=row.untouched and one_boot and report.written is False)
@@ -128,9 +128,9 @@ def _skip_rollback(work: UnitOfWork, record: WorkloadRecord, row: ActionRow, sta
     """
     record = release_limits(work, record, row.added)
     if record.desired is None:
-        free(work, row)
-    elif row.settled and record.stamp == stamp and not record.wrong:
-        confirm(work, record, stamp)
+        free_reservation(work, row)
+    elif row.settled and record.stamp == stamp and not record.mismatched:
+        confirm_desired(work, record, stamp)
 
 
 def _failure_of(report: ActualReport, desired: Limits) -> Retry | None:
@@ -155,24 +155,24 @@ def _judge_reconcile(
     if failure is None:
         note_correction(work, record, under_way.corrects)
         record = end_reconcile(work, record, SYNCHRONIZED)
-        confirm(work, record, (report.boot_id, report.seq))
+        confirm_desired(work, record, (report.boot_id, report.seq))
         return SYNCHRONIZED
     if report.attempt < under_way.attempt:
         return failure
     remain = under_way.failures < work.settings.action_controller.retries
-    ends_it = failure.reason is Reason.EXPIRED or not failure.reason.retried
-    if remain and not ends_it and record.runtime_id == under_way.runtime_id:
+    is_final = failure.reason is Reason.EXPIRED or not failure.reason.retried
+    if remain and not is_final and record.runtime_id == under_way.runtime_id:
         again = replace(under_way, failures=under_way.failures + 1, attempt=report.attempt + 1)
         settings = work.settings.action_controller
-        patience = settings.retry_interval_s + settings.deadline_ms / 1000 + LOST_AFTER_S
-        repeat(work, work.save(replace(record, reconcile=again)), first_s=patience)
+        repeat_after_s = settings.retry_interval_s + settings.deadline_ms / 1000 + LOST_AFTER_S
+        repeat_reconcile(work, work.save(replace(record, reconcile=again)), first_s=repeat_after_s)
         return failure
     ended = failed(failure.reason, failure.message)
     record = end_reconcile(work, record, ended)
     if _only_weight_is_unsupported(report, record.desired_limits):
         _release_weight(work, record, failure.message, under_way.cause)
     else:
-        try_later(work, record, failure)
+        schedule_retry(work, record, failure)
     return ended
 
 
@@ -188,5 +188,5 @@ def _release_weight(work: UnitOfWork, record: WorkloadRecord, why: str, cause: R
     record = release_limits(work, record, _WEIGHT)
     if not record.managed:
         for row in work.ledger.active_rows(record.key):
-            free(work, row)
-    consider(work, record, cause)
+            free_reservation(work, row)
+    check_drift(work, record, cause)

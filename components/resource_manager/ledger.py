@@ -153,18 +153,18 @@ class Ledger:
         self._active_rows.update(
             (one.action_id, one) for one in self._read(_ACTION, "actions WHERE closed_ms = 0")
         )
-        self._settle()
-        self._index()
+        self._clear_changes()
+        self._rebuild_indexes()
 
     def _read(self, kind: TypeAdapter[V], rows: str, *values: object) -> list[V]:
         found = self.database.query(f"SELECT body FROM {rows}", *values)  # noqa: S608 - `rows` is a constant
         return [kind.validate_json(str(body)) for (body,) in found]
 
-    def _settle(self) -> None:
+    def _clear_changes(self) -> None:
         for table in self.tables:
             table.before.clear()
 
-    def _index(self) -> None:
+    def _rebuild_indexes(self) -> None:
         """Find workloads by node and actions by workload; count again what each takes."""
         self.by_node: defaultdict[str, dict[str, Share]] = defaultdict(dict)
         """The capacity that each workload takes, by node and name. Entries in `_uncounted` are out of date."""
@@ -292,13 +292,13 @@ class Ledger:
         for action_id in list(self._active_rows.before):
             if not self._active_rows[action_id].counts:
                 del self._active_rows[action_id]
-        self._settle()
+        self._clear_changes()
 
     def undo(self) -> None:
         """Restore the state of the last commit."""
         for table in self.tables:
             table.undo()
-        self._index()
+        self._rebuild_indexes()
 
     def _must_store(self, key: Key) -> bool:
         """Whether a change must be stored. Measurements alone are not, or each snapshot would cost a write."""

@@ -58,12 +58,12 @@ class Agent:
     """What this process knows of the agent of a node."""
 
     presence: ComponentStatus | None = None
-    coming_until: float = 0.0
+    first_report_by: float = 0.0
     """The deadline for a newly connected agent to report its node's size and containers."""
     has_reported: bool = False
     """Whether the agent has reported its containers since this process started."""
     counted: Stamp = NEVER
-    """Its latest complete snapshot that was counted."""
+    """The agent's latest complete snapshot that was counted."""
     heartbeat: Heartbeat | None = None
     silent: bool = False
     """The agent is connected, but neither reports nor answers."""
@@ -77,7 +77,7 @@ class Agent:
         return self.presence is not None and away(self.presence)
 
     @property
-    def here(self) -> bool:
+    def connected(self) -> bool:
         """Whether the agent is known to be connected."""
         return self.presence is not None and not self.away
 
@@ -132,7 +132,7 @@ class Echo:
     revision: int = 0
     """The highest one on this connection."""
     overwritten: bool = False
-    restate_at: float = 0.0
+    republish_at: float = 0.0
     """The earliest time at which an overwritten state may be published again."""
 
 

@@ -53,7 +53,7 @@ HOUSEKEEPING_S: Final = 0.25
 """How often leases, holds and withheld workloads are checked."""
 REFRESH_S: Final = 30.0
 """How often capacities are republished: somebody may have deleted one."""
-LATER_MAX: Final = 10_000
+POSTPONED_MAX: Final = 10_000
 """The bound on topics whose last message waits to be stored, because the disk was full."""
 
 _WORKLOAD: Final = ("node", "workload")
@@ -75,33 +75,33 @@ class ResourceManager(Durable):
         self.live = Live(started=math.inf, term=now.epoch_ms * 1000, requests=self.requests)
         ledger.tables += tables_of(self.live)
         self._configured = self._settings = settings
-        self._later: dict[str, Retained] = {}
+        self._postponed: dict[str, Retained] = {}
         """Messages that could not be stored on arrival and will not be repeated, by topic."""
-        self._missed = False
+        self._reports_lost = False
         """Whether reports from agents could not be stored, so that the agents must be asked again."""
         self._next_housekeeping = now.monotonic
         self._next_refresh = now.monotonic + REFRESH_S
         self.handlers = {}
-        self._on(ValidateRequest, admission.validate)
-        self._on(DesiredRequest, recording.record_or_abandon)
-        self._on(ActualReport, judgement.judge)
-        self._on(NodeInfo, presence.info)
-        self._on(NodeSnapshot, containers.snapshot)
-        self._on(StatusReply, containers.status)
-        self._on(ComponentStatus, presence.agent_status)
-        self._on(ResourceState, retained.state)
-        self._on(WorkloadDemand, holds.note_demand)
-        self._on(VehicleMode, self._mode)
-        self._on(Cleared, self._cleared)
-        self._on(BadRequest, _refuse)
+        self._register_step(ValidateRequest, admission.validate)
+        self._register_step(DesiredRequest, recording.record_or_abandon)
+        self._register_step(ActualReport, judgement.judge)
+        self._register_step(NodeInfo, presence.on_node_info)
+        self._register_step(NodeSnapshot, containers.on_snapshot)
+        self._register_step(StatusReply, containers.on_status_reply)
+        self._register_step(ComponentStatus, presence.on_agent_status)
+        self._register_step(ResourceState, retained.on_state)
+        self._register_step(WorkloadDemand, holds.note_demand)
+        self._register_step(VehicleMode, self._on_mode)
+        self._register_step(Cleared, self._on_cleared)
+        self._register_step(BadRequest, _refuse)
 
-    def _on(self, kind: type[_Item], step: Callable[[UnitOfWork, _Item], None]) -> None:
+    def _register_step(self, kind: type[_Item], step: Callable[[UnitOfWork, _Item], None]) -> None:
         """Handle each item of this type as one unit of work. If its changes cannot be stored, nothing changes."""
 
         def handle(item: _Item, now: Instant) -> list[Output]:
             out = self._transact(now, lambda work: step(work, item))
-            if self._later and isinstance(item, Retained):
-                self._later.pop(_address(item), None)
+            if self._postponed and isinstance(item, Retained):
+                self._postponed.pop(_address(item), None)
             return out
 
         self.handlers[kind] = handle
@@ -109,7 +109,12 @@ class ResourceManager(Durable):
     def misread(self, now: Instant) -> str | None:
         """A notice of nodes whose name another machine has taken, and of missing models; None: there are none."""
         return (
-            "; ".join(filter(None, (presence.moved(self.live, now), containers.unread_models(self.live)))) or None
+            "; ".join(
+                filter(
+                    None, (presence.describe_machine_changes(self.live, now), containers.unread_models(self.live))
+                )
+            )
+            or None
         )
 
     def samples(self) -> Iterable[Metric]:
@@ -122,7 +127,7 @@ class ResourceManager(Durable):
         return [
             *self._transact(now, _publish_all),
             *super().connected(now),
-            *self._transact(now, presence.ask_all),
+            *self._transact(now, presence.request_all_statuses),
         ]
 
     def failed(self, item: object, error: Exception, now: Instant) -> list[Output] | None:
@@ -140,8 +145,8 @@ class ResourceManager(Durable):
             return work.out
         if not isinstance(error, StorageError):
             return None
-        if isinstance(item, Retained) and len(self._later) < LATER_MAX:
-            self._later[_address(item)] = item
+        if isinstance(item, Retained) and len(self._postponed) < POSTPONED_MAX:
+            self._postponed[_address(item)] = item
         return []  # the sender repeats a report until it could be recorded; observations come again
 
     def due(self, now: Instant) -> Iterator[Output]:
@@ -149,8 +154,8 @@ class ResourceManager(Durable):
         if now.monotonic < self._next_housekeeping:
             return
         self._next_housekeeping = now.monotonic + HOUSEKEEPING_S
-        yield from self._transact(now, self._keep_house)
-        for item in list(self._later.values()):
+        yield from self._transact(now, self._run_housekeeping)
+        for item in list(self._postponed.values()):
             yield from self.handle(item, now)
         if now.monotonic >= self._next_refresh:
             self._next_refresh = now.monotonic + REFRESH_S
@@ -174,7 +179,7 @@ class ResourceManager(Durable):
             self.ledger.undo()
             self.requests.clear()
             self.requests.update(requests)
-            self._missed |= isinstance(error, StorageError)
+            self._reports_lost |= isinstance(error, StorageError)
             raise
         for counted in work.counted:
             counted.inc()
@@ -182,31 +187,31 @@ class ResourceManager(Durable):
             _log.warning("%s: %s", "/".join(filter(None, (notice.node, notice.workload))), notice.message)
         return out
 
-    def _keep_house(self, work: UnitOfWork) -> None:
+    def _run_housekeeping(self, work: UnitOfWork) -> None:
         """Do what is due."""
         ending.end_recovery(work)
-        ending.expire(work)
+        ending.expire_leases(work)
         if self.problem is None:  # otherwise the agents only seem silent: their reports cannot be stored
-            if self._missed:
-                self._missed = False
-                presence.ask_all(work)
+            if self._reports_lost:
+                self._reports_lost = False
+                presence.request_all_statuses(work)
             presence.check_silence(work)
-        if not self._later:  # a postponed message may say that a node is away
+        if not self._postponed:  # a postponed message may say that a node is away
             presence.check_holds(work)
             holds.yield_to_late(work)
         presence.judge_withheld(work)
-        retained.restate(work)
+        retained.republish_overwritten(work)
         drift.retry_due(work)
 
-    def _mode(self, _work: UnitOfWork, message: VehicleMode) -> None:
+    def _on_mode(self, _work: UnitOfWork, message: VehicleMode) -> None:
         self._settings = self._configured.in_mode(message.mode)
 
-    def _cleared(self, work: UnitOfWork, cleared: Cleared) -> None:
+    def _on_cleared(self, work: UnitOfWork, cleared: Cleared) -> None:
         if cleared.message is VehicleMode:
             self._settings = self._configured
         elif cleared.message is WorkloadDemand:
             work.live.late.pop((cleared.values["node"], cleared.values["workload_id"]), None)
-        retained.cleared(work, cleared)
+        retained.on_cleared(work, cleared)
 
 
 def _publish_all(work: UnitOfWork) -> None:
@@ -219,7 +224,7 @@ def _publish_all(work: UnitOfWork) -> None:
         else:
             work.send(record.view())
         if record.reconcile is not None:
-            drift.repeat(work, record)
+            drift.repeat_reconcile(work, record)
     for node in work.ledger.nodes:
         work.publish_capacity(node)
 
@@ -252,9 +257,9 @@ def _families(ledger: Ledger, live: Live) -> Iterator[Metric]:
     )
     desired = [(record.key, record.desired_limits) for record in present]
     actual = [(record.key, record.in_force if record.actual_known else Limits()) for record in present]
-    yield from _limits("desired", "desired", desired)
-    yield from _limits("actual", "in force", actual)
-    yield from _capacity(live)
+    yield from _limit_gauges("desired", "desired", desired)
+    yield from _limit_gauges("actual", "in force", actual)
+    yield from _capacity_gauges(live)
     yield gauges(
         "piriscale_node_up",
         "1 while the agent of a node is reachable and reports, and before its first report; "
@@ -273,7 +278,7 @@ def _families(ledger: Ledger, live: Live) -> Iterator[Metric]:
     )
 
 
-def _limits(which: str, text: str, workloads: list[tuple[tuple[str, str], Limits]]) -> Iterator[Metric]:
+def _limit_gauges(which: str, text: str, workloads: list[tuple[tuple[str, str], Limits]]) -> Iterator[Metric]:
     for name, kind in KINDS.items():
         if kind.gauge is not None:
             values = ((key, limits.number(name)) for key, limits in workloads)
@@ -285,7 +290,7 @@ def _limits(which: str, text: str, workloads: list[tuple[tuple[str, str], Limits
             )
 
 
-def _capacity(live: Live) -> Iterator[Metric]:
+def _capacity_gauges(live: Live) -> Iterator[Metric]:
     for kind in ROOMS.values():
         if kind.gauge is not None:
             yield gauges(

@@ -8,9 +8,9 @@ from typing import Final
 
 from components.common.component import Instant
 from components.common.presence import away, same_machine, supersedes
-from components.resource_manager.admission import held_until, unmeasured, why_no_capacity
-from components.resource_manager.drift import consider
-from components.resource_manager.ending import container_gone, end_reconcile
+from components.resource_manager.admission import held_until, unmeasured_workloads, why_no_capacity
+from components.resource_manager.drift import check_drift
+from components.resource_manager.ending import cancel_open_work, end_reconcile
 from components.resource_manager.live import Agent, Heartbeat, Live, Query
 from components.resource_manager.records import (
     NEVER,
@@ -44,37 +44,39 @@ _ORDINARY_EXITS: Final = (None, 0, 128 + SIGTERM)
 _KEPT_UNTIL: Final = "; its limits and its capacity are kept for it until "
 
 
-def agent_status(work: UnitOfWork, status: ComponentStatus) -> None:
+def on_agent_status(work: UnitOfWork, status: ComponentStatus) -> None:
     """Note that an agent came or went."""
     name = status.instance
     agent = work.agent(name)
     if not supersedes(agent.presence, status):
         return
     restarted = agent.presence is None or agent.presence.boot_id != status.boot_id
-    until = work.now.monotonic + COMING_S if restarted else agent.coming_until
-    work.live.agents[name] = replace(agent, presence=status, coming_until=until)
+    until = work.now.monotonic + COMING_S if restarted else agent.first_report_by
+    work.live.agents[name] = replace(agent, presence=status, first_report_by=until)
     if away(status) and not agent.away:
-        lost(work, name, f"the agent of {name} is {status.state}; what is in force there is not known")
+        mark_node_unobserved(
+            work, name, f"the agent of {name} is {status.state}; what is in force there is not known"
+        )
         work.live.requests.answered((Query.ALL, name))
     elif agent.away and not away(status):
-        ask(work, work.node(name))
+        request_status(work, work.node(name))
 
 
-def lost(work: UnitOfWork, node: str, text: str) -> None:
+def mark_node_unobserved(work: UnitOfWork, node: str, text: str) -> None:
     """Note that nothing is known of a node's containers any more."""
     for record in work.ledger.workloads_of(node):
         if not record.dormant:
-            unobserved(work, record, text)
+            mark_unobserved(work, record, text)
 
 
-def unobserved(work: UnitOfWork, record: WorkloadRecord, text: str) -> None:
+def mark_unobserved(work: UnitOfWork, record: WorkloadRecord, text: str) -> None:
     """Note that no agent reports a workload's limits. An open action ends first."""
     unknown = work.save(replace(record, actual_known=False))
     if unknown.managed and work.ledger.open_row(unknown.key) is None:
         work.fail(unknown, Reason.NODE_UNAVAILABLE, text)
 
 
-def ask(work: UnitOfWork, node: NodeRecord) -> None:
+def request_status(work: UnitOfWork, node: NodeRecord) -> None:
     """Ask an agent what runs. The request is repeated until the agent answers or is away."""
     question = StatusRequest(
         id=f"{Query.ALL}:{node.node}:{work.now.epoch_ms}", node=node.node, boot_id=node.boot_id
@@ -82,7 +84,7 @@ def ask(work: UnitOfWork, node: NodeRecord) -> None:
     work.send(work.live.requests.repeat((Query.ALL, node.node), question, work.now.monotonic))
 
 
-def ask_all(work: UnitOfWork) -> None:
+def request_all_statuses(work: UnitOfWork) -> None:
     """Ask every agent that may be present. Earlier silence does not count: this process could not listen."""
     for name, agent in list(work.live.agents.items()):
         work.live.agents[name] = replace(
@@ -90,15 +92,15 @@ def ask_all(work: UnitOfWork) -> None:
         )
     for node in work.ledger.nodes.values():
         if not work.agent(node.node).away:
-            ask(work, node)
+            request_status(work, node)
 
 
-def info(work: UnitOfWork, report: NodeInfo) -> None:
+def on_node_info(work: UnitOfWork, report: NodeInfo) -> None:
     """Store a node's size and capabilities."""
     node = node_of(work, report)
-    if outdated(work, node, report.boot_id):
+    if reject_outdated_boot(work, node, report.boot_id):
         return
-    known = new_boot(work, node, report.boot_id)
+    known = note_boot(work, node, report.boot_id)
     changed = replace(known, total=report.total, unsupported=report.unsupported)
     if changed != work.ledger.nodes.get(report.node):
         work.ledger.nodes[report.node] = changed
@@ -107,7 +109,7 @@ def info(work: UnitOfWork, report: NodeInfo) -> None:
             recognize_unlimited(work, record)
 
 
-def outdated(work: UnitOfWork, node: NodeRecord, boot_id: int) -> bool:
+def reject_outdated_boot(work: UnitOfWork, node: NodeRecord, boot_id: int) -> bool:
     """Whether a boot id is older than the one in the ledger, or is not credible.
 
     The message may be late, or the agent lost its state and its clock went back. Asking sends it the later id.
@@ -115,17 +117,17 @@ def outdated(work: UnitOfWork, node: NodeRecord, boot_id: int) -> bool:
     if boot_id >= node.boot_id:
         return not credible(boot_id, work.now.epoch_ms)
     if (Query.ALL, node.node) not in work.live.requests and not work.agent(node.node).away:
-        ask(work, node)
+        request_status(work, node)
     return True
 
 
-def new_boot(work: UnitOfWork, node: NodeRecord, boot_id: int) -> NodeRecord:
+def note_boot(work: UnitOfWork, node: NodeRecord, boot_id: int) -> NodeRecord:
     """Note an agent's restart: its fences are gone, and commands sent to the earlier boot will not run."""
     if boot_id <= node.boot_id:
         return node
     work.ledger.nodes[node.node] = later = replace(node, boot_id=boot_id)
     if (Query.ALL, node.node) in work.live.requests:
-        ask(work, later)  # the request names the boot id that the agent must exceed
+        request_status(work, later)  # the request names the boot id that the agent must exceed
     for record in work.ledger.workloads_of(node.node):
         if record.reconcile is not None and record.reconcile.boot_id < boot_id:
             text = f"the agent restarted (boot {boot_id})"
@@ -153,13 +155,13 @@ def recognize_unlimited(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRec
 
 def note_heartbeat(work: UnitOfWork, node: str, stamp: Stamp) -> None:
     """Note an agent's report as a heartbeat. A repeated report, such as a retained one, does not count."""
-    if stamp > _latest(work, node):
+    if stamp > _latest_stamp(work, node):
         work.live.agents[node] = replace(
             work.agent(node), heartbeat=Heartbeat(work.now.monotonic, stamp), silent=False
         )
 
 
-def _latest(work: UnitOfWork, node: str) -> Stamp:
+def _latest_stamp(work: UnitOfWork, node: str) -> Stamp:
     """The stamp of the newest observation of a node."""
     beat = work.agent(node).heartbeat
     return max((beat.stamp if beat else NEVER, *(record.stamp for record in work.ledger.workloads_of(node))))
@@ -176,19 +178,19 @@ def check_silence(work: UnitOfWork) -> None:
     now, interval_s = work.now.monotonic, work.settings.node_agent.sync_interval_s
     for name, agent in list(work.live.agents.items()):
         beat = agent.heartbeat or Heartbeat(now)
-        if not agent.here or name not in work.ledger.nodes:
+        if not agent.connected or name not in work.ledger.nodes:
             work.live.agents[name] = replace(agent, heartbeat=None, silent=False)
         elif now - beat.at < INTERVALS_MISSED * interval_s:
             work.live.agents[name] = replace(agent, heartbeat=beat)
         elif beat.queried_at is None or now - beat.queried_at >= max(interval_s, 2 * ANSWER_WITHIN_S):
             question = StatusRequest(id=f"{Query.SILENT}:{name}:{work.now.epoch_ms}", node=name)
             work.send(question)
-            asked = Heartbeat(beat.at, _latest(work, name), queried_at=now, question=question.id)
+            asked = Heartbeat(beat.at, _latest_stamp(work, name), queried_at=now, question=question.id)
             work.live.agents[name] = replace(agent, heartbeat=asked)
         elif now - beat.queried_at >= ANSWER_WITHIN_S and not agent.silent:
             work.live.agents[name] = replace(agent, silent=True)
             text = f"the agent of {name} is connected, but has not reported its limits for {now - beat.at:.0f} s"
-            lost(work, name, f"{text}; see its log, and restart it")
+            mark_node_unobserved(work, name, f"{text}; see its log, and restart it")
 
 
 # Which machine owns a node name. Limits desired on one machine are never applied on another.
@@ -207,32 +209,32 @@ def node_of(work: UnitOfWork, report: NodeInfo | NodeSnapshot | StatusReply) -> 
 
 def _reset_node(work: UnitOfWork, node: NodeRecord, machine: str) -> None:
     name = node.node
-    ended = _desired_on(work, name)
+    ended = _describe_desired(work, name)
     text = f"{name} is another machine now ({machine}; before: {node.machine})"
     presence = work.agent(name)
     forget_node(work, name, text)
-    work.live.agents[name] = agent = Agent(presence.presence, presence.coming_until)
+    work.live.agents[name] = agent = Agent(presence.presence, presence.first_report_by)
     if ended:
         text += f". Its desired limits were dropped: {ended}. Scale again if you need them. "
         text += "If both machines are in use, give one of them another name (node_agent.node)"
         work.live.agents[name] = replace(agent, notice=text, notice_until=work.now.monotonic + NOTICE_S)
 
 
-def moved(live: Live, now: Instant) -> str | None:
+def describe_machine_changes(live: Live, now: Instant) -> str | None:
     """A notice of nodes that recently changed machine: which limits ended, and what to do; None: no such node."""
     return "; ".join(one.notice for one in live.agents.values() if now.monotonic < one.notice_until) or None
 
 
-def _desired_on(work: UnitOfWork, node: str) -> str:
+def _describe_desired(work: UnitOfWork, node: str) -> str:
     return ", ".join(f"{one.name} ({one.desired})" for one in work.ledger.workloads_of(node) if one.managed)
 
 
 def forget_node(work: UnitOfWork, name: str, why: str) -> None:
     """Forget a node, except the generations of its workloads, and delete its retained topics."""
     if name in work.ledger.nodes:
-        work.notice(name, None, f"{why}; dropped desired limits: {_desired_on(work, name) or 'none'}")
+        work.notice(name, None, f"{why}; dropped desired limits: {_describe_desired(work, name) or 'none'}")
     for record in work.ledger.workloads_of(name):
-        container_gone(work, record, why)
+        cancel_open_work(work, record, why)
         work.forget(record.key)
         work.clear(record.key)
     work.ledger.nodes.pop(name, None)
@@ -245,7 +247,7 @@ def forget_node(work: UnitOfWork, name: str, why: str) -> None:
 # remembered as long, so that its next run can be given more.
 
 
-def missed(work: UnitOfWork, report: NodeSnapshot) -> None:
+def note_missing_containers(work: UnitOfWork, report: NodeSnapshot) -> None:
     """Notice containers missing from a complete snapshot. Each snapshot counts once; an event counts even late."""
     stamp, event = (report.boot_id, report.seq), report.trigger is SnapshotTrigger.CONTAINER
     agent = work.agent(report.node)
@@ -275,7 +277,7 @@ def note_absent(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     if record.reconcile is not None or work.ledger.open_row(record.key) is not None:
         return record  # the open action or reconcile will end with the reason
     reason, word = (Reason.UNKNOWN_WORKLOAD, "gone") if gone else (Reason.NOT_RUNNING, "stopped")
-    message = word + _how_it_ended(record) + (_KEPT_UNTIL if record.managed else "")
+    message = word + _describe_exit(record) + (_KEPT_UNTIL if record.managed else "")
     without_time = "".join((record.message or "").partition(_KEPT_UNTIL)[:2])
     if noted and record.sync_state is SyncState.UNKNOWN and without_time == message:
         return record
@@ -283,7 +285,7 @@ def note_absent(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     return work.save(replace(record, reason=reason, message=message), SyncEvent.STOPPED)
 
 
-def _how_it_ended(record: WorkloadRecord) -> str:
+def _describe_exit(record: WorkloadRecord) -> str:
     """The exit code, and whether the memory limit was the cause, as far as that is known."""
     code = "" if record.exit_code is None else f"exit code {record.exit_code}"
     if record.exit_code in _SIGNALS:
@@ -313,7 +315,7 @@ def check_holds(work: UnitOfWork) -> None:
 def end_hold(work: UnitOfWork, record: WorkloadRecord) -> None:
     """Free the capacity of a workload that does not run, and delete its retained state."""
     work.live.absent.pop(record.key, None)
-    current = container_gone(work, record, f"{record.name} is gone")
+    current = cancel_open_work(work, record, f"{record.name} is gone")
     still_there = work.live.missing[record.key] == 0
     if current.managed or still_there:
         work.save(replace(current, dormant=True, actual_known=False))
@@ -330,7 +332,7 @@ def admit_again(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
         record = work.save(replace(record, withheld=True))  # else the limits would count as already allocated
     if not work.node(record.node).reported:
         return record  # judged when its agent has reported
-    refusal = why_no_capacity(work, record, _new(record))
+    refusal = why_no_capacity(work, record, _unconfirmed_raises(record))
     if refusal is None:
         return work.save(replace(record, withheld=False))
     if record.reason is not refusal.reason or not waited:
@@ -338,7 +340,7 @@ def admit_again(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     return record
 
 
-def _new(record: WorkloadRecord) -> Limits:
+def _unconfirmed_raises(record: WorkloadRecord) -> Limits:
     """The limits to check against the maximum too: those that were taken over and exceed the limits in force."""
     if record.confirmed_generation:
         return Limits()
@@ -351,7 +353,7 @@ def judge_withheld(work: UnitOfWork) -> None:
     """Check whether withheld limits fit by now, the most important workload first."""
     waiting = [record for record in work.ledger.workloads.values() if record.withheld]
     for record in sorted(waiting, key=lambda one: -work.policy(one).priority):
-        if not record.dormant and record.node in work.ledger.nodes and not unmeasured(work, record.node):
+        if not record.dormant and record.node in work.ledger.nodes and not unmeasured_workloads(work, record.node):
             admitted = admit_again(work, record)
             if not admitted.withheld:
-                consider(work, admitted, ReconcileCause.CONTAINER_START)
+                check_drift(work, admitted, ReconcileCause.CONTAINER_START)

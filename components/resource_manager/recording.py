@@ -3,8 +3,8 @@
 from typing import Final
 
 from components.common.component import Refusal
-from components.resource_manager.admission import why_held, why_no_capacity
-from components.resource_manager.ending import close, defer, roll_back, start_lease
+from components.resource_manager.admission import why_bound_unreadable, why_no_capacity
+from components.resource_manager.ending import close_action, defer_to_next_start, roll_back, start_lease
 from components.resource_manager.records import (
     ActionRow,
     Ended,
@@ -23,7 +23,7 @@ from schemas.limits import KINDS, ROOMS, Amount, Limits
 from schemas.node import why_unsupported
 from schemas.resources import DesiredReply, DesiredRequest
 
-_OVER: Final = Refusal(Reason.EXPIRED, "the reservation has ended; validate again")
+_RESERVATION_ENDED: Final = Refusal(Reason.EXPIRED, "the reservation has ended; validate again")
 _EARLY_RECORD_REFUSED: Final = Refusal(Reason.EXPIRED, "this RECORD did not wait for a grant, and does not hold")
 """A RECORD sent ahead is valid only with a reservation, in the same term, and under the container's own name.
 
@@ -35,7 +35,7 @@ ActionController must first check whether another action on that container comes
 def record_or_abandon(work: UnitOfWork, request: DesiredRequest) -> None:
     """Answer `resources/desired`: record a granted target as desired, or abandon the action."""
     abandons = request.operation is DesiredOperation.ABANDON
-    result = _abandon(work, request) if abandons else _record(work, request)
+    result = _abandon_action(work, request) if abandons else _record_target(work, request)
     row = work.ledger.row(request.action_id)
     recorded = row if isinstance(result, Granted) else None
     record = work.ledger.workloads.get(recorded.key) if recorded else None
@@ -58,13 +58,13 @@ def record_or_abandon(work: UnitOfWork, request: DesiredRequest) -> None:
         work.publish(work.save(record, SyncEvent.HANDED_OVER))
 
 
-def _record(work: UnitOfWork, request: DesiredRequest) -> Result:
+def _record_target(work: UnitOfWork, request: DesiredRequest) -> Result:
     """Record a target, if its reservation still holds."""
     row = work.ledger.row(request.action_id)
     if row is not None and row.ended is not None:
         return row.ended
     if row is None or row.stage is Stage.CLOSED:
-        return _EARLY_RECORD_REFUSED if request.term else _OVER
+        return _EARLY_RECORD_REFUSED if request.term else _RESERVATION_ENDED
     if row.stage is Stage.RECORDED:
         if request.attempt > row.attempt:
             work.ledger.save_row(replace(row, attempt=request.attempt))
@@ -73,16 +73,16 @@ def _record(work: UnitOfWork, request: DesiredRequest) -> Result:
         return _EARLY_RECORD_REFUSED
     lease = work.live.leases.get(row.action_id)
     if lease is not None and lease.until <= work.now.monotonic:
-        return close(work, row, _OVER)  # do not wait for housekeeping
+        return close_action(work, row, _RESERVATION_ENDED)  # do not wait for housekeeping
     record = work.ledger.workloads.get(row.key)
     if record is None or not record.can_take(row.target):
         text = f"{row.workload} stopped in the meantime"
-        return close(work, row, failed(Reason.NOT_RUNNING, text))
+        return close_action(work, row, failed(Reason.NOT_RUNNING, text))
     end = _why_not_recorded(work, request, row, record)
     if end is not None:
-        return close(work, row, end)
+        return close_action(work, row, end)
     recorded = _record_granted(work, request, row, record)
-    return Granted() if record.running else defer(work, recorded)
+    return Granted() if record.running else defer_to_next_start(work, recorded)
 
 
 def _why_not_recorded(
@@ -102,7 +102,7 @@ def _why_not_recorded(
             Reason.QUERY_FAILED, f"the limits of {row.workload} are not known, so nothing could be undone"
         )
     unsupported = work.node(row.node).unsupported
-    text = why_unsupported(row.node, unsupported, request.target) or why_held(record, request.target)
+    text = why_unsupported(row.node, unsupported, request.target) or why_bound_unreadable(record, request.target)
     return failed(Reason.UNSUPPORTED, text) if text else None
 
 
@@ -168,7 +168,7 @@ def rollback_of(work: UnitOfWork, record: WorkloadRecord, target: Limits) -> tup
     return Limits(**values), frozenset(unlimited)
 
 
-def _abandon(work: UnitOfWork, request: DesiredRequest) -> Ended:
+def _abandon_action(work: UnitOfWork, request: DesiredRequest) -> Ended:
     """End an action that is not to be carried out."""
     row = work.ledger.row(request.action_id)
     if row is None:  # its row keeps a late copy of the action from opening one
@@ -180,4 +180,4 @@ def _abandon(work: UnitOfWork, request: DesiredRequest) -> Ended:
     if row.stage is Stage.RECORDED and record is not None:
         roll_back(work, record, row, Reason.SUPERSEDED, text)
         return ended
-    return close(work, row, ended)
+    return close_action(work, row, ended)

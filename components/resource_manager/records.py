@@ -156,7 +156,7 @@ class WorkloadRecord:
     exit_code: int | None = None
     """How the container ended; None: it runs, or that is not known."""
     oom_killed: bool | None = None
-    """Whether the kernel ended it for lack of memory; None: it runs, or that is not known."""
+    """Whether the kernel ended the container for lack of memory; None: it runs, or that is not known."""
 
     desired: Limits | None = None
     generation: int = 0
@@ -223,7 +223,7 @@ class WorkloadRecord:
         return self.actual or _NO_LIMITS
 
     @property
-    def wrong(self) -> list[str]:
+    def mismatched(self) -> list[str]:
         """Names of the desired limits that are not in force."""
         return mismatches(self.desired_limits, self.in_force)
 
@@ -234,7 +234,7 @@ class WorkloadRecord:
 
     @property
     def awaits_start(self) -> bool:
-        """Whether it was lately killed for lack of memory. It may be given limits for its next start."""
+        """Whether the container was lately OOM-killed. It may be given limits for its next start."""
         return bool(self.oom_killed) and not (self.running or self.dormant)
 
     def can_take(self, target: Limits) -> bool:
@@ -250,7 +250,7 @@ class WorkloadRecord:
         return not (self.dormant or self.busy) and any(falls) and min(falls) >= 0
 
     @property
-    def shown(self) -> dict[str, object]:
+    def published_fields(self) -> dict[str, object]:
         """The published fields of the workload."""
         return {
             "desired": self.desired,
@@ -269,7 +269,7 @@ class WorkloadRecord:
 
     def view(self) -> ResourceState:
         """The message that publishes the workload's state."""
-        return ResourceState.model_validate({"node": self.node, "workload_id": self.name, **self.shown})
+        return ResourceState.model_validate({"node": self.node, "workload_id": self.name, **self.published_fields})
 
 
 class Stage(StrEnum):
@@ -373,5 +373,5 @@ class ActionRow:
 
     @property
     def counts(self) -> bool:
-        """Whether its target is part of what is allocated."""
+        """Whether the action's target is part of what is allocated."""
         return self.stage is not Stage.CLOSED

@@ -7,8 +7,8 @@ import logging
 from typing import Final
 
 from components.resource_manager import presence
-from components.resource_manager.drift import consider
-from components.resource_manager.ending import free, release
+from components.resource_manager.drift import check_drift
+from components.resource_manager.ending import free_reservation, release
 from components.resource_manager.live import Echo
 from components.resource_manager.records import (
     REVISION_CREDIBLE_MAX,
@@ -26,7 +26,7 @@ from schemas.resources import ResourceState, credible
 
 _log = logging.getLogger(__name__)
 
-RESTATE_S: Final = 5.0
+REPUBLISH_S: Final = 5.0
 """A foreign state is overwritten at most once in this time, so that two conflicting writers cannot flood."""
 ECHO_S: Final = 60.0
 """For this long after we delete a retained state, a received deletion may be our own echo, even a second one."""
@@ -34,7 +34,7 @@ CLAIMS_MAX: Final = 10_000
 """The bound on states newer than ours that are remembered until a fence proves them."""
 
 
-def state(work: UnitOfWork, received: ResourceState) -> None:
+def on_state(work: UnitOfWork, received: ResourceState) -> None:
     """Handle a workload's retained state from the bus."""
     key = (received.node, received.workload_id)
     before = work.ledger.workloads.get(key)
@@ -53,18 +53,18 @@ def _is_overwritten(work: UnitOfWork, record: WorkloadRecord, received: Resource
         echo, revision=max(echo.revision, min(received.revision, record.revision))
     )
     if received.revision == record.revision:
-        return any(getattr(received, name) != value for name, value in record.shown.items())
+        return any(getattr(received, name) != value for name, value in record.published_fields.items())
     beyond = received.generation > record.generation or received.revision > record.revision
     return beyond or received.revision < echo.revision
 
 
-def restate(work: UnitOfWork) -> None:
+def republish_overwritten(work: UnitOfWork) -> None:
     """Republish states that somebody else overwrote. Forget deletions whose echo can no longer arrive."""
     now = work.now.monotonic
     for key, echo in list(work.live.echoes.items()):
-        if not echo.overwritten or now < echo.restate_at:
+        if not echo.overwritten or now < echo.republish_at:
             continue
-        work.live.echoes[key] = Echo(echo.revision, restate_at=now + RESTATE_S)
+        work.live.echoes[key] = Echo(echo.revision, republish_at=now + REPUBLISH_S)
         record = work.ledger.workloads.get(key)
         if record is not None and not record.dormant:
             work.count(work.live.overwrites, record.node)
@@ -110,14 +110,14 @@ def take_over(work: UnitOfWork, received: ResourceState) -> None:
     record = work.save(taken, SyncEvent.RECORDED)
     record = replace(record, message="taken over from the retained state of a lost ledger; not confirmed yet")
     record = presence.recognize_unlimited(work, work.save(record))
-    consider(work, presence.admit_again(work, record), ReconcileCause.STARTUP)
+    check_drift(work, presence.admit_again(work, record), ReconcileCause.STARTUP)
 
 
-def cleared(work: UnitOfWork, item: Cleared) -> None:
+def on_cleared(work: UnitOfWork, item: Cleared) -> None:
     """A person deleted a retained topic: a state is released, a node without an agent is forgotten."""
     if item.message is ResourceState:
         _release(work, (item.values["node"], item.values["workload_id"]))
-    elif item.message is NodeInfo and not work.agent(item.values["node"]).here:
+    elif item.message is NodeInfo and not work.agent(item.values["node"]).connected:
         node = item.values["node"]
         presence.forget_node(work, node, f"node {node} was forgotten, since its retained info was deleted")
 
@@ -126,16 +126,16 @@ def _release(work: UnitOfWork, key: Key) -> None:
     record = work.ledger.workloads.get(key)
     if record is None or record.dormant:
         return
-    if record.managed and key not in work.live.cleared and _may_end(work, record):
+    if record.managed and key not in work.live.cleared and _may_release(work, record):
         for row in work.ledger.active_rows(key):
-            free(work, row)
+            free_reservation(work, row)
         text = f"it keeps its limits, but the desired ones ({record.desired}) are no longer enforced"
         work.notice(*key, f"released by `piriscale release` or another MQTT client: {text}")
         record = release(work, record)
     work.publish(record)
 
 
-def _may_end(work: UnitOfWork, record: WorkloadRecord) -> bool:
+def _may_release(work: UnitOfWork, record: WorkloadRecord) -> bool:
     """Whether nothing is under way. An open correction may still be written, so it keeps its capacity.
 
     Rows that wait for a refused rollback do not count: they could wait for ever.

@@ -54,12 +54,12 @@ def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
     if record.managed or record.running or (active and record.awaits_start):
         # While an action replaces "unlimited", the node's total that was written for it is still in force.
         by_use = record.unlimited.union(unset, *(row.rollback_unlimited for row in active))
-        sources.append(_counted(record.in_force, record, by_use))
+        sources.append(_counted_amounts(record.in_force, record, by_use))
     if record.desired is not None and not record.withheld:
-        sources.append(_counted(record.desired, record, record.unlimited))
+        sources.append(_counted_amounts(record.desired, record, record.unlimited))
     for row in active:
-        sources.append(_counted(row.target, record, frozenset()))
-        sources.append(_counted(row.rollback, record, row.rollback_unlimited))
+        sources.append(_counted_amounts(row.target, record, frozenset()))
+        sources.append(_counted_amounts(row.rollback, record, row.rollback_unlimited))
     taken = tuple(map(max, zip(*sources, strict=True)))
     unlimited = record.running and record.actual is not None and bool(unset or record.unlimited)
     asked = (record.in_force, record.desired or Limits(), *(row.target for row in active))
@@ -86,7 +86,7 @@ def without_outranked_use(shares: Mapping[str, Share], priority_of: Callable[[st
     )
 
 
-def _counted(limits: Limits, record: WorkloadRecord, by_use: frozenset[str]) -> list[int]:
+def _counted_amounts(limits: Limits, record: WorkloadRecord, by_use: frozenset[str]) -> list[int]:
     return [
         kind.room(record.usage) if name in by_use else limits.number(name) or 0 for name, kind in ROOMS.items()
     ]
@@ -142,15 +142,15 @@ def why_refused(
     never, short = [], []
     for name, kind in ROOMS.items():
         rises = kind.room(after) > kind.room(before)
-        never.append(_infeasible(kind, room, rises, maximum.number(name), wanted.number(name)))
-        short.append((kind.shortage, _short(kind, room, kind.room(taken) - kind.room(room.allocated))))
+        never.append(_why_infeasible(kind, room, rises, maximum.number(name), wanted.number(name)))
+        short.append((kind.shortage, _why_short(kind, room, kind.room(taken) - kind.room(room.allocated))))
     if any(never):
         return Refusal(Reason.INFEASIBLE, "; ".join(filter(None, never)))
     lacks = [(reason, text) for reason, text in short if reason and text]
     return Refusal(lacks[0][0], "; ".join(text for _, text in lacks)) if lacks else None
 
 
-def _infeasible(kind: Kind, room: NodeCapacity, rises: bool, limit: int | None, asked: int | None) -> str:
+def _why_infeasible(kind: Kind, room: NodeCapacity, rises: bool, limit: int | None, asked: int | None) -> str:
     """Why the node, or the policy, can never give so much; empty: they can."""
     write, most = kind.show, kind.room(room.total.less(room.reserved))
     total, held = write(kind.room(room.total)), write(kind.room(room.reserved))
@@ -167,7 +167,7 @@ def _infeasible(kind: Kind, room: NodeCapacity, rises: bool, limit: int | None, 
     return ""
 
 
-def _short(kind: Kind, room: NodeCapacity, more: int) -> str:
+def _why_short(kind: Kind, room: NodeCapacity, more: int) -> str:
     """Why there is no capacity for `more` now; empty: there is."""
     total, taken, held = (kind.room(amount) for amount in (room.total, room.allocated, room.reserved))
     most, write = kind.room(room.grantable), kind.show

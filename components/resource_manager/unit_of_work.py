@@ -136,7 +136,7 @@ class UnitOfWork:
         """The fence, unless no desired state of ours can have raised it so high."""
         return fence if fence is not None and credible(fence.generation, self.now.epoch_ms) else None
 
-    def newer(self, record: WorkloadRecord, stamp: Stamp) -> bool:
+    def is_newer(self, record: WorkloadRecord, stamp: Stamp) -> bool:
         """Whether an observation replaces what is known."""
         return stamp > record.stamp
 
@@ -173,7 +173,7 @@ class UnitOfWork:
             record, before = self.ledger.workloads.get(key), self._published.get(key) or known
             if record is None or record.dormant:
                 continue
-            if before is None or before.dormant or before.shown != record.shown:
+            if before is None or before.dormant or before.published_fields != record.published_fields:
                 self.publish(record)
         for node in sorted(self.ledger.touched):
             self.publish_capacity(node)

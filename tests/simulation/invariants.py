@@ -87,7 +87,7 @@ class Monitor:
             self.ledger = process.component.ledger
             self._before = dict(self.ledger.workloads.data), dict(self.ledger._active_rows.data)
             self.transitions.known = dict(self.ledger.generations.data)
-            self._late = dict(process.component._later)
+            self._late = dict(process.component._postponed)
         elif process.name == "policy_manager":
             self.episodes.before(item)
 

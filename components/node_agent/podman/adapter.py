@@ -127,10 +127,10 @@ class PodmanRuntime(ContainerRuntime):
         own = self._kernel.own_values(container)
         stores = self._rest.numbers >= FIRST_THAT_STORES
         shown = self._kernel.read(container).limits if stores else changes
-        body = self._complete(container, resources_for(changes, own), own)
+        body = self._complete_body(container, resources_for(changes, own), own)
         lowered = self._kernel.lower_first(container, changes, body)
-        raised = self._kernel.write_ahead(container, changes, starts=_young(container))
-        if _young(container):
+        raised = self._kernel.write_ahead(container, changes, starts=_started_recently(container))
+        if _started_recently(container):
             with suppress(ContainerRuntimeError):  # a kill from now on happens under the new limits
                 self.read(container)
         try:
@@ -148,10 +148,10 @@ class PodmanRuntime(ContainerRuntime):
             return
         # Outside the handler, or an error while undoing would be reported as caused by the refusal.
         if stores:
-            self._store_again(container, changes, own, shown, refused)
+            self._restore_stored_limits(container, changes, own, shown, refused)
         raise refused
 
-    def _complete(self, container: Container, body: Resources, own: OwnValues) -> Resources:
+    def _complete_body(self, container: Container, body: Resources, own: OwnValues) -> Resources:
         """Add the values that this Podman version needs in the body to leave other limits unchanged.
 
         Since 5.1 Podman gives the runtime all it has stored, so a limit that others changed in the kernel would
@@ -164,7 +164,7 @@ class PodmanRuntime(ContainerRuntime):
         inspected = self._rest.inspect(container.id)
         return full_set(body, own, inspected.get("HostConfig") or {})
 
-    def _store_again(
+    def _restore_stored_limits(
         self, container: Container, changes: Limits, own: OwnValues, shown: Limits, cause: RuntimeRefusedError
     ) -> None:
         """Send the old values of the refused limits. Otherwise the next start would apply the new ones.
@@ -175,7 +175,7 @@ class PodmanRuntime(ContainerRuntime):
             lost = changes.only(mismatches(changes, self._kernel.read(container).limits))
             if not lost.empty:
                 body = before(lost, own, shown, self._kernel.host())
-                body = self._complete(container, body, self._kernel.own_values(container))
+                body = self._complete_body(container, body, self._kernel.own_values(container))
                 self._rest.update(container.id, body)
                 lifted = (name for name in lost.by_name if (exact := CGROUP_KINDS[name].exact) and not exact(own))
                 self.lift(container, frozenset(lifted))
@@ -210,7 +210,7 @@ class PodmanRuntime(ContainerRuntime):
 
     def keeps_running(self, container: Container) -> bool:
         """Whether the container keeps running. A young one with a restart policy is watched for a moment."""
-        young = container.restarts and _young(container)
+        young = container.restarts and _started_recently(container)
         give_up = time.monotonic() + (SURVIVAL_S if container.restarting or young else 0.0)
         while time.monotonic() < give_up:
             if not self._kernel.cgroups.alive(container):
@@ -309,7 +309,7 @@ class PodmanRuntime(ContainerRuntime):
         return self._deaths.ended()
 
 
-def _young(container: Container) -> bool:
+def _started_recently(container: Container) -> bool:
     return time.time() * 1000 - container.started_at < YOUNG_MS
 
 

@@ -36,7 +36,7 @@ class _Run:
     kills: int = 0
     killed_at: float = -TOGETHER_S
     spared_under: int | None = None
-    """Its memory limit at the last reading without a kill."""
+    """The run's memory limit at the last reading without a kill."""
     ended: bool = False
     witness: Witness | None = None
     parents: tuple[Parent, ...] | None = None

@@ -124,7 +124,7 @@ class Kernel:
                 return seen
         except (OSError, ValueError) as error:
             self.cgroups.forget(run)
-            raise _named(container, error) from error
+            raise _runtime_error(container, error) from error
         except NotRunningError:
             self._forget(run)
             raise
@@ -189,7 +189,7 @@ class Kernel:
             limit, level = next((pair for pair in limits if pair[0] is not None), limits[0])
             return OwnValues(quota, period, limit, *form.memory_and_swap(level))
         except (OSError, ValueError) as error:
-            raise _named(container, error) from error
+            raise _runtime_error(container, error) from error
 
     def refuse_changes(self, container: Container, changes: Limits) -> Refusal | None:
         """Refuse limits below those of a cgroup inside the container. Only cgroup v1 forbids them.
@@ -239,7 +239,7 @@ class Kernel:
         try:
             return plan_update(self._form, placement, unit, changes, scale_unit=self._scales_unit(container))
         except (OSError, ValueError) as error:
-            raise _named(container, error) from error
+            raise _runtime_error(container, error) from error
 
     def write_directly(self, container: Container, changes: Limits) -> None:
         """Write the limits that Podman's API lacks. Raises RuntimeRefusedError, too."""
@@ -323,7 +323,7 @@ def _write(texts: Mapping[str, str]) -> Written:
     return before
 
 
-def _named(container: Container, error: OSError | ValueError) -> NotRunningError | QueryFailedError:
+def _runtime_error(container: Container, error: OSError | ValueError) -> NotRunningError | QueryFailedError:
     if isinstance(error, OSError) and error.errno in (errno.ENOENT, errno.ENODEV):
         return NotRunningError(f"{container.name} has just stopped")
     return QueryFailedError(f"cannot read the cgroup of {container.name}: {error}")

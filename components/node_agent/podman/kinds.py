@@ -56,7 +56,7 @@ class CgroupKind:
     """Where a kind of limit is in the cgroup, and how it is sent to Podman."""
 
     controller: str
-    """Its name in cgroup v1. In v2 it is the first word of the file."""
+    """The controller's name in cgroup v1. In v2 it is the first word of the file."""
     files: tuple[str, str]
     """The file names in cgroup v1 and v2. Where the file is absent the limit cannot be changed."""
     beside: tuple[tuple[str, ...], tuple[str, ...]] = ((), ())
@@ -76,7 +76,7 @@ class CgroupKind:
 
     # Refusing.
     refuse: Callable[[Limits, Enforced, int], Refusal | None] = lambda _target, _present, _margin_mib: None
-    """Its own reason to refuse a target. The node, the pod and the slice are checked for every kind."""
+    """This kind's reason to refuse a target. The node, the pod and the slice are checked for every kind."""
     inside: Callable[[Format, str, Any], str | None] | None = None
     """Describes how a cgroup inside the container forbids a value, under cgroup v1. `{}` is that cgroup's name."""
 

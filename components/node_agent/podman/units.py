@@ -35,7 +35,7 @@ class Unit:
     """A service of systemd."""
 
     cgroup: str
-    """Its path from the top of the hierarchy."""
+    """The unit's path from the top of the hierarchy."""
 
     @property
     def name(self) -> str:

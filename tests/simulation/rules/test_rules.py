@@ -1,6 +1,6 @@
 """The simulation is worth something: take one rule of the protocol out of the code, and an invariant fails.
 
-These tests quote the source, so only `.ci/run all` runs them. Whoever changes a quoted line changes its rule here.
+Only `.ci/run all` runs the simulations. Whoever changes a quoted line changes its rule here.
 """
 
 import ast
@@ -12,8 +12,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 ROOT = Path(__file__).parents[3]
 SEEDS = 400
@@ -34,14 +32,14 @@ RULES = {
     "base-generation": Rule(
         "what was decided on an old generation is granted",
         "resource_manager/admission.py",
-        "_refusal",
+        "_refuse_limits",
         "request.base_generation is not None and request.base_generation != generation",
         "False",
     ),
     "one-open-row": Rule(
         "an action is granted while another is under way",
         "resource_manager/admission.py",
-        "_refusal",
+        "_refuse_limits",
         "other is not None and other.action_id != request.action_id",
         "False",
     ),
@@ -56,20 +54,20 @@ RULES = {
         "the rollback of an action takes no room",
         "resource_manager/room.py",
         "share",
-        "sources.append(_counted(row.rollback, record, row.rollback_unlimited))",
+        "sources.append(_counted_amounts(row.rollback, record, row.rollback_unlimited))",
         "pass",
     ),
     "lease-ends": Rule(
         "a reservation never ends",
         "resource_manager/ending.py",
-        "_expire",
+        "_expire_lease",
         "now < lease.until",
         "True",
     ),
     "lost-ledger-waits": Rule(
         "a ledger in place of a lost one grants at once",
         "resource_manager/admission.py",
-        "_refusal",
+        "_refuse_limits",
         "work.ledger.replaces_lost",
         "False",
     ),
@@ -90,14 +88,14 @@ RULES = {
     "only-newer-replaces": Rule(
         "an older observation replaces a newer one",
         "resource_manager/unit_of_work.py",
-        "newer",
+        "is_newer",
         "stamp > record.stamp",
         "True",
     ),
     "other-image-other-workload": Rule(
         "limits of one image are given to another",
         "resource_manager/containers.py",
-        "_same_workload",
+        "_release_if_redeployed",
         "other_image and container.runtime_id != record.runtime_id",
         "False",
     ),
@@ -132,7 +130,7 @@ RULES = {
     "fenced": Rule(
         "whatever comes is carried out, in the order it comes",
         "node_agent/commands.py",
-        "_known_command",
+        "_check_fence",
         "known is None or fence.key > known.fence.key",
         "True",
     ),
@@ -153,7 +151,7 @@ RULES = {
     "busy-waits": Rule(
         "a write begins while an earlier one may still take effect",
         "node_agent/turns.py",
-        "_is_held",
+        "_must_wait",
         "(write.order.runtime_id or id_of(write.name)) in self._settling",
         "False",
     ),
@@ -187,6 +185,13 @@ def without(rule, source):
     return ast.unparse(tree)
 
 
+@pytest.mark.parametrize("rule", RULES.values(), ids=RULES)
+def test_a_rule_quotes_the_source_as_it_is(rule: Rule) -> None:
+    without(rule, (ROOT / "components" / rule.file).read_text(encoding="utf-8"))
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
 @pytest.mark.parametrize("rule", RULES.values(), ids=RULES)
 def test_the_simulation_notices_that_a_rule_is_gone(rule, tmp_path):
     file = shutil.copytree(ROOT / "components", tmp_path / "components") / rule.file
