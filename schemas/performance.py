@@ -102,7 +102,7 @@ class Watched(Frozen):
     below: bool = Field(False, description="whether a lower value is worse")
     fresh: bool = Field(description="whether samples arrive")
     interval_s: Measure | None = Field(None, description="time between two samples; absent: not known yet")
-    reaction_s: Measure | None = Field(None, description="time from a degradation to its event")
+    reaction_s: Measure | None = Field(None, description="time to an event at this pace; less at the CPU limit")
 
 
 class WorkloadHealth(Message):

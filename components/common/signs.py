@@ -25,6 +25,11 @@ def cache_is_short(strain: Strain) -> bool:
     return (strain.memory_refaults or 0) >= REFAULTS_MIN and not has_room
 
 
+def spends_quota(used: float, limit: int | None) -> bool:
+    """Whether a container that uses `used` of `limit` millicores uses all that it may."""
+    return limit is not None and 100 * used >= SATURATED_PERCENT * limit
+
+
 class CpuSigns(NamedTuple):
     """How a container shows that it gets too little CPU."""
 
@@ -70,9 +75,8 @@ class Signs:
 
     def saturated(self, used: float, limit: int | None, throttled_percent: float) -> bool:
         """Whether a container spends its whole quota and wants more. Its use then hides its need."""
-        spent = limit is not None and 100 * used >= SATURATED_PERCENT * limit
         throttled = throttled_percent >= max(SATURATED_PERIODS_PERCENT, self.throttled_percent)
-        return spent and throttled and self.near_limit(used, limit)
+        return spends_quota(used, limit) and throttled and self.near_limit(used, limit)
 
     def memory(self, strain: Strain) -> bool:
         """Whether a container reached its memory limit, or waited for memory."""

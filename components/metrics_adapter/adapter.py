@@ -39,7 +39,6 @@ STATUS_SOON_S: Final = 0.5
 STATUS_BYTES_MAX: Final = 100_000
 _KINDS: Final[dict[SourceKind, Callable[[Spec], Source]]] = {
     SourceKind.PROMETHEUS: Prometheus,
-    SourceKind.PROBE: Probe,
     SourceKind.TOPIC: Topic,
     SourceKind.PULLPIRI: Pullpiri,
 }
@@ -72,6 +71,7 @@ class MetricsAdapter(Component):
         }
         self._settings = settings
         self._get = get
+        self._kinds = {**_KINDS, SourceKind.PROBE: partial(Probe, window=settings.monitoring.window)}
         self._containers: dict[str, ContainerReport] = {}
         self._aliases = Aliases()
         self._sources: dict[str, Source] = {}
@@ -141,7 +141,7 @@ class MetricsAdapter(Component):
             if isinstance(found, SourceStatus):
                 refused.append(found)
                 continue
-            source = before.get(key := repr(found)) or _KINDS[found.settings.kind](found)
+            source = before.get(key := repr(found)) or self._kinds[found.settings.kind](found)
             if len(self._sources) < SOURCES_MAX:
                 source.schedule.shift = len(self._sources) * SPREAD % 1
                 self._sources[key] = source

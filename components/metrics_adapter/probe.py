@@ -1,7 +1,8 @@
 """The HTTP probe: the response time is the latency.
 
-MonitoringServer needs several bad samples. So a probe hurries for a moment when something changes: a sample
-crosses the threshold, or the container reaches its CPU limit, or gets another one while it is slow.
+MonitoringServer judges by a window of samples. So a probe hurries for one window when something changes: a sample
+crosses the threshold, or the container reaches its CPU limit, or gets another one while it is slow. It also
+hurries while the agent samples a throttled or slow container fast.
 """
 
 import math
@@ -10,6 +11,7 @@ from collections.abc import Callable
 from typing import Final
 
 from components.common.component import Instant
+from components.common.monitoring_settings import MonitoringSettings
 from components.common.signs import DEFAULT_SIGNS
 from components.metrics_adapter.source import (
     TIMEOUT_S,
@@ -24,7 +26,9 @@ from components.metrics_adapter.source import (
 from schemas.metrics import ContainerUse
 
 HURRY_S: Final = 2.0
-"""How long a probe hurries. It is bounded, because an overloaded application needs no more requests."""
+"""The longest that a probe hurries. An overloaded application needs no more requests."""
+CALM_S: Final = 5.0
+"""Reaching the CPU limit is a change after this long below it."""
 HURRIED_INTERVAL_S: Final = 0.04
 """Each tick. Requests that are 0.1 s apart would all meet the same phase of the kernel's CPU period."""
 LOAD_MAX: Final = 0.1
@@ -43,13 +47,17 @@ OVERDUE_MAX: Final = 3
 class Probe(Source):
     """Measures how long an endpoint takes to answer."""
 
-    def __init__(self, spec: Spec) -> None:
+    def __init__(self, spec: Spec, window: int = MonitoringSettings().window) -> None:
+        """`window`: how many samples MonitoringServer judges by."""
         super().__init__(spec)
+        self._window = window
+        self._hurried_left = 0
+        """The requests that are still to come ahead of the schedule."""
         self._factor = 1000 * self.factor()
         """From seconds to the metric's unit."""
         self._bad_s = self.threshold.value / self._factor if self.threshold else math.inf
         self._timeout_s = max(TIMEOUT_S, 2 * self._bad_s) if self.threshold else TIMEOUT_S
-        self._asked_at = self._sampled_at = self._hurry_until = self._watch_until = -math.inf
+        self._asked_at = self._sampled_at = self._hurry_until = self._at_limit_at = -math.inf
         self._open: dict[float, bool] = {}
         """The open requests by their start, each with whether it has given its sample."""
         self._times_s: deque[float] = deque()
@@ -72,11 +80,12 @@ class Probe(Source):
         if self._fastest_s is None:  # it may be costly, or overloaded since its start
             pause_s, at_once = (UNKNOWN_PAUSE_S, UNKNOWN_OPEN_MAX) if self._use and self._use[1] else (pause_s, 1)
         hurried = (
-            self._asked_at + pause_s <= began < max(self._hurry_until, self._watch_until) and not self._times_s
+            self._hurried_left and self._asked_at + pause_s <= began < self._hurry_until and not self._times_s
         )
         if len(self._open) >= (at_once if hurried else 1) or not (self.schedule.due(began) or hurried):
             return None
         self._asked_at, self._open[began] = began, False
+        self._hurried_left = max(0, self._hurried_left - 1)
         return lambda: get(self.settings.address, self._timeout_s)
 
     def next_sample(self, now: Instant) -> Reading | None:
@@ -122,17 +131,20 @@ class Probe(Source):
         self._bad_samples = self._bad_samples + 1 if took_s > self._bad_s else 0
 
     def see(self, use: ContainerUse, now: Instant) -> None:
-        """Hurry while the container is newly at its CPU limit, and when it gets another one while it is slow."""
+        """Hurry if a sample of the container calls for that."""
         limit, signs = use.limits.cpu_limit, DEFAULT_SIGNS.cpu_in(use)
         # A limit that follows the use is always near, so throttling decides where it is known.
         at_limit = signs.near_limit if use.cpu_throttled_percent is None else signs.throttled
         before, self._use = self._use, (limit, at_limit)
+        reached = at_limit and now.monotonic - self._at_limit_at > CALM_S
+        self._at_limit_at = now.monotonic if at_limit else self._at_limit_at
         if not self.threshold or before is None:
             return
-        if at_limit != before[1]:
-            self._watch_until = now.monotonic + HURRY_S * at_limit
-        if limit != before[0] and self._bad:
+        if reached or (limit != before[0] and self._bad):
             self._hurry(now)
+        elif (at_limit or self._bad) and use.cpu_peak is None:  # only a regular sample has a peak
+            self._hurry(now, requests=1 if self._bad else 2)
 
-    def _hurry(self, now: Instant) -> None:
+    def _hurry(self, now: Instant, requests: int | None = None) -> None:
         self._hurry_until = now.monotonic + HURRY_S
+        self._hurried_left = max(self._hurried_left, requests or self._window + 1)

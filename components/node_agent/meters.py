@@ -1,10 +1,10 @@
 """The usage, recent peaks and strain of containers, computed from the kernel's counters."""
 
 import mmap
-from collections import deque
 from dataclasses import dataclass
 from typing import Final
 
+from components.common.peaks import Peaks
 from components.node_agent.runtime import NOT_COUNTED, Container, Counters, Enforced
 from schemas.limits import Amount
 from schemas.metrics import Strain
@@ -59,25 +59,6 @@ class UsageMeter:
         self._samples = {key: sample for key, sample in self._samples.items() if key in container_ids}
 
 
-class Highest:
-    """The maximum over the last minute. Stores only the falling values since the last peak."""
-
-    __slots__ = ("_largest",)
-
-    def __init__(self) -> None:
-        self._largest: deque[tuple[float, int]] = deque()
-        """Times and values. Only values above all later ones are kept, so the first is the maximum."""
-
-    def add(self, value: int, now: float) -> int:
-        """Add a value observed at `now` (seconds). Returns the recent maximum."""
-        while self._largest and self._largest[-1][1] <= value:
-            self._largest.pop()
-        self._largest.append((now, value))
-        while self._largest[0][0] < now - REMEMBERED_S:
-            self._largest.popleft()
-        return self._largest[0][1]
-
-
 @dataclass(frozen=True, slots=True)
 class MemoryUse:
     """Memory of a cgroup, bytes."""
@@ -106,7 +87,7 @@ class WorkingSet:
     """
 
     def __init__(self) -> None:
-        self._negated_refaults = Highest()
+        self._negated_refaults = Peaks(keep_s=REMEMBERED_S)
 
     def measure(self, use: MemoryUse, now: float) -> int:
         """The working set at `now` (seconds), bytes."""
@@ -125,7 +106,7 @@ class RecentPeaks:
 
     def __init__(self) -> None:
         self._highest = 0
-        self._largest = Highest()
+        self._largest = Peaks(keep_s=REMEMBERED_S)
 
     def seen(self, use: MemoryUse, now: float) -> int:
         """Note the usage at `now`, seconds. Returns the recent peak, bytes."""

@@ -1,6 +1,6 @@
 """The periodic metrics: a regular sample of all containers each second, and fast samples of some in between.
 
-A container at its limit is sampled ten times a second for a while. A quick check finds such containers.
+A quick check finds the containers that have just reached a limit (`fast_sampling.py`).
 It reads how often the kernel throttled each one, and how quickly its memory fills. For containers that may lend
 room, the peak CPU usage is measured too.
 
@@ -15,9 +15,18 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from components.common.component import Instant, Output
+from components.common.peaks import Peaks
 from components.common.settings import NodeAgentSettings
-from components.common.signs import DEFAULT_SIGNS
-from components.node_agent.meters import REMEMBERED_S, Highest
+from components.common.signs import spends_quota
+from components.node_agent.fast_sampling import (
+    CALM_S,
+    CPU_LONGEST_S,
+    MEMORY_LONGEST_S,
+    FastPeriods,
+    cpu_is_short,
+    memory_is_short,
+)
+from components.node_agent.meters import REMEMBERED_S
 from components.node_agent.observe import Observation, Observer
 from components.node_agent.reporter import Reporter
 from components.node_agent.runtime import Container, ContainerRuntimeError, OomKills, QuickReading
@@ -34,19 +43,8 @@ ASLEEP_CHECK_S: Final = 0.35
 If all sleep, the regular sample counts as a check, so two more each second are enough.
 """
 FAST_S: Final = 0.1
-CALM_S: Final = 1.0
-"""Fast sampling of a container ends after this long without a sign of shortage."""
-LONGEST_S: Final = 10.0
-"""Fast sampling ends after this long, enough to judge and scale. A change of limits restarts the period."""
-REST_S: Final = 30.0
-"""The pause after that. It ends early when a container that was not saturated becomes so."""
-AT_ONCE_MAX: Final = 16
-"""The most containers sampled fast at once. A node with that many in trouble has no time for more."""
 USUAL_MAX_S: Final = 10.0
 """A metrics interval longer than this turns fast sampling off."""
-
-MEMORY_NEAR: Final = 0.8
-"""At this share of its memory limit, a container is sampled fast."""
 
 
 class _Check(NamedTuple):
@@ -63,7 +61,7 @@ class _Checked(NamedTuple):
     ran_at: float
     """When a check last found that it had run."""
     saturated_at: float = -math.inf
-    """When a check last found it throttled in every period."""
+    """When a check last found the container saturated."""
 
 
 @dataclass(slots=True)
@@ -80,14 +78,6 @@ class _Memory:
         """Whether memory will reach the limit within a second, at the rate between the last two checks."""
         self.in_use = self.in_use or now
         return 0 < before < now and self.used + now - self.in_use + (now - before) / CHECK_S >= self.limit
-
-
-@dataclass(slots=True)
-class _Sampled:
-    container: Container
-    limits: Limits
-    until: float
-    short_at: float
 
 
 class Sampler:
@@ -116,9 +106,8 @@ class Sampler:
         self._cpu_peaks: dict[str, int] = {}
         """The most millicores between two checks since the last regular sample, by id."""
         self._memory: dict[str, _Memory] = {}
-        self._fast: dict[str, _Sampled] = {}
-        self._rests: dict[str, float] = {}
-        """When fast sampling may resume for containers that had it for LONGEST_S, by id."""
+        self._limits: dict[str, Limits] = {}
+        self._for_cpu, self._for_memory = FastPeriods(CPU_LONGEST_S), FastPeriods(MEMORY_LONGEST_S)
         self._check_at = self._sample_at = 0.0
         self._all_sleep = False
         self._regular, self._between = Poller("metrics"), Poller("fast sample")
@@ -131,8 +120,13 @@ class Sampler:
         return min(self._regular.due_at, self._check_at, self._sample_at if self._fast else math.inf)
 
     @property
+    def _fast(self) -> tuple[Container, ...]:
+        keys = self._for_cpu.running | self._for_memory.running
+        return tuple(self._running[key] for key in keys if key in self._running)
+
+    @property
     def _samples_between(self) -> bool:
-        return FAST_S < self._interval_s <= USUAL_MAX_S and bool(self._fast or self._limited)
+        return FAST_S < self._interval_s <= USUAL_MAX_S and bool(self._limited or self._fast)
 
     def tick(self, now: Instant) -> list[Output]:
         """Begin what is due."""
@@ -185,7 +179,12 @@ class Sampler:
         )
         self._running = {container.id: container for container, _ in read}
         self._checked = {key: last for key, last in self._checked.items() if key in self._running}
-        self._rests = {key: until for key, until in self._rests.items() if until > now.monotonic}
+        before, self._limits = self._limits, {one.id: kernel.limits for one, kernel in read}
+        for periods, name in ((self._for_cpu, "cpu_limit"), (self._for_memory, "memory_limit")):
+            periods.expire(now.monotonic)
+            for key, limits in self._limits.items():
+                if (getattr(limits, name) or 0) > (getattr(before.get(key, limits), name) or math.inf):
+                    periods.restart(key, now.monotonic)
 
     # Between two regular samples.
 
@@ -198,7 +197,7 @@ class Sampler:
             return []
         self._sample_at = next_period(self._sample_at, now, FAST_S) if sample else self._sample_at
         checked, fills = self._to_check(now.monotonic) if check else (), self._memory.keys()
-        fast = tuple(one.container for one in self._fast.values()) if sample else ()
+        fast = self._fast if sample else ()
 
         def read() -> tuple[Observation | None, _Check, Sequence[OomKills]]:
             runtime = self._observer.runtime
@@ -232,58 +231,38 @@ class Sampler:
                 metrics += [ContainerMetrics(node=self._node, containers=batch)] if batch else []
         if check.readings:
             self._compare(check, at)
-        self._leave(at)
-        return metrics
+        self._for_cpu.expire(at)
+        self._for_memory.expire(at)
+        return [*metrics, *(self._begin_between(now) if seen is None and self._fast else ())]
 
     def _compare(self, check: _Check, at: float) -> None:
         """Learn from two checks in a row who is short, and how much CPU each took."""
         for key, reading in check.readings.items():
             last = self._checked.get(key) or _Checked(check.at, reading, check.at)
-            before, memory = last.reading, self._memory.get(key)
-            saturated = reading.throttled - before.throttled >= round(CHECK_S / FAST_S)
-            if saturated and check.at - last.saturated_at > ASLEEP_S:
-                self._rests.pop(key, None)
+            before, memory, millicores = last.reading, self._memory.get(key), 0
+            if 0 < before.cpu_time_us < reading.cpu_time_us and check.at - last.at >= FAST_S:
+                millicores = round((reading.cpu_time_us - before.cpu_time_us) / (check.at - last.at) / 1000)
+                self._cpu_peaks[key] = max(millicores, self._cpu_peaks.get(key, 0))
+            throttled = reading.throttled > before.throttled and key in self._limits
+            saturated = throttled and spends_quota(millicores, self._limits[key].cpu_limit)
+            if saturated and check.at - last.saturated_at > CALM_S:
+                self._for_cpu.restart(key, at)
+            elif throttled:
+                self._for_cpu.note_shortage(key, at)
+            if memory is not None and memory.fills(before.memory_bytes, reading.memory_bytes):
+                self._for_memory.note_shortage(key, at)
             ran_at = last.ran_at if reading == before else check.at
             self._checked[key] = _Checked(check.at, reading, ran_at, check.at if saturated else last.saturated_at)
             if reading != before:
                 self._check_at, self._all_sleep = min(self._check_at, at + CHECK_S), False
-            fills = memory is not None and memory.fills(before.memory_bytes, reading.memory_bytes)
-            if (reading.throttled > before.throttled or fills) and key in self._running:
-                self._enter(self._running[key], Limits(), at)
-            if 0 < before.cpu_time_us < reading.cpu_time_us and check.at - last.at >= FAST_S:
-                millicores = round((reading.cpu_time_us - before.cpu_time_us) / (check.at - last.at) / 1000)
-                self._cpu_peaks[key] = max(millicores, self._cpu_peaks.get(key, 0))
 
     def _track(self, uses: Iterable[ContainerUse], at: float) -> None:
         """Begin or prolong the fast sampling of containers that show a shortage."""
         for use in uses:
-            sampled = self._fast.get(use.runtime_id)
-            if sampled is not None and sampled.limits != use.limits:
-                sampled.limits, sampled.until = use.limits, at + LONGEST_S
-            if shows_shortage(use) and use.runtime_id in self._running:
-                if sampled is not None:
-                    sampled.short_at = at
-                else:
-                    self._enter(self._running[use.runtime_id], use.limits, at)
-
-    def _enter(self, container: Container, limits: Limits, at: float) -> None:
-        free = len(self._fast) < AT_ONCE_MAX and container.id not in self._fast
-        if free and self._rests.get(container.id, at) <= at:
-            self._fast[container.id] = _Sampled(container, limits, at + LONGEST_S, at)
-            self._sample_at = min(self._sample_at, at)
-
-    def _leave(self, at: float) -> None:
-        for key, sampled in list(self._fast.items()):
-            if at >= sampled.until:
-                self._rests[key] = at + REST_S
-            if at >= sampled.until or at - sampled.short_at > CALM_S:
-                del self._fast[key]
-
-
-def shows_shortage(use: ContainerUse) -> bool:
-    """Whether a sample shows that a limit may be too low."""
-    nearly_full = use.usage.memory >= MEMORY_NEAR * (use.limits.memory_limit or math.inf)
-    return nearly_full or DEFAULT_SIGNS.memory(use) or any(DEFAULT_SIGNS.cpu_in(use))
+            if cpu_is_short(use):
+                self._for_cpu.note_shortage(use.runtime_id, at)
+            if memory_is_short(use):
+                self._for_memory.note_shortage(use.runtime_id, at)
 
 
 @dataclass(slots=True)
@@ -291,7 +270,7 @@ class _Burst:
     since: float
     cpu_time_us: int
     at: float
-    highest: Highest = field(default_factory=Highest)
+    highest: Peaks = field(default_factory=partial(Peaks, keep_s=REMEMBERED_S))
     most: int = 0
 
 

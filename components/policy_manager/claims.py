@@ -13,7 +13,7 @@ from schemas.limits import ROOMS, Amount, Limits
 LENDER_KEEPS: Final = 1.25
 """A lender keeps this multiple of its peak need."""
 LENDER_LEAST: Final = Limits(cpu_limit=50, memory_limit=16)
-"""Every lender keeps at least these limits, so that it can wake up."""
+"""A lender without a `min` keeps these limits, so that it can wake up."""
 LENDS_AGAIN_S: Final = 60.0
 """A lender that needed its own limits lends nothing for this long."""
 

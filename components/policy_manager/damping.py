@@ -8,16 +8,18 @@ from components.policy_manager.record import CPU_LIMIT, Falls
 
 
 def damped(facts: Facts, estimate: int) -> int:
-    """The need that an estimate leads to. An uneven load falls only with its peaks, unless others are late."""
+    """The need that an estimate leads to. A fall waits until the use has levelled off, unless others are late."""
     account, falls = facts.account(CPU_LIMIT), _standing(facts)
-    ended = not falls.pauses and _peak(facts, 2 * tuning.CALM_S) < account.need / 2
-    if estimate < account.need and falls.wrong >= tuning.WRONG_FALLS and not (ended or facts.keeps_others_late):
-        estimate = max(estimate, _peak(facts))
-        if estimate > account.need * (1 - tuning.CLEAR_DROP):
+    if estimate < account.need and not facts.keeps_others_late:
+        ended = not falls.pauses and _peak(facts, 2 * tuning.CALM_S) < account.need / 2
+        if falls.wrong >= tuning.WRONG_FALLS and not ended:
+            dropped = _peak(facts) <= account.need * (1 - tuning.CLEAR_DROP)
+            peak = _peak(facts, tuning.PEAKS_S if dropped else tuning.FALL_HOLDS_S)
+            estimate = min(account.need, max(estimate, peak))
+        elif estimate > account.own and facts.usage.cpu.falling:
             return account.need
-    if estimate <= account.own:
-        return account.own
-    return account.need if abs(estimate - account.need) < tuning.DEADBAND * account.need else estimate
+    changed = abs(estimate - account.need) >= tuning.DEADBAND * account.need
+    return max(account.own, estimate if changed else account.need)
 
 
 def rise_shows_uneven_load(facts: Facts) -> bool:
@@ -38,9 +40,10 @@ def falls_after(facts: Facts, need: int) -> Falls:
 
 
 def _standing(facts: Facts) -> Falls:
-    """The count begins anew when the last fall has held, or the peaks have halved since."""
+    """The count begins anew when the peaks have halved since the last fall, or that of an even load has held."""
     falls = facts.record.falls
-    right = facts.now - falls.at > tuning.FALL_HOLDS_S or _peak(facts) < falls.came_from / 2
+    held = falls.wrong < tuning.WRONG_FALLS and facts.now - falls.at > tuning.FALL_HOLDS_S
+    right = held or _peak(facts) < falls.came_from / 2
     return Falls() if falls.came_from and right else falls
 
 

@@ -11,9 +11,9 @@ from collections import deque
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from components.common.peaks import Peaks
 from components.common.signs import CpuSigns, Signs
 from components.policy_manager import tuning
-from components.policy_manager.peaks import Peaks
 from schemas.metrics import ContainerUse, Strain
 from schemas.units import MILLICORES_PER_CPU
 
@@ -112,6 +112,8 @@ class CpuEstimator:
             proof = last if self.saturated else self.last(tuning.SECOND_S)
             self.threads = (proof and _threads(limit, proof)) or self.threads
         elif signs.near_limit(last.used, limit) and (threads := _threads(limit, last)):
+            lately = (self.peak_uses.since(self.sampled_at - tuning.PEAKS_S) or 0) / MILLICORES_PER_CPU
+            threads = max(threads, math.ceil(lately - 2 * tuning.DEADBAND))  # a low limit hides threads
             self.threads = min(threads, self.threads or threads)
 
     def last(self, seconds: float) -> Interval | None:
@@ -132,6 +134,12 @@ class CpuEstimator:
     def second_ended(self) -> bool:
         """Whether the newest sample completed a second."""
         return self._open_second is None
+
+    @property
+    def falling(self) -> bool:
+        """Whether the load is on its way down. Less use after a saturation only means that the queue is gone."""
+        drained = self.sampled_at - self.saturated_at <= 2 * tuning.CALM_S
+        return not drained and self._seconds[-1].used < self._seconds[0].used * (1 - tuning.DEADBAND)
 
     def need(self, now: float, signs: Signs) -> float | None:
         """The millicores at which the container is just not held back; None: not known."""

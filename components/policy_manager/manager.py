@@ -67,6 +67,8 @@ class PolicyManager(Durable):
         """Events that wait for the state of their workload, and until when."""
         self._active: set[str] = set()
         """The nodes on which time alone may change something."""
+        self._sampled: set[str] = set()
+        """The nodes whose samples have led to a reconciliation since the last chore. One is enough."""
         self._informed_at = math.inf
         """When the retained messages have arrived."""
         self._chore_at = -math.inf
@@ -93,6 +95,8 @@ class PolicyManager(Durable):
         """Edit inputs. The next tick reconciles: so a state and the capacity behind it count together."""
         with self.state.work(now) as work:
             handler(self.state, item, work)
+        if isinstance(item, ContainerMetrics) and item.node in self.state.changed:
+            self._sampled.add(item.node)
         return work.out
 
     def _reconcile(self, name: str, now: Instant, event: PerfEvent | None = None) -> list[Output]:
@@ -115,7 +119,8 @@ class PolicyManager(Durable):
         """Reconcile the nodes whose inputs changed, and each second those on which something is going on."""
         if now.monotonic >= self._chore_at:
             self._chore_at = now.monotonic + CHORE_S
-            self.state.changed |= self._active
+            self.state.changed |= self._active - self._sampled
+            self._sampled.clear()
             yield from self.state.sizing.tick(now)
             self._write_pending(now)
         elif self.problem is not None:

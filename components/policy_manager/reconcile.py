@@ -15,7 +15,6 @@ from schemas.enums import CauseType
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, ROOMS, SCALED
 from schemas.scaling import Cause
-from schemas.units import MILLICORES_PER_CPU
 
 PEAK_FRESH_S: Final = 2.0
 """A lender is lowered only on a report of its peak need that is younger than this."""
@@ -116,21 +115,27 @@ def _share(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: fl
     by_name = _attainable_shares(name, capacity, claims, [amount for _, amount in waiting])
     shares = {plan: by_name[plan.facts.name] for plan in wanted}
 
-    frees_much = any(shares[plan] <= limits[plan] * (1 - tuning.DEADBAND) for plan in wanted)
-    rising = [it for it in wanted if shares[it] > limits[it] and (frees_much or _worthwhile(it, name, shares[it]))]
+    gaining = [plan for plan in wanted if shares[plan] > limits[plan]]
+    if name == CPU_LIMIT and any(one.margin for one in claims.values()):
+        jobs = [plan for plan, one in claims.items() if not one.urgent and shares[plan] < one.need]
+        shares |= {plan: _in_whole_steps(claims[plan], shares[plan], limits[plan]) for plan in jobs}
+
+    rising = [plan for plan in wanted if shares[plan] > limits[plan] and _worthwhile(plan, name, shares[plan])]
     rising.sort(key=lambda plan: (not plan.facts.account(name).lent_to, -plan.facts.policy.priority))
     for plan in rising:
         free -= max(0, shares[plan] - has[plan])
         _move(plan, name, shares[plan], waits=free < 0)
     pays = (rising and free < 0) or any(amount > free for _, amount in waiting)
     gainer = [
-        *(plan.facts.name for plan in (*rising, searcher) if plan),
+        *(plan.facts.name for plan in (*rising, searcher, *gaining) if plan),
         *(who for who, _ in waiting),
         node.newest,
     ][0]
     for_lender = any(plan.facts.account(name).lent_to for plan in rising)
     for plan, share in shares.items():
-        called_for = pays or wanted[plan] < limits[plan] or (free < 0 and _worthwhile(plan, name, share))
+        called_for = (
+            pays or wanted[plan] < limits[plan] or ((free < 0 or gaining) and _worthwhile(plan, name, share))
+        )
         if share < limits[plan] and (called_for or plan in giving_way):
             _move(plan, name, share, gainer=gainer, for_lender=for_lender)
         if share < min(wanted[plan], max(plan.facts.account(name).need, claims[plan].own, claims[plan].need)):
@@ -193,11 +198,13 @@ def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) ->
 def _worthwhile(plan: Plan, name: str, share: int) -> bool:
     limit = plan.facts.limits[name]
     called_for = share in (plan.demands[name].limit, baseline(plan.facts, name))
-    # Each action costs the node CPU, so a job gets no crumbs.
-    scale = (
-        MILLICORES_PER_CPU if name == CPU_LIMIT and share > limit and not plan.facts.account(name).urgent else 0
-    )
-    return called_for or abs(share - limit) >= tuning.DEADBAND * max(limit, scale)
+    return called_for or abs(share - limit) >= tuning.DEADBAND * limit
+
+
+def _in_whole_steps(job: Claim, share: int, limit: int) -> int:
+    """A job's share beside applications that follow their use. Else each of their small moves would cost two."""
+    stepped = max(job.floor, job.own, job.kept, share - share % tuning.JOB_STEP)
+    return min(share, stepped) if share < limit else max(limit, min(share, stepped))
 
 
 def _move(

@@ -20,6 +20,8 @@ DEADBAND: Final = 0.1
 """A need, a limit or a metric has changed if it differs by this share. Less is not worth an action."""
 NUDGE: Final = 1 + 1.5 * DEADBAND
 """The smallest factor that is clearly outside the deadband."""
+JOB_STEP: Final = 100
+"""Millicores. A job's limit moves in such steps: an action costs the node about as much for a second."""
 CLEAR_DROP: Final = 0.3
 """A load has clearly dropped when even its peaks are lower by this share."""
 PEAKS_S: Final = 10.0

@@ -3,9 +3,9 @@
 import math
 from typing import Final
 
+from components.common.peaks import Peaks
 from components.common.signs import Signs
 from components.policy_manager.estimate import CpuEstimator
-from components.policy_manager.peaks import Peaks
 from schemas.metrics import ContainerUse
 
 GROWS_BY: Final = 1.02

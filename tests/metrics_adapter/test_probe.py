@@ -38,7 +38,7 @@ def test_a_bad_sample_is_soon_followed_by_others_but_not_for_ever():
     assert len(values(adapter.advance(10, run=True))) == 10
 
 
-@pytest.mark.parametrize("at_limit", [use(200), use(90, cpu_throttled_percent=40)])
+@pytest.mark.parametrize("at_limit", [use(200, cpu_peak=200), use(90, cpu_throttled_percent=40, cpu_peak=200)])
 def test_a_container_that_reaches_its_limit_is_asked_at_once_but_not_for_as_long_as_it_stays_there(at_limit):
     adapter = probing()
     adapter.deliver(use(10))
@@ -46,8 +46,11 @@ def test_a_container_that_reaches_its_limit_is_asked_at_once_but_not_for_as_long
     adapter.deliver(at_limit)
     assert len(adapter.calls) == 1
     adapter.advance(5, run=True)
-    adapter.deliver(at_limit)
-    assert len(values(adapter.advance(10, run=True))) == 10
+    samples = []
+    for _ in range(20):
+        adapter.deliver(at_limit)
+        samples.append(len(values(adapter.advance(1, run=True))))
+    assert sum(samples[10:]) == 10
 
 
 def test_answers_that_take_seconds_give_three_bad_samples_before_the_first_has_come():
@@ -123,4 +126,17 @@ def test_a_healthy_container_whose_limit_follows_its_use_is_asked_once_a_second(
     adapter = probing()
     for limit, cpu, throttled in ((600, 400, 0), (500, 450, 100), (500, 390, 0), (550, 450, 0)):
         adapter.deliver(use(cpu, limit, cpu_throttled_percent=throttled))
-    assert len(values(adapter.advance(3, run=True))) <= 4
+    assert len(values(adapter.advance(3, run=True))) <= 3 + 6, "one window for the throttled sample"
+    assert len(values(adapter.advance(3, run=True))) == 3
+
+
+def test_a_probe_keeps_up_with_the_fast_samples_of_a_container_that_is_often_throttled():
+    adapter = probing()
+    for _ in range(8):
+        adapter.deliver(use(60, cpu_throttled_percent=20, cpu_peak=100))
+        adapter.advance(1, run=True)
+    adapter.asked.clear()
+    for _ in range(5):
+        adapter.deliver(use(200, cpu_throttled_percent=100))
+        adapter.advance(0.1, run=True)
+    assert len(adapter.asked) >= 8

@@ -5,8 +5,9 @@ from typing import Any
 import pytest
 
 from components.common.component import CallFailed
+from components.node_agent.fast_sampling import AT_ONCE_MAX, MEMORY_LONGEST_S, cpu_is_short, memory_is_short
 from components.node_agent.runtime import ContainersChanged, QuickReading
-from components.node_agent.sampling import ASLEEP_S, AT_ONCE_MAX, LONGEST_S, REST_S, _Memory, shows_shortage
+from components.node_agent.sampling import ASLEEP_S, _Memory
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
 from tests.node_agent.driver import AgentDriver
@@ -59,7 +60,7 @@ def test_one_that_is_held_up_is_seen_within_a_glance_and_then_ten_times_a_second
     made.runtime.set_usage("app-1", BUSY)
     first = samples(made, 0.6)
     assert alone(first) >= 2, "before the next usual look"
-    assert 8 <= alone(samples(made, 1)) <= 11
+    assert 4 <= alone(samples(made, 0.5)) <= 6
 
 
 def test_one_that_is_near_its_memory_limit_is_seen_at_the_next_usual_look() -> None:
@@ -110,7 +111,7 @@ def test_one_that_is_gone_is_left_soon() -> None:
     made.advance(1.5, run=True)
     made.runtime.stop("app-1")
     made.advance(1.5, run=True)
-    assert made.agent._sampler._fast == {}
+    assert made.agent._sampler._fast == ()
 
 
 def test_a_closer_look_tells_the_use_of_that_short_while() -> None:
@@ -131,18 +132,32 @@ def test_one_that_is_well_again_is_left_soon() -> None:
     assert alone(samples(made, 3)) == 0
 
 
-def test_it_ends_after_a_while_and_rests_unless_the_limits_change() -> None:
+def test_a_saturation_that_goes_on_is_sampled_fast_again_only_after_a_raise():
     made = driver()
     made.runtime.set_usage("app-1", BUSY)
-    made.advance(LONGEST_S + 1, run=True)
-    assert alone(samples(made, 5)) == 0
-    assert alone(samples(made, REST_S)) > 0, "and begins again"
-    made = driver()
-    made.runtime.set_usage("app-1", BUSY)
-    made.advance(LONGEST_S - 1, run=True)
-    made.runtime.set_limits("app-1", Limits(cpu_limit=400))
     made.advance(2, run=True)
-    assert alone(samples(made, 3)) > 20
+    assert alone(samples(made, 20)) == 0
+    made.runtime.set_limits("app-1", Limits(cpu_limit=100))
+    assert alone(samples(made, 3)) == 0
+    made.runtime.set_limits("app-1", Limits(cpu_limit=400))
+    assert 8 <= alone(samples(made, 3)) <= 13
+
+
+@pytest.mark.parametrize("again", [BUSY, Amount(cpu=10, memory=90)], ids=["CPU", "memory"])
+def test_the_rest_after_a_saturation_hides_no_new_shortage(again):
+    made = driver()
+    for usage in (BUSY, IDLE):
+        made.runtime.set_usage("app-1", usage)
+        made.advance(2, run=True)
+    made.runtime.set_usage("app-1", again)
+    assert alone(samples(made, 2)) >= 8
+
+
+def test_memory_that_stays_nearly_full_is_sampled_fast_for_a_bounded_time():
+    made = driver()
+    made.runtime.set_usage("app-1", Amount(cpu=10, memory=90))
+    assert alone(samples(made, MEMORY_LONGEST_S + 2)) > 8 * MEMORY_LONGEST_S
+    assert alone(samples(made, 20)) == 0
 
 
 def test_when_all_of_them_hurt_only_some_are_looked_at_closer() -> None:
@@ -150,8 +165,7 @@ def test_when_all_of_them_hurt_only_some_are_looked_at_closer() -> None:
     for number in range(110):
         made.runtime.set_usage(f"app-{number}", BUSY)
     batches = samples(made, 3)
-    closer = {name for batch in batches if len(batch) < 110 for name in batch}
-    assert 0 < len(closer) <= AT_ONCE_MAX
+    assert max(len(batch) for batch in batches if len(batch) < 110) == AT_ONCE_MAX
 
 
 def test_whoever_measures_seldom_wants_no_closer_look() -> None:
@@ -175,11 +189,10 @@ def test_what_a_sign_is() -> None:
         usage = Amount(cpu=cpu, memory=memory)
         return ContainerUse.model_validate({"workload_id": "app", "usage": usage, "limits": LIMITED, **signs})
 
-    assert not shows_shortage(use())
-    assert not shows_shortage(ContainerUse(workload_id="app", usage=BUSY)), "unlimited"
-    assert shows_shortage(use(cpu=160)) and shows_shortage(use(memory=80))
-    assert shows_shortage(use(cpu_throttled_percent=10)) and shows_shortage(use(memory_pressure_percent=10))
-    assert shows_shortage(use(memory_limit_hits=1))
+    for calm in (use(), ContainerUse(workload_id="unlimited", usage=BUSY)):
+        assert not cpu_is_short(calm) and not memory_is_short(calm)
+    assert all(map(cpu_is_short, (use(cpu=160), use(cpu_throttled_percent=10))))
+    assert all(map(memory_is_short, (use(memory=80), use(memory_pressure_percent=10), use(memory_limit_hits=1))))
 
 
 @pytest.mark.parametrize(("cpu", "checks"), [(0, 20), (10, 50)])

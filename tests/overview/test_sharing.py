@@ -48,7 +48,7 @@ def test_status_shows_own_limits_extra_demand_and_why():
     assert lines[0] == "✓ all is well"
     assert "hpc-1 camera 100 0.5 CPU, 512 MiB 1.5 CPU 2 CPU, 512 MiB 2 CPU cured it" in lines
     assert "the others have just their own limits" in lines
-    assert "hpc-1 camera latency_ms above 300 a sample every 10 s, reacts in about 30 s" in lines
+    assert "hpc-1 camera latency_ms above 300 a sample every 10 s, reacts within about 30 s" in lines
 
 
 def test_a_script_finds_the_demand_beside_the_state():

@@ -15,7 +15,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from components.action_controller.journal import read_endings
 from components.resource_manager import Ledger
 from tests.releases.release import FIRST, OURS, SECOND
-from tests.releases.vehicle import NODE, WITHIN_S, Vehicle, rows, running_vehicle
+from tests.releases.vehicle import FAST_MS, NODE, WITHIN_S, Vehicle, rows, running_vehicle
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -98,6 +98,8 @@ def test_no_key_of_a_command_or_route_and_no_metric_or_label_is_lost(theirs, our
     lost = {key for key in theirs.keys - ours.keys if not fnmatchcase(key, NOW_TEXT)}
     end = time.monotonic() + WITHIN_S
     while lost and time.monotonic() < end:  # some keys come late, such as those of a measured effect
+        # Samples that come in a burst show no interval, and a silent sender is forgotten.
+        ours.vehicle.publish(f"metrics/{NODE}/app/sim-2", latency_ms=FAST_MS)
         lost -= keys(outputs(ours.vehicle, OURS))
     assert not lost, "\n".join(sorted(lost))
 

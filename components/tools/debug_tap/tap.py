@@ -13,7 +13,8 @@ from components.tools.debug_tap.rendering import render
 from schemas.codec import Frame
 from schemas.topics import DEBUG_PREFIX, TOPICS, Role, lookup
 
-PER_TOPIC_PER_S: Final = 20
+PER_TOPIC_PER_S: Final = 100
+"""A scaling has about seven statuses, and a busy node has several scalings a second."""
 SAMPLES_PER_TOPIC_PER_S: Final = 2
 """Samples come ten times a second just when the node is short of CPU. Nobody reads that fast."""
 TOPICS_MAX: Final = 20_000
@@ -35,7 +36,7 @@ class DebugTap(Component):
     role = Role.DEBUG_TAP
     raw = True
     observes_only = True
-    batch_s = 0.25
+    batch_s = 0.5
 
     def __init__(self) -> None:
         self.handlers = {Delivery: self._on_delivery}

@@ -76,7 +76,7 @@ def describe_pace(watched: Watched) -> str:
     if not watched.fresh:
         return "no samples"
     every = watched.interval_s is not None and f"a sample every {lasting(1000 * watched.interval_s)}"
-    reacts = watched.reaction_s is not None and f"reacts in about {lasting(1000 * watched.reaction_s)}"
+    reacts = watched.reaction_s is not None and f"reacts within about {lasting(1000 * watched.reaction_s)}"
     return ", ".join(part for part in (every, reacts) if part) or "samples arrive"
 
 

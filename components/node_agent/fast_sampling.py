@@ -1,0 +1,70 @@
+"""Which containers are sampled ten times a second: those that have just become short, or just got more. Pure.
+
+A shortage that only goes on shows well enough in the regular samples.
+"""
+
+import math
+from dataclasses import dataclass
+from typing import Final
+
+from components.common.signs import DEFAULT_SIGNS
+from schemas.metrics import ContainerUse
+
+CPU_LONGEST_S: Final = 1.0
+"""Enough for a window of samples, and for the scaling that it leads to."""
+MEMORY_LONGEST_S: Final = 10.0
+"""Memory is watched for longer, because running out of it kills."""
+CALM_S: Final = 1.0
+"""Fast sampling ends after this long without a sign of shortage."""
+REST_S: Final = 30.0
+"""The pause after the longest time."""
+AT_ONCE_MAX: Final = 16
+"""The most containers sampled fast for one resource. A node with that many in trouble has no time for more."""
+MEMORY_NEAR: Final = 0.8
+"""This share of the memory limit is a sign of shortage."""
+
+
+@dataclass(slots=True)
+class _Period:
+    until: float
+    short_at: float
+
+
+class FastPeriods:
+    """The periods of fast sampling for one resource, by container id. Times are monotonic seconds."""
+
+    def __init__(self, longest_s: float) -> None:
+        self.running: dict[str, _Period] = {}
+        self._longest_s = longest_s
+        self._rests_until: dict[str, float] = {}
+
+    def note_shortage(self, container_id: str, at: float) -> None:
+        """Begin a period unless the container rests, or keep its period from ending early."""
+        if container_id in self.running:
+            self.running[container_id].short_at = at
+        elif self._rests_until.get(container_id, at) <= at:
+            self.restart(container_id, at)
+
+    def restart(self, container_id: str, at: float) -> None:
+        """Begin a whole period, also in a rest."""
+        if container_id in self.running or len(self.running) < AT_ONCE_MAX:
+            self.running[container_id] = _Period(at + self._longest_s, at)
+
+    def expire(self, at: float) -> None:
+        """End the periods and rests that are over."""
+        for key, period in list(self.running.items()):
+            if at >= period.until:
+                self._rests_until[key] = at + REST_S
+            if at >= period.until or at - period.short_at > CALM_S:
+                del self.running[key]
+        self._rests_until = {key: until for key, until in self._rests_until.items() if until > at}
+
+
+def cpu_is_short(use: ContainerUse) -> bool:
+    """Whether a sample shows that the container may get too little CPU."""
+    return any(DEFAULT_SIGNS.cpu_in(use))
+
+
+def memory_is_short(use: ContainerUse) -> bool:
+    """Whether a sample shows that the memory limit may be too low."""
+    return use.usage.memory >= MEMORY_NEAR * (use.limits.memory_limit or math.inf) or DEFAULT_SIGNS.memory(use)
