@@ -86,7 +86,7 @@ class BusCounts:
     refused: dict[str, str] = field(default_factory=dict)
     """Topics (at most 100) on which the broker refused our last message, each with the broker's reason."""
     withheld: dict[str, str] = field(default_factory=dict)
-    """Foreign subscriptions that the broker refused, each with its reason."""
+    """Foreign or optional subscriptions that the broker refused, each with its reason."""
 
     def note_refusal(self, topic: str, why: str) -> bool:
         """Remember a refused topic. Returns whether it is a new one."""
@@ -109,6 +109,8 @@ class Subscription:
     qos: int = 1
     foreign: bool = False
     """An application's own topic. It gets no prefix, and the client works on if the broker refuses it."""
+    optional: bool = False
+    """A topic of ours that older access rules may lack. The client works on if the broker refuses it."""
 
     def below(self, prefix: TopicPrefix) -> str:
         """The filter as the broker knows it."""

@@ -261,7 +261,7 @@ class Connection:
             if reason.value >= wanted.qos and not reason.is_failure:
                 continue
             why = explained(reason, suback.properties)
-            if wanted.foreign:
+            if wanted.foreign or wanted.optional:
                 self._counts.withheld[wanted.filter] = why
                 continue
             which = f"{wanted.filter} (QoS {wanted.qos}) of {self._identity.client_id}"

@@ -8,6 +8,7 @@ from typing import Final, TypeVar
 
 from prometheus_client.core import Metric
 
+from broker.bus import Subscription
 from components.common.component import Instant, Output
 from components.common.durable import Durable
 from components.common.metrics import from_zero, gauges
@@ -45,7 +46,7 @@ from schemas.resources import (
     ValidateRequest,
 )
 from schemas.scaling import VehicleMode
-from schemas.topics import Role, address_of
+from schemas.topics import Role, address_of, topic_of
 
 _log = logging.getLogger(__name__)
 
@@ -105,6 +106,13 @@ class ResourceManager(Durable):
             return out
 
         self.handlers[kind] = handle
+
+    def subscriptions(self) -> list[Subscription]:
+        """The demand is optional: the access rules of 0.2.0 deny it, and only the yielding of holds needs it."""
+        demand = topic_of(WorkloadDemand).filter()
+        return [
+            Subscription(one.filter, one.qos, optional=one.filter == demand) for one in super().subscriptions()
+        ]
 
     def misread(self, now: Instant) -> str | None:
         """A notice of nodes whose name another machine has taken, and of missing models; None: there are none."""

@@ -95,3 +95,8 @@ def test_a_scaling_is_answered_beside_three_thousand_of_somebody_else(
             flooder.publish("scaling/action/cli/mallory", json.dumps(action | invented).encode())
         done = system.cli("scale", "sim-1", "--node", NODE, "--cpu", "700m")
     assert done.exit_code == 0, done.output
+
+
+@pytest.mark.usefixtures("system")
+def test_up_without_a_page_leaves_the_client_id_to_a_page_elsewhere(broker: Secured) -> None:
+    assert "piriscale-dashboard-main" not in broker.log

@@ -175,7 +175,9 @@ def _serve(
     for role in roles:
         _add(process, role, settings, optional=role in OPTIONAL and len(roles) > 1)
     has_page = any(shell.role is Role.DASHBOARD for shell in process.shells)
-    if len(roles) > 1 and not has_page and settings.history.keep:
+    # Access rules know one dashboard. Unasked, the recorder must not take its name from a page elsewhere.
+    may_record = not settings.broker.names_identities or "keep" in settings.history.model_fields_set
+    if len(roles) > 1 and not has_page and settings.history.keep and may_record:
         _add_recorder(process, settings)
     with _signals_handled(process, context), statistics or contextlib.nullcontext():
         if announce:
