@@ -112,7 +112,7 @@ class CpuEstimator:
             proof = last if self.saturated else self.last(tuning.SECOND_S)
             self.threads = (proof and _threads(limit, proof)) or self.threads
         elif signs.near_limit(last.used, limit) and (threads := _threads(limit, last)):
-            lately = (self.peak_uses.since(self.sampled_at - tuning.PEAKS_S) or 0) / MILLICORES_PER_CPU
+            lately = (self.peak_uses.since(self.sampled_at - tuning.STALE_S) or 0) / MILLICORES_PER_CPU
             threads = max(threads, math.ceil(lately - 2 * tuning.DEADBAND))  # a low limit hides threads
             self.threads = min(threads, self.threads or threads)
 

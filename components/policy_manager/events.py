@@ -92,6 +92,8 @@ def _ended(facts: Facts, workload: Workload, action: ScalingAction, status: Scal
     # A newer event waits, or the action is from an earlier episode or container.
     if facts.record.asks is not None or (action.cause.event_id and facts.record.calm_at >= began_at - ROUNDED_S):
         wait_s = 0.0
+    elif status.reason is Reason.UNSUPPORTED and len(action.target.by_name) > 1:
+        wait_s = 0.0  # each limit goes alone now, and one of them may well be supported
     elif status.outcome is not ActionOutcome.REJECTED and action.cause.type is CauseType.PERF:
         wait_s = max(wait_s, facts.policy.cooldown_s)
     refused = Refused(
