@@ -29,9 +29,14 @@ class Indicator(Frozen):
         return self.metric in LOWER_IS_WORSE if self.below is None else self.below
 
     @property
-    def own(self) -> bool:
+    def is_app_metric(self) -> bool:
         """Whether the application measures it. The other metrics only tell how much of a limit is used."""
         return self.metric not in USE_METRICS
+
+    @property
+    def own(self) -> bool:
+        """The released name of `is_app_metric`."""
+        return self.is_app_metric
 
     @property
     def over(self) -> bool:

@@ -38,12 +38,17 @@ class ThresholdSettings(Section):
     mode: Mode | None = None
 
     @property
-    def own(self) -> list[tuple[str, float, bool]]:
+    def app_thresholds(self) -> list[tuple[str, float, bool]]:
         """The thresholds on the application's own metrics: name, value, and whether a lower value is worse."""
         above = {"latency_ms": self.latency_ms, **self.above}
         below = {"throughput": self.throughput_min, "fps": self.fps_min, **self.below}
         given = [(name, value, values is below) for values in (above, below) for name, value in values.items()]
         return [(name, value, lower) for name, value, lower in given if value is not None]
+
+    @property
+    def own(self) -> list[tuple[str, float, bool]]:
+        """The released name of `app_thresholds`."""
+        return self.app_thresholds
 
     @model_validator(mode="after")
     def _names_own_metrics(self) -> "ThresholdSettings":

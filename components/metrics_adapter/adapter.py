@@ -71,7 +71,8 @@ class MetricsAdapter(Component):
         }
         self._settings = settings
         self._get = get
-        self._kinds = {**_KINDS, SourceKind.PROBE: partial(Probe, window=settings.monitoring.window)}
+        self._kinds = _KINDS.copy()
+        self._kinds[SourceKind.PROBE] = partial(Probe, window=settings.monitoring.window)
         self._containers: dict[str, ContainerReport] = {}
         self._aliases = Aliases()
         self._sources: dict[str, Source] = {}

@@ -44,11 +44,11 @@ def discover(
             taken.add(given)
     for name, container in containers.items():
         for kind in _DEFAULT_PATHS:
-            if (own := container.policy) and getattr(own, kind) and not container.paused:
-                thresholds = _thresholds(settings, name, own)
-                metric = LATENCY if kind is SourceKind.PROBE else _purpose(own, thresholds)
+            if (labels := container.policy) and getattr(labels, kind) and not container.paused:
+                thresholds = _thresholds(settings, name, labels)
+                metric = LATENCY if kind is SourceKind.PROBE else _purpose(labels, thresholds)
                 if (name, metric) not in taken:
-                    yield _labelled(container, own, kind, metric, thresholds)
+                    yield _labelled(container, labels, kind, metric, thresholds)
 
 
 def workloads_of(
@@ -72,13 +72,17 @@ def _metric_of(spec: Spec) -> str:
 
 
 def _labelled(
-    container: ContainerReport, own: OwnPolicy, kind: SourceKind, metric: str, thresholds: Mapping[str, Threshold]
+    container: ContainerReport,
+    labels: OwnPolicy,
+    kind: SourceKind,
+    metric: str,
+    thresholds: Mapping[str, Threshold],
 ) -> Spec | SourceStatus:
-    place: str = getattr(own, kind)
+    place: str = getattr(labels, kind)
     try:
         entry = {"workload": container.workload_id, "as": metric, kind: _url(container, place, kind)}
         if kind is SourceKind.PROMETHEUS:
-            entry["metric"] = own.metric  # type: ignore[assignment]
+            entry["metric"] = labels.metric  # type: ignore[assignment]
         return Spec(SourceSettings.model_validate(entry), thresholds, container.started_at, labelled=True)
     except ValueError as error:
         why = (
@@ -102,11 +106,11 @@ def _url(container: ContainerReport, place: str, kind: SourceKind) -> str:
     return f"http://{host}{place}{'' if parts[1] else _DEFAULT_PATHS[kind]}"
 
 
-def _purpose(own: OwnPolicy, thresholds: Mapping[str, Threshold]) -> str:
+def _purpose(labels: OwnPolicy, thresholds: Mapping[str, Threshold]) -> str:
     """The threshold that the metric of a label is for. The metric's name decides among several."""
-    name = own.metric or ""
+    name = labels.metric or ""
     wanted = [metric for metric in (LATENCY, THROUGHPUT, FPS) if metric in thresholds]
-    if own.probe and LATENCY in wanted:
+    if labels.probe and LATENCY in wanted:
         wanted.remove(LATENCY)
     if name in thresholds:
         return name
@@ -119,6 +123,6 @@ def _purpose(own: OwnPolicy, thresholds: Mapping[str, Threshold]) -> str:
     return wanted[0] if wanted else re.sub(r"[^\w.-]", "_", name, flags=re.ASCII)[:128] or LATENCY
 
 
-def _thresholds(settings: Settings, workload: str, own: OwnPolicy | None) -> dict[str, Threshold]:
-    found = thresholds_for(settings, workload, own)
-    return {metric: Threshold(value, below) for metric, value, below in found.own} if found else {}
+def _thresholds(settings: Settings, workload: str, labels: OwnPolicy | None) -> dict[str, Threshold]:
+    found = thresholds_for(settings, workload, labels)
+    return {metric: Threshold(value, below) for metric, value, below in found.app_thresholds} if found else {}

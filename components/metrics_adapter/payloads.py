@@ -29,7 +29,7 @@ _STAMP_KEYS: Final = ("timestamp", "ts", "time")
 
 
 @dataclass(frozen=True)
-class Record:
+class PayloadRecord:
     """One measurement: its numbers by dotted path."""
 
     numbers: dict[str, float]
@@ -44,7 +44,7 @@ class Record:
         return next((self.numbers[one] for one in tried if one in self.numbers), None)
 
 
-def records_in(payload: bytes, topic: str) -> list[Record]:
+def records_in(payload: bytes, topic: str) -> list[PayloadRecord]:
     """The records of a payload, the oldest first. A value without a name has that of its topic's last level.
 
     Raises SourceError.
@@ -57,12 +57,12 @@ def records_in(payload: bytes, topic: str) -> list[Record]:
     if text.startswith(("{", "[")):
         return _json(text)
     if _BARE.fullmatch(bare := text.strip('"')):
-        return [Record({f"fields.{level}": float(bare)})]
+        return [PayloadRecord({f"fields.{level}": float(bare)})]
     if values := _COLLECTD.fullmatch(text):
         numbers = [math.nan if one.upper() == "U" else float(one) for one in values[2].split(":")[1:]]
         names = [level] if len(numbers) == 1 else range(len(numbers))
         named = {f"fields.{name}": number for name, number in zip(names, numbers, strict=True)}
-        return [Record(named, stamp_ms=_stamp_ms(values[1]))]
+        return [PayloadRecord(named, stamp_ms=_stamp_ms(values[1]))]
     if records := [_line(line) for line in _LINE.finditer(text)]:
         return records
     raise SourceError(
@@ -82,7 +82,7 @@ def _float(value: Any) -> float | None:
     return float(text) if _BARE.fullmatch(text := str(value).strip()) else None
 
 
-def _json(text: str) -> list[Record]:
+def _json(text: str) -> list[PayloadRecord]:
     """The records of one JSON document or of several in a row. A batch is a record, and so is each member."""
     records, decoder, gap, at = [], json.JSONDecoder(), re.compile(r"\s*"), 0
     while at < len(text):
@@ -97,13 +97,13 @@ def _json(text: str) -> list[Record]:
     return records
 
 
-def _record(document: Any) -> Record:
+def _record(document: Any) -> PayloadRecord:
     numbers = dict(_numbers(document, ()))
     if not isinstance(document, dict):
-        return Record(numbers)
+        return PayloadRecord(numbers)
     tags = document.get("tags")
     stamp = next((_stamp_ms(document[key]) for key in _STAMP_KEYS if key in document), None)
-    return Record(numbers, str(document.get("name", "")), tags if isinstance(tags, dict) else {}, stamp)
+    return PayloadRecord(numbers, str(document.get("name", "")), tags if isinstance(tags, dict) else {}, stamp)
 
 
 def _numbers(value: Any, path: tuple[str, ...]) -> Iterator[tuple[str, float]]:
@@ -115,15 +115,15 @@ def _numbers(value: Any, path: tuple[str, ...]) -> Iterator[tuple[str, float]]:
         yield ".".join(path), number
 
 
-def plain_paths(record: Record) -> list[str]:
+def plain_paths(record: PayloadRecord) -> list[str]:
     """The paths of a record's measured numbers, as a person would write them."""
     paths = [path for path in record.numbers if path not in _STAMP_KEYS and not path.startswith("tags.")]
     return [path.removeprefix("fields.") for path in paths]
 
 
-def _line(line: re.Match[str]) -> Record:
+def _line(line: re.Match[str]) -> PayloadRecord:
     fields = {_unescaped(key): _float(value.rstrip("iu")) for key, value in _FIELD.findall(line["fields"])}
-    return Record(
+    return PayloadRecord(
         {f"fields.{key}": number for key, number in fields.items() if number is not None},
         _unescaped(line["name"]),
         {_unescaped(key): _unescaped(value) for key, value in _TAG.findall(line["tags"])},

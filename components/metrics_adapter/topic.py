@@ -6,7 +6,7 @@ from typing import Final
 
 from broker.bus import Delivery
 from components.common.component import Instant
-from components.metrics_adapter.payloads import Record, plain_paths, records_in
+from components.metrics_adapter.payloads import PayloadRecord, plain_paths, records_in
 from components.metrics_adapter.source import Reading, Source, SourceError, Spec, some, unit_in
 from components.metrics_adapter.worst import SILENCE_S, WorstSeries
 
@@ -63,7 +63,9 @@ class Topic(Source):
         if self.error is None and now.monotonic - self._silent_from > SILENCE_S:
             self.error = f"no value for over {SILENCE_S:g} s; check the topic, the publisher and the access rules"
 
-    def _series(self, records: list[Record], topic: str) -> tuple[str, dict[Hashable, tuple[float, int | None]]]:
+    def _series(
+        self, records: list[PayloadRecord], topic: str
+    ) -> tuple[str, dict[Hashable, tuple[float, int | None]]]:
         """The name of the wanted number, and its newest value and stamp in each series."""
         wanted = self.settings.labels
         chosen = [one for one in records if all(str(one.tags.get(key)) == wanted[key] for key in wanted)]
@@ -86,12 +88,12 @@ class Topic(Source):
         return _last(path), newest
 
 
-def _paths(records: list[Record]) -> list[str]:
+def _paths(records: list[PayloadRecord]) -> list[str]:
     """The paths to choose from. Those of a batch's members come first: they do not depend on the order."""
     return list(dict.fromkeys(path for one in reversed(records) for path in plain_paths(one)))
 
 
-def _only_path(records: list[Record]) -> str:
+def _only_path(records: list[PayloadRecord]) -> str:
     paths = _paths(records)
     if len(paths) != 1:
         raise SourceError(f"set path to one of: {some(paths)}" if paths else "a message has no number")

@@ -38,7 +38,7 @@ class OpenEpisodes:
     def update(self, workload: Workload, episode: Episode, now: Instant) -> PerfState:
         """The state to publish for an open episode."""
         indicators = workload.indicators(now.monotonic)
-        episode.since_ms = episode.since_ms or now.epoch_ms - round((now.monotonic - episode.sign_at) * 1000)
+        episode.since_ms = episode.since_ms or now.epoch_ms - round((now.monotonic - episode.first_bad_at) * 1000)
         self._published[workload.node, workload.name] = state = PerfState(
             node=workload.node,
             workload_id=workload.name,

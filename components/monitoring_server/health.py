@@ -110,35 +110,35 @@ class Health:
             return []
         self._step_at = now
         if not self._round and now - self._round_at >= ROUND_S:
-            watched = ((one.node, one.name) for one in self._fleet if one.own)
+            watched = ((one.node, one.name) for one in self._fleet if one.app_windows)
             keys = (*self._published, *watched, *self._kills, *self.kill_totals)
             self._round, self._round_at = list(dict.fromkeys(keys)), now
         out: list[Output] = []
         for _ in range(min(LOOKS_PER_STEP, len(self._round))):
-            out += self._look(self._round.pop(), now)
+            out += self._publish_if_changed(self._round.pop(), now)
             if len(out) >= MESSAGES_PER_STEP:
                 break
         return out
 
-    def _look(self, key: Key, now: float) -> list[Output]:
+    def _publish_if_changed(self, key: Key, now: float) -> list[Output]:
         if key in self._kills and now - self._kills[key].at > KILLS_SHOWN_S:
             del self._kills[key]
         workload, last = self._fleet.find(*key), self._published.get(key)
         if workload is None and key not in self._kills:
             self.kill_totals.pop(key, None)
-        own = workload.own if workload is not None and workload.runs else ()
-        if not own and key not in self._kills:
+        app_windows = workload.app_windows if workload is not None and workload.runs else ()
+        if not app_windows and key not in self._kills:
             if last is None or (last.facts is None and now - last.at < TAKE_OVER_S):
                 return []
             del self._published[key]
             return [Cleared(WorkloadHealth, {"node": key[0], "workload_id": key[1]})]
-        silent = _silent(workload, now) if workload and own else ()
-        facts = _Facts(tuple(_state(window, now) for window in own), silent, self._kills.get(key))
-        intervals = tuple(window.interval_s or 0.0 for window in own)
+        silent = _silent(workload, now) if workload and app_windows else ()
+        facts = _Facts(tuple(_state(window, now) for window in app_windows), silent, self._kills.get(key))
+        intervals = tuple(window.interval_s or 0.0 for window in app_windows)
         if last is not None and last.facts == facts and not _pace_changed(last, intervals, now):
             return []
         self._published[key] = _Published(facts, intervals, now)
-        return [_message(key, workload, own, facts, now)]
+        return [_message(key, workload, app_windows, facts, now)]
 
 
 def _state(window: Window, now: float) -> tuple[str, float, bool, bool, bool]:
@@ -150,7 +150,7 @@ def _silent(workload: Workload, now: float) -> tuple[str, ...]:
     """The own metrics that have had no sample for longer than their pace explains."""
     if now - workload.began_at < FIRST_SAMPLE_S:
         return ()
-    late = (one for one in workload.own if not one.arrives(now) and now - one.arrived_at >= FIRST_SAMPLE_S)
+    late = (one for one in workload.app_windows if not one.arrives(now) and now - one.arrived_at >= FIRST_SAMPLE_S)
     return tuple(dict.fromkeys(window.threshold.metric for window in late))
 
 
@@ -162,7 +162,7 @@ def _pace_changed(last: _Published, intervals: tuple[float, ...], now: float) ->
 
 
 def _message(
-    key: Key, workload: Workload | None, own: tuple[Window, ...], facts: _Facts, now: float
+    key: Key, workload: Workload | None, app_windows: tuple[Window, ...], facts: _Facts, now: float
 ) -> WorkloadHealth:
     kills = facts.kills
     needs = [_of_kills(kills, workload)] if kills else []
@@ -170,7 +170,7 @@ def _message(
     return WorkloadHealth(
         node=key[0],
         workload_id=key[1],
-        watched=tuple(_watched(window, now) for window in own),
+        watched=tuple(_watched(window, now) for window in app_windows),
         oom_kills=kills.number if kills else 0,
         killed_at=kills.epoch_ms if kills else None,
         attention="; ".join(needs)[:2048] or None,
@@ -207,7 +207,7 @@ def _of_kills(kills: _Kills, workload: Workload | None) -> str:
 def _of_silence(workload: Workload, metrics: tuple[str, ...]) -> str:
     topic = f"metrics/{workload.node}/app/{workload.name}"
     names = ", ".join(metrics)
-    if any(window.threshold.metric in metrics and window.arrived_at != NEVER for window in workload.own):
+    if any(window.threshold.metric in metrics and window.arrived_at != NEVER for window in workload.app_windows):
         return f"its samples of {names} have stopped: unless it is idle, check what publishes on {topic}"
     others = ", ".join(ascii(name[:48])[1:-1] for name in workload.app if name not in metrics)
     if others:

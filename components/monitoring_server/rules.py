@@ -39,15 +39,18 @@ class Rules:
     """Whether the workload gets a start-up boost."""
 
 
-def rules_of(settings: Settings, workload: str, own: OwnPolicy | None, *, lends: bool) -> Rules:
-    """The rules of a workload with the labels `own`. One bad sample of any kind degrades a lender."""
-    policy = policy_for(settings, workload, own)
-    found = (thresholds_of_lender if lends else thresholds_for)(settings, workload, own)
-    confirms = bool(found and found.own) and not settings.monitoring.model_fields_set & {"window", "needed"}
+def rules_of(settings: Settings, workload: str, labels: OwnPolicy | None, *, lends: bool) -> Rules:
+    """The rules of a workload with the labels `labels`. One bad sample of any kind degrades a lender."""
+    policy = policy_for(settings, workload, labels)
+    found = (thresholds_of_lender if lends else thresholds_for)(settings, workload, labels)
+    confirms = bool(found and found.app_thresholds) and not settings.monitoring.model_fields_set & {
+        "window",
+        "needed",
+    }
     return Rules(
         settings.monitoring.model_copy(update={"needed": 1}) if lends else settings.monitoring,
         tuple(thresholds_of(found)) if found else (),
-        USE_METRICS if lends else named_uses(settings, workload, own),
+        USE_METRICS if lends else named_uses(settings, workload, labels),
         Signs.of(policy),
         confirms,
         policy.startup is not None,
@@ -57,4 +60,4 @@ def rules_of(settings: Settings, workload: str, own: OwnPolicy | None, *, lends:
 def thresholds_of(found: ThresholdSettings) -> list[Threshold]:
     """The thresholds of a workload: symptoms that users feel first, then their causes."""
     uses = [(name, getattr(found, name), False) for name in (CPU, THROTTLED, MEMORY)]
-    return [Threshold(*one) for one in (*found.own, *uses) if isinstance(one[1], float)]
+    return [Threshold(*one) for one in (*found.app_thresholds, *uses) if isinstance(one[1], float)]

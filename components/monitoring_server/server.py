@@ -69,20 +69,20 @@ class MonitoringServer(Component):
         self._sweep_at = 0.0
         self._settled_at = math.inf
         self.handlers = {
-            ContainerMetrics: self._containers,
-            AppMetrics: self._app,
-            AppValue: lambda message, now: self._app(message.metrics, now, f"/{message.metric}"),
-            Malformed: self._malformed,
-            NodeMetrics: self._node,
-            NodeInfo: self._info,
-            NodeSnapshot: self._snapshot,
-            NodeLoans: self._loans,
+            ContainerMetrics: self._on_containers,
+            AppMetrics: self._on_app,
+            AppValue: lambda message, now: self._on_app(message.metrics, now, f"/{message.metric}"),
+            Malformed: self._on_malformed,
+            NodeMetrics: self._on_node,
+            NodeInfo: self._on_info,
+            NodeSnapshot: self._on_snapshot,
+            NodeLoans: self._on_loans,
             VehicleMode: lambda message, now: self._apply(self.fleet.in_mode(message.mode), now),
-            PerfOutcome: self._outcome,
+            PerfOutcome: self._on_outcome,
             PerfState: self._open.on_retained,
             WorkloadHealth: self._health.on_retained,
-            ComponentStatus: self._agent,
-            Cleared: self._cleared,
+            ComponentStatus: self._on_agent,
+            Cleared: self._on_cleared,
         }
 
     @property
@@ -118,7 +118,7 @@ class MonitoringServer(Component):
             due, _, workload, episode = heapq.heappop(self._follow_ups)
             here = workload.episode is episode and self.fleet.find(workload.node, workload.name) is workload
             if here and due == episode.due_at:
-                out += self._follow_up(workload, episode, now)
+                out += self._follow_up_episode(workload, episode, now)
         if at >= self._sweep_at:
             self._sweep_at = at + SWEEP_S
             self.fleet.forget_silent(at)
@@ -137,7 +137,7 @@ class MonitoringServer(Component):
 
     # Samples. The loop over containers runs 20,000 times a second on one core, so it stays plain.
 
-    def _containers(self, message: ContainerMetrics, now: Instant) -> list[Output]:
+    def _on_containers(self, message: ContainerMetrics, now: Instant) -> list[Output]:
         node = self.fleet.node(message.node)
         if node is None:
             return []
@@ -165,13 +165,13 @@ class MonitoringServer(Component):
             return self._judge(workload, now)
         out: list[Output] = []
         if workload.runtime_id:
-            workload.begin_anew(now.monotonic)  # no recovery is told: it would end the new one's boost
+            workload.start_new_container(now.monotonic)  # no recovery is told: it would end the new one's boost
             out += self._open.ended((workload.node, workload.name))
         if stray := self.fleet.identify(node, workload, use.runtime_id):
             out += self._end(stray, now)
         return out + self._judge(workload, now) if workload.add_use(use, now.monotonic) else out
 
-    def _app(self, message: AppMetrics, now: Instant, below: str = "") -> list[Output]:
+    def _on_app(self, message: AppMetrics, now: Instant, below: str = "") -> list[Output]:
         settled = now.monotonic >= self._settled_at
         self._unmatched.check(message, now.monotonic, self._agents if settled else None, below)
         node = self.fleet.node(message.node)
@@ -190,11 +190,11 @@ class MonitoringServer(Component):
             return out
         return self._judge(workload, now)
 
-    def _malformed(self, item: Malformed, now: Instant) -> list[Output]:
+    def _on_malformed(self, item: Malformed, now: Instant) -> list[Output]:
         self._unmatched.refused(item, now.monotonic)
         return []
 
-    def _node(self, message: NodeMetrics, now: Instant) -> list[Output]:
+    def _on_node(self, message: NodeMetrics, now: Instant) -> list[Output]:
         if (node := self.fleet.node(message.node)) is not None:
             node.metrics, node.metrics_at = message, now.monotonic
         return []
@@ -209,38 +209,45 @@ class MonitoringServer(Component):
         if change is PerfStatus.RECOVERED:
             return self._end(workload, now)
         if episode and episode.event_id not in self._events and workload.persists(episode, now.monotonic):
-            return self._follow_up(workload, episode, now)
+            return self._follow_up_episode(workload, episode, now)
         return []
 
     def _begin(self, workload: Workload, now: Instant) -> list[Output]:
-        if self._no_room(workload) or not workload.may_begin(now.monotonic):
+        if self._no_room(workload) or not workload.may_begin_episode(now.monotonic):
             return []
-        episode = self._open.inherited(workload, now) or Episode(self._new_id(), workload.sign_at(now.monotonic))
+        episode = self._open.inherited(workload, now) or Episode(
+            self._new_id(), workload.first_bad_at(now.monotonic)
+        )
         workload.episode = episode
         workload.new_status(now.monotonic)  # adds the degraded metrics to the episode
         return self._degraded(workload, episode, now)
 
     def _degraded(self, workload: Workload, episode: Episode, now: Instant) -> list[Output]:
         self._schedule(workload, episode, now.monotonic + self._settings.repeat_s)
-        event = self._raise(PerfDegraded, workload, episode, now)
-        episode.event_id, episode.told = event.event_id, {one.metric: one.value for one in event.indicators}
+        event = self._publish_event(PerfDegraded, workload, episode, now)
+        episode.event_id, episode.reported_values = (
+            event.event_id,
+            {one.metric: one.value for one in event.indicators},
+        )
         episode.raised_at = workload.acted_at = now.monotonic
         episode.grade = workload.grade(episode, now.monotonic)
         killed = event.strain and event.strain.oom_kills and event.limits and event.limits.memory_limit
-        episode.killed_under, workload.pending_kills = killed or 0, None
+        episode.killed_at_limit_mib, workload.pending_kills = killed or 0, None
         return [event, self._open.update(workload, episode, now)]
 
     def _end(self, workload: Workload, now: Instant) -> list[Output]:
         episode = workload.episode
         if episode is None:
             return []
-        lasted_ms = round((now.monotonic - episode.sign_at) * 1000)
-        relief_ms = round(max(0, workload.good_at(episode, now.monotonic) - episode.sign_at) * 1000)
-        event = self._raise(PerfRecovered, workload, episode, now, lasted_ms=lasted_ms, relief_ms=relief_ms)
+        lasted_ms = round((now.monotonic - episode.first_bad_at) * 1000)
+        relief_ms = round(max(0, workload.good_at(episode, now.monotonic) - episode.first_bad_at) * 1000)
+        event = self._publish_event(
+            PerfRecovered, workload, episode, now, lasted_ms=lasted_ms, relief_ms=relief_ms
+        )
         workload.episode = None
         return [event, *self._open.ended((workload.node, workload.name))]
 
-    def _follow_up(self, workload: Workload, episode: Episode, now: Instant) -> list[Output]:
+    def _follow_up_episode(self, workload: Workload, episode: Episode, now: Instant) -> list[Output]:
         if not workload.can_judge(episode, now.monotonic) or self._no_room(workload):
             self._schedule(workload, episode, now.monotonic + HOLD_S)
             return []
@@ -255,7 +262,7 @@ class MonitoringServer(Component):
         episode.due_at = due
         heapq.heappush(self._follow_ups, (due, next(self._order), workload, episode))
 
-    def _raise(
+    def _publish_event(
         self, kind: type[PerfEvent], workload: Workload, episode: Episode, now: Instant, **more: int
     ) -> PerfEvent:
         """A new event. It is repeated until its outcome comes."""
@@ -283,7 +290,7 @@ class MonitoringServer(Component):
         self._repeater.repeat(event_id, event, at)
         return event
 
-    def _outcome(self, message: PerfOutcome, now: Instant) -> list[Output]:
+    def _on_outcome(self, message: PerfOutcome, now: Instant) -> list[Output]:
         if not self._repeater.answered(message.event_id):
             return []
         self._counters.outcomes.labels(message.outcome).inc()
@@ -303,12 +310,12 @@ class MonitoringServer(Component):
 
     # Nodes
 
-    def _info(self, message: NodeInfo, _now: Instant) -> list[Output]:
+    def _on_info(self, message: NodeInfo, _now: Instant) -> list[Output]:
         if (node := self.fleet.node(message.node)) is not None:
             node.info = message
         return []
 
-    def _snapshot(self, message: NodeSnapshot, now: Instant) -> list[Output]:
+    def _on_snapshot(self, message: NodeSnapshot, now: Instant) -> list[Output]:
         if (node := self.fleet.node(message.node)) is None:
             return []
         watched = self.fleet.workloads
@@ -319,7 +326,7 @@ class MonitoringServer(Component):
             out += self._open.sweep(self.fleet, now.monotonic)
         return out
 
-    def _loans(self, message: NodeLoans, now: Instant) -> list[Output]:
+    def _on_loans(self, message: NodeLoans, now: Instant) -> list[Output]:
         return self._apply(self.fleet.lend(message.node, {one.lender for one in message.loans}), now)
 
     def _apply(self, changes: Changes, now: Instant) -> list[Output]:
@@ -327,11 +334,11 @@ class MonitoringServer(Component):
         out: list[Output] = []
         for workload, rules in changes:
             out += self._end(workload, now)
-            workload.judge_by(rules)
+            workload.apply_rules(rules)
             out += self._judge(workload, now)
         return out
 
-    def _agent(self, message: ComponentStatus, now: Instant) -> list[Output]:
+    def _on_agent(self, message: ComponentStatus, now: Instant) -> list[Output]:
         known = self._agents.get(message.instance)
         if message.component != Role.NODE_AGENT or (known is None and len(self._agents) >= NODES_MAX):
             return []
@@ -345,7 +352,7 @@ class MonitoringServer(Component):
         self._unmatched.forget(node)
         return list(self._open.sweep(self.fleet, now.monotonic))
 
-    def _cleared(self, item: Cleared, now: Instant) -> list[Output]:
+    def _on_cleared(self, item: Cleared, now: Instant) -> list[Output]:
         if item.message is VehicleMode:
             return self._apply(self.fleet.in_mode(None), now)
         if item.message is PerfState:

@@ -126,7 +126,9 @@ class Unmatched:
             own = labels[name]
             probed = (own and own.probe) or any(names_workload(one, name, stable_name(own)) for one in patterns)
             found = (thresholds_for(settings, name, own) for settings in self._in_modes)
-            if probed and not any(metric == "latency_ms" for one in found if one for metric, *_ in one.own):
+            if probed and not any(
+                metric == "latency_ms" for one in found if one for metric, *_ in one.app_thresholds
+            ):
                 yield (
                     f"the probe of {name} on {snapshot.node} has no threshold, so it scales nothing: "
                     "add the label piriscale.latency-ms"

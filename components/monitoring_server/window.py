@@ -31,7 +31,7 @@ class Window:
         """Whether `needed` of the last samples are over the threshold."""
         self.calm = True
         """Whether none of them is."""
-        self.sign_at = NEVER
+        self.first_bad_at = NEVER
         """When the first bad sample of the latest series arrived."""
         self.good_at = NEVER
         """When the latest series of good samples began."""
@@ -49,28 +49,30 @@ class Window:
     def reset(self) -> None:
         """Forget all samples: they are out of date."""
         self._samples.clear()
-        self._over_bits = self._unclear_bits = self._taken = self._unspent = 0
+        self._over_bits = self._unclear_bits = self._taken = self._unreported = 0
         self.over, self.calm = False, True
         self.at = NEVER
 
-    def add(self, value: float, now: float, *, excused: bool = False, spent: bool = False) -> None:
-        """Add a sample. An `excused` one is good whatever its value.
+    def add(
+        self, value: float, now: float, *, count_as_good: bool = False, already_reported: bool = False
+    ) -> None:
+        """Add a sample. With `count_as_good` its value does not matter.
 
-        A `spent` one is the rest of a burst that has had its event. It can show recovery, but not degradation.
+        `already_reported`: the rest of a burst that has had its event. It can show recovery, but not degradation.
         """
         if self._pace is not None:
             self._stale_s = self._pace.stale_s(self._least_s)
         if now - self.at > self._stale_s:
             self.reset()
         signed = value * self._sign
-        unclear = signed > self._good and not excused
-        bad = unclear and signed > self._bad and not spent
+        unclear = signed > self._good and not count_as_good
+        bad = unclear and signed > self._bad and not already_reported
         if bad and not self._over_bits:
-            self.sign_at = now
+            self.first_bad_at = now
         if not unclear and (self._unclear_bits & 1 or not self._taken):
             self.good_at = now
         self._taken += 1
-        self._unspent = 0 if spent else self._unspent + 1
+        self._unreported = 0 if already_reported else self._unreported + 1
         self.at = now
         self._samples.append((now, value))
         self._over_bits = ((self._over_bits << 1) | bad) & self._full
@@ -78,7 +80,7 @@ class Window:
         self.over = self._over_bits.bit_count() >= self.needed
         self.calm = not self._over_bits
 
-    def prove(self, value: float, now: float) -> None:
+    def add_conclusive(self, value: float, now: float) -> None:
         """Add a sample that is proof by itself: it counts `needed` times."""
         for _ in range(self.needed):
             self.add(value, now)
@@ -104,7 +106,7 @@ class Window:
 
     @property
     def arrived_at(self) -> float:
-        """When its last sample came, also before a reset."""
+        """When the metric's last sample came, also before a reset."""
         return self._pace.at if self._pace else self.at
 
     @property
@@ -119,7 +121,7 @@ class Window:
     @property
     def since(self) -> float:
         """The time of the first sign of degradation or of the oldest sample, whichever is later."""
-        return max(self.sign_at, self._samples[0][0]) if self._samples else NEVER
+        return max(self.first_bad_at, self._samples[0][0]) if self._samples else NEVER
 
     @property
     def bad(self) -> bool:
@@ -138,8 +140,8 @@ class Window:
 
     @property
     def full(self) -> bool:
-        """Whether the window holds as many samples as it can, and none that is spent."""
-        return self._unspent >= self._full.bit_length()
+        """Whether the window holds as many samples as it can, and none that was already reported."""
+        return self._unreported >= self._full.bit_length()
 
     @property
     def clear(self) -> bool:

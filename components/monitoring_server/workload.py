@@ -33,7 +33,7 @@ class Episode:
     """The time from the first sign of degradation to the recovery."""
 
     episode_id: str
-    sign_at: float
+    first_bad_at: float
     """When the first sign came, monotonic seconds."""
     since_ms: int = 0
     """The same moment in UTC epoch ms, as it was first published."""
@@ -41,7 +41,7 @@ class Episode:
     """The metrics that crossed their threshold during the episode."""
     event_id: str = ""
     """The id of the newest event."""
-    told: dict[str, float] = field(default_factory=dict)
+    reported_values: dict[str, float] = field(default_factory=dict)
     """The metrics as that event told them."""
     outcome: PerfOutcome | None = None
     """The newest outcome of its events."""
@@ -51,7 +51,7 @@ class Episode:
     """When the next event is due, if nothing changes."""
     grade: Grade = Grade.CONCLUSIVE
     """The evidence of the newest event. If PolicyManager finds no cause in it, a better one is worth another."""
-    killed_under: int = 0
+    killed_at_limit_mib: int = 0
     """The memory limit of a kill that the newest event reported. More kills under it wait for a regular event."""
 
 
@@ -84,39 +84,39 @@ class Workload:
         self.app_at = NEVER
         self.outstanding = 0
         """The number of its events that have no outcome yet."""
-        self._begun_until = NEVER
+        self._rate_limited_until = NEVER
         self.rules = rules
-        self.begin_anew(now)
+        self.start_new_container(now)
 
-    def begin_anew(self, now: float) -> None:
+    def start_new_container(self, now: float) -> None:
         """The workload is another container now. Of its predecessor only the pending kills are kept."""
         self.runs = True
-        """Whether its container runs, as far as is known."""
+        """Whether the workload's container runs, as far as is known."""
         self.started_at = 0
         self.began_at = now
-        """When its run began, or when it was first seen, monotonic seconds."""
-        self.starts = self.rules.startup
+        """When the workload's run began, or when it was first seen, monotonic seconds."""
+        self.awaits_first_good_sample = self.rules.startup
         """Whether the first good sample is still awaited, which ends a start-up boost."""
         self.use, self.app = None, {}
         self._memory_limit: int | None = None
         """The limit in force, by the newest sample or snapshot. A kill can be reported with an older one."""
         self._paces: dict[str, Pace] = {}
-        self.judge_by(self.rules)
+        self.apply_rules(self.rules)
 
-    def judge_by(self, rules: Rules) -> None:
+    def apply_rules(self, rules: Rules) -> None:
         """Apply other rules. The samples so far and the episode are dropped."""
-        self.starts = rules.startup and (self.starts or not self.rules.startup)
+        self.awaits_first_good_sample = rules.startup and (self.awaits_first_good_sample or not self.rules.startup)
         self.rules = rules
         self.episode: Episode | None = None
         self.changed_at = self.acted_at = NEVER
-        """When its limits last changed; when they did, or an event was raised. Monotonic seconds."""
-        own = [one for one in rules.thresholds if one.metric not in USE_METRICS]
-        self._paces = {one.metric: self._paces.get(one.metric) or Pace() for one in own}
-        self.own = tuple(Window(one, rules.settings, self._paces[one.metric]) for one in own)
-        uses = {one.metric: Window(one, rules.settings) for one in rules.thresholds if one not in own}
+        """When the workload's limits last changed; when they did, or an event was raised. Monotonic seconds."""
+        of_app = [one for one in rules.thresholds if one.metric not in USE_METRICS]
+        self._paces = {one.metric: self._paces.get(one.metric) or Pace() for one in of_app}
+        self.app_windows = tuple(Window(one, rules.settings, self._paces[one.metric]) for one in of_app)
+        uses = {one.metric: Window(one, rules.settings) for one in rules.thresholds if one not in of_app}
         self._cpu, self._throttled, self._memory = uses.get(CPU), uses.get(THROTTLED), uses.get(MEMORY)
         self._uses = tuple(uses.values())
-        self.windows = (*self.own, *self._uses)
+        self.windows = (*self.app_windows, *self._uses)
         self._without_cpu = tuple(one for one in self.windows if one is not self._cpu or CPU in rules.named)
         self._confirmation = Confirmation(rules.signs, rules.settings.stale_s) if rules.confirms else None
         self._recent: Recent | None = None
@@ -126,11 +126,11 @@ class Workload:
     @property
     def seen_at(self) -> float:
         """When the workload's last sample arrived; later, while a slow sender's sample is still fresh."""
-        return max(self.used_at, self.app_at, *(one.stale_at for one in self.own))
+        return max(self.used_at, self.app_at, *(one.stale_at for one in self.app_windows))
 
     @property
     def alive(self) -> bool:
-        """Whether its container was running at the last sample."""
+        """Whether the workload's container was running at the last sample."""
         return self.runs and self.use is not None and not self.use.oom_kills
 
     # Samples
@@ -175,34 +175,34 @@ class Workload:
         limit = use.limits.memory_limit or 1
         share, named = 100 * use.usage.memory / limit, MEMORY in self.rules.named
         if share <= window.threshold.value:
-            window.add(share, now, excused=not named)
+            window.add(share, now, count_as_good=not named)
             return
         short = fills(before, use, span_s, limit)
         if not named:
             self._growth = self._growth or Growth()
             short = self._growth.grows(use.usage.memory, limit, now, fast=short)
         if short:
-            window.prove(share, now)
+            window.add_conclusive(share, now)
         else:
-            window.add(share, now, excused=not named and not self.rules.signs.memory(use))
+            window.add(share, now, count_as_good=not named and not self.rules.signs.memory(use))
 
     def add_kills(self, use: ContainerUse, now: float, *, proof: bool = True) -> None:
         """Count the OOM kills of a sample, which may be of the container's predecessor."""
         self._growth = None
         limit = use.limits.memory_limit or 0
-        if proof and limit > (self.episode.killed_under if self.episode else 0):
+        if proof and limit > (self.episode.killed_at_limit_mib if self.episode else 0):
             earlier = self.pending_kills.number if self.pending_kills else 0
             self.pending_kills = Kills(earlier + (use.oom_kills or 0), limit, now)
         elif proof and limit and self._memory is not None:
-            self._memory.prove(100.0, now)
+            self._memory.add_conclusive(100.0, now)
 
-    def _weigh_kills(self, now: float) -> None:
+    def _apply_pending_kills(self, now: float) -> None:
         """Pending kills prove that memory is short, unless the limit has risen since."""
         kills, limit = self.pending_kills, self._memory_limit
         if kills is None or limit is None or limit > kills.limit or now - kills.at > KILL_PENDING_S:
             self.pending_kills = None
         elif self._memory is not None:
-            self._memory.prove(100.0, now)
+            self._memory.add_conclusive(100.0, now)
 
     def add_app(self, sample: AppMetrics, now: float) -> None:
         """Add one sample of the application's own measurements."""
@@ -212,13 +212,15 @@ class Workload:
                 self._paces[name].arrive(now, sample.sent_s)
             if name in self._paces or name in self.app or name not in sample.values or len(self.app) < NAMES_KEPT:
                 self.app[name] = (value, now)
-        for window in self.own:
+        for window in self.app_windows:
             if (name := window.threshold.metric) in measures:
                 burst_at = self._paces[name].burst_at
-                window.add(measures[name], now, spent=burst_at is not None and burst_at <= self.acted_at)
+                window.add(
+                    measures[name], now, already_reported=burst_at is not None and burst_at <= self.acted_at
+                )
                 if self._confirmation is not None:
-                    told = self.episode.told.get(name) if self.episode else None
-                    suspect = window.bad and window.worsened(told, measures[name])
+                    reported_value = self.episode.reported_values.get(name) if self.episode else None
+                    suspect = window.bad and window.worsened(reported_value, measures[name])
                     self._confirmation.add_app(window, now, suspect=suspect, in_episode=self.episode is not None)
 
     def reset(self, now: float) -> None:
@@ -238,7 +240,7 @@ class Workload:
         if report.started_at != self.started_at:
             if self.started_at:
                 self.began_at, self._growth = now, None
-            self.starts, self.started_at = self.rules.startup, report.started_at
+            self.awaits_first_good_sample, self.started_at = self.rules.startup, report.started_at
         if not report.running:
             self.app = {}
 
@@ -261,22 +263,22 @@ class Workload:
 
     # Judgement
 
-    def _deciding(self, now: float) -> tuple[Window, ...]:
+    def _deciding_windows(self, now: float) -> tuple[Window, ...]:
         """The metrics that count now. CPU use does not while an own metric arrives, or is still awaited."""
-        awaited = bool(self.own) and now - self.began_at < FIRST_SAMPLE_S
+        awaited = bool(self.app_windows) and now - self.began_at < FIRST_SAMPLE_S
         awaited = awaited and all(pace.at < self.began_at for pace in self._paces.values())
-        if awaited or any(window.arrives(now) for window in self.own):
+        if awaited or any(window.arrives(now) for window in self.app_windows):
             return self._without_cpu
         return self._uses if any(window.fresh(now) for window in self._uses) else self.windows
 
-    def _over(self, now: float) -> list[Window]:
-        return [window for window in self._deciding(now) if window.over and window.fresh(now)]
+    def _breached_windows(self, now: float) -> list[Window]:
+        return [window for window in self._deciding_windows(now) if window.over and window.fresh(now)]
 
     def new_status(self, now: float) -> PerfStatus | None:
         """DEGRADED when an episode must begin, RECOVERED when the present one is over, else None."""
         if self.pending_kills is not None:
-            self._weigh_kills(now)
-        over = self._over(now)
+            self._apply_pending_kills(now)
+        over = self._breached_windows(now)
         if self.episode is None:
             return PerfStatus.DEGRADED if over else None
         if over:
@@ -289,32 +291,32 @@ class Workload:
 
         If the metrics of the episode no longer decide, those that do must show it.
         """
-        deciding = [one for one in self._deciding(now) if one not in self.own or one.arrives(now)]
+        deciding = [one for one in self._deciding_windows(now) if one not in self.app_windows or one.arrives(now)]
         proofs = [window for window in deciding if window in episode.windows]
         others = [window for window in deciding if window not in proofs and window.fresh(now)]
         if proofs:
             well = all(window.fresh(now) and window.clear for window in proofs)
         else:
-            well = any(window.enough or window in self.own for window in others)
-        return well and all(window.calm for window in others) and not self._awaits_own(now)
+            well = any(window.enough or window in self.app_windows for window in others)
+        return well and all(window.calm for window in others) and not self._awaits_app_metric(now)
 
-    def _awaits_own(self, now: float) -> bool:
+    def _awaits_app_metric(self, now: float) -> bool:
         """Whether an own metric arrives, but has no sample since the limits changed."""
-        return any(window.arrives(now) and not window.fresh(now) for window in self.own)
+        return any(window.arrives(now) and not window.fresh(now) for window in self.app_windows)
 
     def just_became_ready(self, now: float) -> bool:
         """Whether the application does well for the first time since its start. Then its boost can end."""
-        if not self.starts:
+        if not self.awaits_first_good_sample:
             return False
-        own = [window for window in self.own if window.fresh(now)]
-        self.starts = not own or not all(window.good for window in own)
-        return not self.starts
+        fresh = [window for window in self.app_windows if window.fresh(now)]
+        self.awaits_first_good_sample = not fresh or not all(window.good for window in fresh)
+        return not self.awaits_first_good_sample
 
-    def may_begin(self, now: float) -> bool:
+    def may_begin_episode(self, now: float) -> bool:
         """Whether an episode may begin now. Episodes are logged and stored, so a flapping workload must wait."""
-        if self._begun_until - now > EPISODES_SOON - 1:
+        if self._rate_limited_until - now > EPISODES_SOON - 1:
             return False
-        self._begun_until = max(self._begun_until, now) + 1
+        self._rate_limited_until = max(self._rate_limited_until, now) + 1
         return True
 
     def can_judge(self, episode: Episode, now: float) -> bool:
@@ -325,11 +327,11 @@ class Workload:
         changed = self.changed_at > episode.raised_at
         judged = [
             window
-            for window in self._deciding(now)
+            for window in self._deciding_windows(now)
             if window in episode.windows and window.fresh(now) and (window.full if changed else window.enough)
         ]
         killed = self.pending_kills is not None and self._memory is not None
-        return killed or any(window is self._memory or not self._awaits_own(now) for window in judged)
+        return killed or any(window is self._memory or not self._awaits_app_metric(now) for window in judged)
 
     def persists(self, episode: Episode, now: float) -> bool:
         """Whether the degradation continues after a change of limits, or after an event without a cause.
@@ -339,17 +341,19 @@ class Workload:
         """
         if self.pending_kills is not None and self._memory is not None:
             return True
-        if MEMORY not in episode.told and self._memory in self._over(now):
+        if MEMORY not in episode.reported_values and self._memory in self._breached_windows(now):
             return self.can_judge(episode, now)
         changed = self.changed_at > episode.raised_at
         best = Grade.CACHE_SHORT if self.use is not None and self.use.memory_refaults else Grade.CONCLUSIVE
         if not changed and (episode.grade >= best or self.grade(episode, now) <= episode.grade):
             return False
-        return any(window.full or not changed for window in self._over(now)) and self.can_judge(episode, now)
+        return any(window.full or not changed for window in self._breached_windows(now)) and self.can_judge(
+            episode, now
+        )
 
     def grade(self, episode: Episode, now: float) -> Grade:
         """How much the container's samples tell about the cause of the episode."""
-        if self._recent is None or self._recent.count_since(episode.sign_at) < self.rules.settings.needed:
+        if self._recent is None or self._recent.count_since(episode.first_bad_at) < self.rules.settings.needed:
             return Grade.FEW_SAMPLES
         if self.use is None or (found := self.evidence(now)) is None:
             return Grade.NO_SHORTAGE
@@ -361,26 +365,26 @@ class Workload:
 
     # What an event tells
 
-    def sign_at(self, now: float) -> float:
+    def first_bad_at(self, now: float) -> float:
         """The earliest first sign among the metrics now over their threshold, monotonic seconds."""
-        return min((window.sign_at for window in self._over(now)), default=now)
+        return min((window.first_bad_at for window in self._breached_windows(now)), default=now)
 
     def good_at(self, episode: Episode, now: float) -> float:
         """When the last of the episode's metrics became good again; the own ones, if it has any."""
         good = [window for window in episode.windows if window.good]
-        return max((one.good_at for one in [one for one in good if one in self.own] or good), default=now)
+        return max((one.good_at for one in [one for one in good if one in self.app_windows] or good), default=now)
 
     def indicators(self, now: float) -> tuple[Indicator, ...]:
         """The metrics that the episode is about, own ones first. Then the other fresh own metrics."""
-        about = self._indicating(now)
-        rest = [window for window in self.own if window.fresh(now) and window not in about]
+        about = self._reported_windows(now)
+        rest = [window for window in self.app_windows if window.fresh(now) and window not in about]
         return tuple(window.indicator for window in (*about, *rest))
 
-    def _indicating(self, now: float) -> list[Window]:
+    def _reported_windows(self, now: float) -> list[Window]:
         """The metrics over their threshold. Else those of the episode that are not well yet, else all of them."""
         windows = self.episode.windows if self.episode else set()
-        of_episode = [window for window in self._deciding(now) if window in windows and window.fresh(now)]
-        return self._over(now) or [window for window in of_episode if not window.clear] or of_episode
+        of_episode = [window for window in self._deciding_windows(now) if window in windows and window.fresh(now)]
+        return self._breached_windows(now) or [window for window in of_episode if not window.clear] or of_episode
 
     def evidence(self, now: float) -> tuple[Amount, Strain] | None:
         """The workload's usage and signs of shortage during the judged period; None: not known."""
@@ -389,7 +393,7 @@ class Workload:
         recent = self._recent or Recent()
         if self._recent is None and self.used_at > self.changed_at:
             recent.add(self.use, self.used_at)
-        found = recent.since(min((window.since for window in self._indicating(now)), default=now))
+        found = recent.since(min((window.since for window in self._reported_windows(now)), default=now))
         if self.pending_kills is None:
             return found
         usage, strain = found or (self.use.usage, Strain())

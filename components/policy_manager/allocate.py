@@ -9,7 +9,7 @@ from enum import IntEnum
 class Tier(IntEnum):
     """The order in which capacity is given out, after the floors."""
 
-    OWN = 0
+    BASELINE = 0
     KEPT = 1
     WAITING = 2
     DEMAND = 3
@@ -23,15 +23,15 @@ class Claim:
     name: str
     priority: int
     floor: int
-    """What it keeps whatever others need."""
-    own: int = 0
-    """What it needs of its baseline."""
+    """What the workload keeps whatever others need."""
+    baseline: int = 0
+    """What the workload needs of its baseline."""
     kept: int = 0
-    """What it gives up only for the baseline of another."""
+    """What the workload gives up only for the baseline of another."""
     need: int = 0
     """Its demand without the spare."""
     urgent: bool = False
-    """Whether its own metric calls for that. Otherwise it is only busy."""
+    """Whether the workload's own metric calls for that. Otherwise it is only busy."""
     idle: int = 0
     """The baseline of a lender that does not need it."""
     spare: int = 0
@@ -44,7 +44,7 @@ class Claim:
 
         `last_application` is the lowest priority of an urgent claim.
         """
-        yield (Tier.OWN, -self.priority), self.own
+        yield (Tier.BASELINE, -self.priority), self.baseline
         yield (Tier.KEPT, -self.priority), self.kept
         yield (Tier.DEMAND, -self.priority, 0 if self.urgent else 2), self.need
         yield (Tier.DEMAND, -last_application, 1), self.margin
@@ -65,13 +65,15 @@ def allocate(capacity: int, claims: Collection[Claim], waiting: Sequence[int] = 
     for rank, levels in sorted(ranks.items()):
         for amount in waiting if rank == (Tier.WAITING,) else ():
             free -= amount if amount <= free else 0  # an action is granted whole or not at all
-        for name, more in _fairly(free, {name: level - shares[name] for name, level in levels.items()}):
+        for name, more in _max_min_fair_parts(
+            free, {name: level - shares[name] for name, level in levels.items()}
+        ):
             shares[name] += more
             free -= more
     return shares
 
 
-def _fairly(free: int, lacks: Mapping[str, int]) -> Iterator[tuple[str, int]]:
+def _max_min_fair_parts(free: int, lacks: Mapping[str, int]) -> Iterator[tuple[str, int]]:
     """Max-min fairness: equal parts, and what a small need leaves goes to the larger ones."""
     needs = sorted((lack, name) for name, lack in lacks.items() if lack > 0)
     for served, (lack, name) in enumerate(needs):

@@ -4,7 +4,7 @@ import math
 from typing import Final
 
 from components.policy_manager.allocate import Claim
-from components.policy_manager.demand import baseline
+from components.policy_manager.demand import baseline_in_mode
 from components.policy_manager.facts import Facts
 from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT
 from components.policy_manager.tuning import DEADBAND
@@ -19,9 +19,9 @@ LENDS_AGAIN_S: Final = 60.0
 
 
 def is_idle_lender(facts: Facts) -> bool:
-    """Whether it may lend, and does not need its baseline."""
+    """Whether the workload may lend, and does not need its baseline."""
     record = facts.record
-    calm = record.episode is None and not facts.boosted and facts.now - record.needed_own_at >= LENDS_AGAIN_S
+    calm = record.episode is None and not facts.boosted and facts.now - record.needed_baseline_at >= LENDS_AGAIN_S
     return facts.policy.lend and calm
 
 
@@ -31,24 +31,24 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
     `peak` is its need in the last minute, if its agent has just said so. `owed`: what others lack of their own.
     """
     limit, policy = facts.limits[name], facts.policy
-    own = min(wanted, baseline(facts, name))
-    lends = is_idle_lender(facts) and wanted <= own
-    least = _lender_keeps(facts, name, peak) if lends else own
+    baseline = min(wanted, baseline_in_mode(facts, name))
+    lends = is_idle_lender(facts) and wanted <= baseline
+    least = _lender_keeps(facts, name, peak) if lends else baseline
     kept = min(limit, wanted) if facts.paused is not None or not policy.reclaim else 0
     need = facts.account(name).need
     if name == MEMORY_LIMIT:  # cache yields to a higher rank, so it is need and no floor
         need = max(need, facts.usage.cache_need)
-        least = max(least, facts.safe_memory(own, this_run=not lends) or limit)
-    follows_use = name == CPU_LIMIT and facts.account(name).urgent and need > own
+        least = max(least, facts.safe_memory(baseline, this_run=not lends) or limit)
+    follows_use = name == CPU_LIMIT and facts.account(name).urgent and need > baseline
     return Claim(
         name=facts.name,
         priority=policy.priority,
         floor=min(limit, wanted, max(least, kept - owed)),
-        own=0 if lends else own,
+        baseline=0 if lends else baseline,
         kept=0 if lends else kept,
         need=0 if lends else wanted if facts.boosted else min(wanted, need),
         urgent=facts.account(name).urgent or facts.boosted,
-        idle=own,
+        idle=baseline,
         spare=min(limit, wanted),
         margin=min(limit, wanted, round(need * (1 + DEADBAND / 2))) if follows_use else 0,
     )

@@ -33,21 +33,21 @@ class Ceiling(NamedTuple):
 def demand(facts: Facts, name: str) -> Demand:
     """The demand for one limit. Each layer may replace the one before."""
     found = _baseline(facts, name)
-    for layer in (_needed, _spare, _outweighed, _boosted, _bounded, _safe):
+    for layer in (_needed, _spare, _weight_by_priority, _boosted, _bounded, _safe):
         found = layer(facts, name, found)
     return found
 
 
-def baseline(facts: Facts, name: str) -> int:
+def baseline_in_mode(facts: Facts, name: str) -> int:
     """Its own limit, within the bounds of the mode."""
     return _bounded(facts, name, _baseline(facts, name)).limit
 
 
 def _baseline(facts: Facts, name: str) -> Demand:
     account = facts.account(name)
-    if account.cause in _TEMPORARY and account.given != account.own:
-        return Demand(account.own, account.cause, _TEMPORARY[account.cause])
-    return Demand(account.own, CauseType.RESTORE, account.why or "these are its own limits")
+    if account.cause in _TEMPORARY and account.given != account.baseline:
+        return Demand(account.baseline, account.cause, _TEMPORARY[account.cause])
+    return Demand(account.baseline, CauseType.RESTORE, account.why or "these are its own limits")
 
 
 def _needed(facts: Facts, name: str, found: Demand) -> Demand:
@@ -60,10 +60,10 @@ def _needed(facts: Facts, name: str, found: Demand) -> Demand:
 
 def _spare(facts: Facts, name: str, found: Demand) -> Demand:
     """Spare is kept, but never asked for."""
-    return found._replace(limit=max(found.limit, min(facts.account(name).keeps, facts.limits[name])))
+    return found._replace(limit=max(found.limit, min(facts.account(name).with_spare, facts.limits[name])))
 
 
-def _outweighed(facts: Facts, name: str, found: Demand) -> Demand:
+def _weight_by_priority(facts: Facts, name: str, found: Demand) -> Demand:
     """A lower priority never ends with the higher weight."""
     if name != WEIGHT or facts.outweighed_by is None or found.limit >= (weight := ceiling(facts, name).limit):
         return found
@@ -94,7 +94,7 @@ def _safe(facts: Facts, name: str, found: Demand) -> Demand:
     if name != MEMORY_LIMIT:
         return found
     limit = facts.limits[name]
-    safe = min(limit, facts.safe_memory(facts.account(name).own) or limit)
+    safe = min(limit, facts.safe_memory(facts.account(name).baseline) or limit)
     if safe <= found.limit:
         return found
     # ResourceManager grants nothing above the maximum, not even a fall.
@@ -104,25 +104,30 @@ def _safe(facts: Facts, name: str, found: Demand) -> Demand:
 
 def ceiling(facts: Facts, name: str) -> Ceiling:
     """The most that automatic scaling gives, and why. Only a mode cuts a limit that piriscale has not touched."""
-    policy, own, limit, show = facts.policy, facts.account(name).own, facts.limits[name], KINDS[name].show
+    policy, baseline, limit, show = (
+        facts.policy,
+        facts.account(name).baseline,
+        facts.limits[name],
+        KINDS[name].show,
+    )
     bounds = [Ceiling(LARGEST_QUANTITY, "")]
     if name == WEIGHT:
         weight = weight_for(policy.priority, policy.max_shares)
-        return Ceiling(max(weight, own), f"the maximum weight for priority {policy.priority} is {weight}")
+        return Ceiling(max(weight, baseline), f"the maximum weight for priority {policy.priority} is {weight}")
     if (most := policy.max.number(name)) is not None:
-        spared = policy.mode is None and limit == own
-        bounds.append(Ceiling(max(most, own) if spared else most, f"its maximum is {show(most)}"))
+        spared = policy.mode is None and limit == baseline
+        bounds.append(Ceiling(max(most, baseline) if spared else most, f"its maximum is {show(most)}"))
     elif name == MEMORY_LIMIT and policy.max_memory_factor is not None:
-        most = math.floor(own * policy.max_memory_factor)
+        most = math.floor(baseline * policy.max_memory_factor)
         why = f"its maximum is {show(most)}, {policy.max_memory_factor:g} × its own memory (max_memory_factor)"
         bounds.append(Ceiling(max(most, limit), why))
     if name in facts.possible:
         most, why = facts.possible[name]
-        bounds.append(Ceiling(max(most, own), why, Bottleneck.HARDWARE))
+        bounds.append(Ceiling(max(most, baseline), why, Bottleneck.HARDWARE))
     if name == CPU_LIMIT and (threads := facts.usage.cpu.threads) and not facts.boosted:
         most = threads * MILLICORES_PER_CPU
         why = f"its {'one busy thread' if threads == 1 else f'{threads} busy threads'} can use only {show(most)}"
-        bounds.append(Ceiling(max(most, own, policy.min.cpu_limit or 0), why, Bottleneck.THREADS))
+        bounds.append(Ceiling(max(most, baseline, policy.min.cpu_limit or 0), why, Bottleneck.THREADS))
     return min(bounds, key=lambda one: one.limit)
 
 

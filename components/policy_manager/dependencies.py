@@ -63,13 +63,15 @@ def _follow(facts: Facts, workload: Workload, of_caller: PerfEvent, work: Work) 
     if last is not None:
         usage = usage.model_copy(update={"cpu": round(last.used)})
         strain = strain.model_copy(update={"cpu_throttled_percent": last.throttled_percent})
-    own = tuple(one for one in of_caller.indicators if one.own)
+    app_metrics = tuple(one for one in of_caller.indicators if one.is_app_metric)
     event = of_caller.model_copy(
-        update={"usage": usage, "strain": strain, "limits": sample.limits, "indicators": own}
+        update={"usage": usage, "strain": strain, "limits": sample.limits, "indicators": app_metrics}
     )
     if episode is not None and episode.event_id == event.event_id:
         short = {name for name, one in findings(facts, event).items() if one.short}
-        unchanged = short == episode.short and episode.heard_at > facts.record.ended_at
-        if unchanged or facts.now - max(episode.heard_at, facts.record.ended_at) < tuning.CALM_S:
+        unchanged = short == episode.short and episode.last_event_at > facts.record.ended_at
+        if unchanged or facts.now - max(episode.last_event_at, facts.record.ended_at) < tuning.CALM_S:
             return
-    work.edit(workload, replace(episodes.degraded(facts, event).record, asks=facts.record.asks))
+    work.edit(
+        workload, replace(episodes.degraded(facts, event).record, pending_event_id=facts.record.pending_event_id)
+    )

@@ -21,7 +21,7 @@ def diagnose(node: Node, plan: Plan) -> tuple[Diagnosis, ...] | None:
         return None
     short = episode.diagnoses
     if (
-        plan.facts.record.searched_at > episode.heard_at
+        plan.facts.record.searched_at > episode.last_event_at
         and CPU_LIMIT not in episode.short & plan.facts.limits.keys()
     ):
         short += (_diagnosis(Bottleneck.CPU_LIMIT, plan.facts.account(CPU_LIMIT).why, CPU_LIMIT),)

@@ -45,7 +45,7 @@ def used_by(event: PerfEvent) -> Amount:
 
 def reading_of(event: PerfEvent, now: float, signs: Signs) -> Reading | None:
     """The metric to judge by: the application's own if that is bad. None: the event names no metric."""
-    worst = min(event.indicators, key=lambda one: (not one.over, not one.own), default=None)
+    worst = min(event.indicators, key=lambda one: (not one.over, not one.is_app_metric), default=None)
     if worst is None:
         return None
     return Reading(
@@ -61,7 +61,7 @@ def reading_of(event: PerfEvent, now: float, signs: Signs) -> Reading | None:
 
 def symptom_of(event: PerfEvent, workload: str) -> str:
     """How the application misses its threshold, in words; empty: only its use is known."""
-    bad = next((one for one in event.indicators if one.own and one.over), None)
+    bad = next((one for one in event.indicators if one.is_app_metric and one.over), None)
     if bad is None:
         return ""
     metric = bad.metric if event.workload_id == workload else f"{bad.metric} of {event.workload_id}"

@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from components.policy_manager import law, memory_growth, verdict
-from components.policy_manager.demand import baseline, ceiling
+from components.policy_manager.demand import baseline_in_mode, ceiling
 from components.policy_manager.effect import Step, reading_of, symptom_of
 from components.policy_manager.facts import Facts
 from components.policy_manager.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT, Episode, Record
@@ -26,7 +26,7 @@ STEPS_MAX: Final = 64
 
 
 class Decision(NamedTuple):
-    """What an event leads to. If `record.asks` names the event, the reconciler answers it."""
+    """What an event leads to. If `record.pending_event_id` names the event, the reconciler answers it."""
 
     record: Record
     reason: Reason | None = None
@@ -38,17 +38,20 @@ def degraded(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> D
 
     The event is the workload's own, or that of a caller with this workload's use.
     """
-    if facts.record.asks is not None or (raising is not None and not _killed_at_requested_limit(facts, event)):
+    if facts.record.pending_event_id is not None or (
+        raising is not None and not _killed_at_requested_limit(facts, event)
+    ):
         text = f"action {raising or 'for its last event'} has not ended yet"
         return Decision(_record_event(facts, event), Reason.COOLDOWN, text)
     lends = any(
-        facts.account(name).lent_to and limit < baseline(facts, name) for name, limit in facts.limits.items()
+        facts.account(name).lent_to and limit < baseline_in_mode(facts, name)
+        for name, limit in facts.limits.items()
     )
     if lends and (facts.paused is not None or not memory_ran_out(facts, event)):
-        return Decision(replace(facts.record, needed_own_at=facts.now, asks=event.event_id))
+        return Decision(replace(facts.record, needed_baseline_at=facts.now, pending_event_id=event.event_id))
     if facts.paused is not None:  # its need is noted, so that it is met when the pause ends
         noted, text = degraded(replace(facts, paused=None), event), f"automatic scaling is paused {facts.paused}"
-        return Decision(replace(noted.record, asks=None), Reason.PAUSED, text)
+        return Decision(replace(noted.record, pending_event_id=None), Reason.PAUSED, text)
     previous = facts.episode.reading
     facts = replace(facts, record=_record_event(facts, event))
     if event.usage is None:
@@ -59,10 +62,10 @@ def degraded(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> D
     found = findings(facts, event)
     short = frozenset(name for name, one in found.items() if one.short)
     diagnoses = tuple(found[name].diagnosis(name) for name in sorted(short))
-    record = facts.record.in_episode(short=short, diagnoses=diagnoses)
+    record = facts.record.with_episode(short=short, diagnoses=diagnoses)
     record = _cap_needs(record, {name: limit for name, limit in facts.limits.items() if name not in short})
     if MEMORY_LIMIT in short and found[MEMORY_LIMIT].bottleneck is not Bottleneck.PAGE_CACHE:
-        record = memory_growth.noted(facts, record, event)
+        record = memory_growth.record_growth(facts, record, event)
     record = verdict.while_late(replace(facts, record=record), previous)
     return _answer(replace(facts, record=record), event, found)
 
@@ -86,7 +89,7 @@ def _answer(facts: Facts, event: PerfEvent, found: Mapping[str, Finding]) -> Dec
         return Decision(record, Reason.AT_MAXIMUM, text)
     for name in below:
         record = _raised(replace(facts, record=record), event, name, found[name].text)
-    return Decision(replace(record, asks=event.event_id))
+    return Decision(replace(record, pending_event_id=event.event_id))
 
 
 def _raised(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
@@ -103,18 +106,20 @@ def _record_event(facts: Facts, event: PerfEvent) -> Record:
     """The record with the event's episode. Raises that have no verdict yet go on into it."""
     record, episode = facts.record, facts.record.episode
     if episode is None or episode.episode_id != event.episode_id:
-        episode = Episode(episode_id=event.episode_id, heard_at=facts.now, steps=episode.steps if episode else ())
+        episode = Episode(
+            episode_id=event.episode_id, last_event_at=facts.now, steps=episode.steps if episode else ()
+        )
     episode = replace(
         episode,
         event_id=event.event_id,
-        heard_at=facts.now,
+        last_event_at=facts.now,
         reading=reading_of(event, facts.now, facts.signs),
         symptom=symptom_of(event, facts.name),
         urgent=has_application_metric(event),
         about_cpu=is_about_cpu(event),
         caller=None if event.workload_id == facts.name else event.workload_id,
     )
-    return replace(record, episode=episode, needed_own_at=facts.now)
+    return replace(record, episode=episode, needed_baseline_at=facts.now)
 
 
 def _killed_at_requested_limit(facts: Facts, event: PerfEvent) -> bool:
@@ -133,8 +138,11 @@ def _measured_under(limits: Mapping[str, int], event: PerfEvent) -> bool:
 def _cap_needs(record: Record, limits: Mapping[str, int]) -> Record:
     """A record that asks for no more than these limits."""
     accounts = {name: one for name, one in record.accounts.items() if name in limits}
-    return record.having(
-        **{name: replace(one, need=min(one.need, max(limits[name], one.own))) for name, one in accounts.items()}
+    return record.with_accounts(
+        **{
+            name: replace(one, need=min(one.need, max(limits[name], one.baseline)))
+            for name, one in accounts.items()
+        }
     )
 
 
@@ -142,7 +150,7 @@ def recovered(facts: Facts, event: PerfEvent) -> Decision:
     """End the episode. Only the application's own metric ends a boost."""
     own_episode = facts.record.episode is not None and facts.record.episode.caller is None
     record = end_episode(facts, event) if own_episode else facts.record
-    if not event.indicators or any(one.own for one in event.indicators):
+    if not event.indicators or any(one.is_app_metric for one in event.indicators):
         record = replace(record, boost_until=LONG_AGO)
     return Decision(record, None, "recovered, nothing to do")
 
@@ -150,7 +158,7 @@ def recovered(facts: Facts, event: PerfEvent) -> Decision:
 def end_episode(facts: Facts, recovery: PerfEvent | None = None) -> Record:
     """The record after its episode. Without a recovery nobody knows how that ended, and there is no verdict."""
     record = verdict.at_recovery(facts, recovery) if recovery else facts.record
-    return replace(_cap_needs(record, facts.limits), episode=None, calm_at=facts.now, proposed={})
+    return replace(_cap_needs(record, facts.limits), episode=None, recovered_at=facts.now, proposed={})
 
 
 def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
@@ -159,12 +167,16 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
     for name in before:
         account = replace(facts, limits=before).account(name)
         lent_to = cause.for_workload if cause.type is CauseType.LEND else account.lent_to
-        lends = cause.type in (CauseType.LEND, CauseType.RETURN) and target[name] < account.own
-        keeps = max(account.keeps, target[name] if cause.type is CauseType.PERF else 0)
+        lends = cause.type in (CauseType.LEND, CauseType.RETURN) and target[name] < account.baseline
+        with_spare = max(account.with_spare, target[name] if cause.type is CauseType.PERF else 0)
         account = replace(
-            account, given=target[name], keeps=keeps, cause=cause.type, lent_to=lent_to if lends else None
+            account,
+            given=target[name],
+            with_spare=with_spare,
+            cause=cause.type,
+            lent_to=lent_to if lends else None,
         )
-        record = record.having(**{name: account})
+        record = record.with_accounts(**{name: account})
     shrinks = record.growth is not None and 0 < target.get(MEMORY_LIMIT, 0) < record.growth.limits[-1]
     record = replace(record, ended_at=facts.now, generation=generation, growth=None if shrinks else record.growth)
     if cause.type is not CauseType.PERF:
@@ -172,7 +184,7 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
     if (episode := record.episode) is None or episode.reading is None:
         return replace(record, held_since=facts.now)
     if not episode.urgent and all(
-        target[name] <= replace(facts, limits=before).account(name).keeps for name in before
+        target[name] <= replace(facts, limits=before).account(name).with_spare for name in before
     ):
         return record  # a job has only got back what it had
     step = Step(
@@ -183,4 +195,4 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
         target=target,
         at=facts.now,
     )
-    return record.in_episode(steps=(*episode.steps, step)[:STEPS_MAX])
+    return record.with_episode(steps=(*episode.steps, step)[:STEPS_MAX])

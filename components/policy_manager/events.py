@@ -33,7 +33,7 @@ def on_event(state: State, event: PerfEvent, work: Work) -> None:
         work.edit(workload, decision.record)
         workload.at_maximum = decision.reason is Reason.AT_MAXIMUM
         workload.event = event
-    if decision.record.asks == event.event_id:
+    if decision.record.pending_event_id == event.event_id:
         work.change.events.append(event)
     else:
         work.answer(identity_of(event), EventOutcome.NOT_REQUIRED, decision.reason, decision.message)
@@ -90,7 +90,9 @@ def _ended(facts: Facts, workload: Workload, action: ScalingAction, status: Scal
     wait_s = min(RETRY_S[0] * 2 ** min(times, 32), RETRY_S[1])
     began_at = work.at - (work.now.epoch_ms - (action.ts or 0)) / 1000
     # A newer event waits, or the action is from an earlier episode or container.
-    if facts.record.asks is not None or (action.cause.event_id and facts.record.calm_at >= began_at - ROUNDED_S):
+    if facts.record.pending_event_id is not None or (
+        action.cause.event_id and facts.record.recovered_at >= began_at - ROUNDED_S
+    ):
         wait_s = 0.0
     elif status.reason is Reason.UNSUPPORTED and len(action.target.by_name) > 1:
         wait_s = 0.0  # each limit goes alone now, and one of them may well be supported

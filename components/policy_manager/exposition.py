@@ -80,5 +80,5 @@ def _parts(node: Node, workload: Workload, name: str) -> dict[str, int]:
     if limit is None:
         return {}
     plan = node.demands.get(workload.name)
-    own, wanted = (plan.baseline.number(name), plan.demand.number(name)) if plan else (None, None)
-    return {"baseline": own or limit, "extra": max(0, limit - (own or limit)), "demand": wanted or limit}
+    baseline, wanted = (plan.baseline.number(name), plan.demand.number(name)) if plan else (None, None)
+    return {"baseline": baseline or limit, "extra": max(0, limit - (baseline or limit)), "demand": wanted or limit}

@@ -36,7 +36,7 @@ class Facts:
     set_by_hand: frozenset[str] = frozenset()
     """The limits for which the policy's baseline does not count."""
     possible: Mapping[str, tuple[int, str]] = field(default_factory=dict)
-    """The most that it could use of a limit on its node, and why."""
+    """The most that the workload could use of a limit on its node, and why."""
     overcommitted: bool = False
     """Whether the CPU limits on its node add up to more than the node has for containers."""
     paused: str | None = None
@@ -51,7 +51,7 @@ class Facts:
     """Whether the configuration names `memory_percent` for it."""
     neighbourhood: Callable[[], Neighbourhood] = lambda: Neighbourhood({}, None)
     waits_for_extra: bool = False
-    """Whether it lacks capacity while others hold extra, which they may give back."""
+    """Whether the workload lacks capacity while others hold extra, which they may give back."""
     keeps_others_late: bool = False
     """Whether another application on its node is late for lack of capacity."""
     outweighed_by: str | None = None
@@ -60,7 +60,7 @@ class Facts:
     @property
     def episode(self) -> Episode:
         """The open episode, or an empty one."""
-        return self.record.episode or Episode(episode_id="", heard_at=self.now)
+        return self.record.episode or Episode(episode_id="", last_event_at=self.now)
 
     @property
     def signs(self) -> Signs:
@@ -77,13 +77,13 @@ class Facts:
         if name in self.record.accounts:
             return self.record.accounts[name]
         limit = self.limits[name]
-        return Account(own=limit, given=limit, need=limit, by_hand=name in self.set_by_hand)
+        return Account(baseline=limit, given=limit, need=limit, by_hand=name in self.set_by_hand)
 
     @property
     def boosted(self) -> bool:
-        """Whether its start-up boost lasts."""
+        """Whether the workload's start-up boost lasts."""
         startup, lasts = self.policy.startup, self.now < self.record.boost_until and CPU_LIMIT in self.limits
-        return lasts and startup is not None and startup.cpu > self.account(CPU_LIMIT).own
+        return lasts and startup is not None and startup.cpu > self.account(CPU_LIMIT).baseline
 
     def cpu_use(self, seconds: float) -> Interval | None:
         """The use of the last seconds; None: it has not been measured for so long under the present limit."""
@@ -105,10 +105,10 @@ class Facts:
         clear = stays_late or not self.account(CPU_LIMIT).urgent
         return None if need is None else math.ceil(round(need * (tuning.NUDGE if clear else 1), 3))
 
-    def safe_memory(self, own: int, *, this_run: bool = False) -> int | None:
+    def safe_memory(self, baseline: int, *, this_run: bool = False) -> int | None:
         """The lowest memory limit that kills nothing; None: not known. Its own limit needs no margin."""
         peak = self.run_peak if this_run and self.run_peak is not None else self.memory_peak
         if peak is None:
             return None
         with_margin = peak + self.margin_mib
-        return min(with_margin, own) if peak < own else with_margin
+        return min(with_margin, baseline) if peak < baseline else with_margin

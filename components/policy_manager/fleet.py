@@ -74,7 +74,7 @@ class Reported:
 
     @cached_property
     def held(self) -> dict[str, int]:
-        """The capacity that it takes. ResourceManager keeps all limits of a managed workload that has stopped."""
+        """The capacity that the workload takes. ResourceManager keeps all limits of a stopped, managed one."""
         kept = self.limits if self.state.desired is not None else {}
         actual = self.state.actual.numbers if self.state.actual is not None else kept
         desired = {} if self.withheld else self.desired
@@ -124,7 +124,7 @@ class Workload:
 
     @property
     def late(self) -> bool:
-        """Whether its own application misses a threshold."""
+        """Whether the workload's own application misses a threshold."""
         episode = self.record.episode
         return episode is not None and episode.urgent and episode.caller is None and not self.stopped
 
@@ -132,22 +132,28 @@ class Workload:
     def involved(self) -> bool:
         """Whether there may be anything to decide or to tell. The others only hold capacity."""
         record, policy = self.record, self.policy
-        changed = any(one.raised or not one.own == one.given == one.need for one in record.accounts.values())
-        pending = record.episode or record.asks or record.results or record.growth or record.boost_until > LONG_AGO
+        changed = any(one.raised or not one.baseline == one.given == one.need for one in record.accounts.values())
+        pending = (
+            record.episode
+            or record.pending_event_id
+            or record.results
+            or record.growth
+            or record.boost_until > LONG_AGO
+        )
         standing = policy.lend or policy.mode or policy.depends_on or policy.observe
         return bool(changed or pending or self.actions or standing)
 
     @property
     def stopped(self) -> bool:
-        """Whether its container is known not to run. ResourceManager keeps its capacity for a while."""
+        """Whether the workload's container is known not to run. ResourceManager keeps its capacity for a while."""
         return (
             self.reported is not None
             and self.reported.state.reason in (Reason.NOT_RUNNING, Reason.UNKNOWN_WORKLOAD)
             and self.reported.state.actual is None
         )
 
-    def _behind(self, now: float) -> bool:
-        """Whether its last action has ended, and the state that shows this has yet to come."""
+    def _awaits_state(self, now: float) -> bool:
+        """Whether the workload's last action has ended, and the state that shows this has yet to come."""
         known, record = self.reported, self.record
         lags = known is not None and known.state.generation < record.generation and known.at <= record.ended_at
         return lags and now - record.ended_at < BEHIND_S
@@ -155,13 +161,15 @@ class Workload:
     def generation(self, now: float) -> int:
         """The generation that an action is decided on."""
         return (
-            self.reported.state.generation if self.reported and not self._behind(now) else self.record.generation
+            self.reported.state.generation
+            if self.reported and not self._awaits_state(now)
+            else self.record.generation
         )
 
     def limits(self, now: float) -> dict[str, int]:
         """Its scaled limits. Those that an open action changes are as before it."""
         found = dict(self.reported.limits) if self.reported else {}
-        if self._behind(now):
+        if self._awaits_state(now):
             found |= {name: one.given for name, one in self.record.accounts.items() if name in found and one.cause}
         for action in self.actions.values():
             found |= {name: value for name, value in action.replaced.numbers.items() if name in found}
@@ -175,12 +183,18 @@ class Workload:
         record, limits = self.record, self.limits(now)
         if not record.container and self.report is not None:
             record = replace(record, container=self.report.runtime_id)
-        if self.reported is None or self._behind(now) or 0 < self.reported.state.generation < record.generation:
+        if (
+            self.reported is None
+            or self._awaits_state(now)
+            or 0 < self.reported.state.generation < record.generation
+        ):
             return record
         managed = self.reported.desired
         if self.reported.state.generation == record.generation:  # ours, even if a stale state said otherwise
             ours = record.accounts.keys() & managed.keys() & limits.keys()
-            record = record.having(**{name: replace(record.accounts[name], given=limits[name]) for name in ours})
+            record = record.with_accounts(
+                **{name: replace(record.accounts[name], given=limits[name]) for name in ours}
+            )
         accounts = ((name, one) for name, one in record.accounts.items() if limits)
         return record.without(
             {
@@ -191,12 +205,12 @@ class Workload:
         )
 
     def holds(self, name: str, now: float) -> int:
-        """The capacity that it takes, or may take through an open action."""
+        """The capacity that the workload takes, or may take through an open action."""
         held = self.reported.held[name] if self.reported else 0
         if not self.actions and not self.record.accounts:
             return held
         asked = [action.target.number(name) or 0 for action in self.actions.values() if not action.dry_run]
-        limit = self.limits(now).get(name, 0) if self.actions or self._behind(now) else held
+        limit = self.limits(now).get(name, 0) if self.actions or self._awaits_state(now) else held
         return max(limit, *asked, 0)
 
 
@@ -214,9 +228,9 @@ class Node:
     newest: str | None = None
     """The workload that started last."""
     asked_at: float = LONG_AGO
-    """When its agent was last asked what lenders need."""
+    """When the node's agent was last asked what lenders need."""
     starved: frozenset[str] = frozenset()
-    """The applications that its last plan left late for lack of CPU."""
+    """The applications that the last plan left late for lack of CPU."""
     demands: dict[str, WorkloadDemand] = field(default_factory=dict)
     loans: tuple[Loan, ...] = ()
     """Both as they are retained."""
@@ -240,7 +254,7 @@ class Node:
 
     @property
     def overcommitted(self) -> bool:
-        """Whether its CPU limits add up to more than it has for containers."""
+        """Whether the node's CPU limits add up to more than it has for containers."""
         known = self.capacity
         return known is not None and known.allocated.cpu > known.total.cpu - known.reserved.cpu
 
@@ -258,7 +272,7 @@ class Node:
         return found
 
     def in_full_pod(self, workload: Workload, name: str) -> bool:
-        """Whether its pod or slice counts with a limit of its own. Its members' limits then take no capacity."""
+        """Whether the workload's pod or slice counts with its own limit. Its members then take no capacity."""
         for parent in (workload.report and workload.report.parents) or ():
             members = (
                 one for one in self.workloads.values() if one.report and parent in (one.report.parents or ())

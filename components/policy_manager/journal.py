@@ -12,7 +12,7 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 from components.common.component import Instant
 from components.common.pauses import Pause
 from components.common.storage import Database
-from components.policy_manager.migrations import Earlier
+from components.policy_manager.migrations import LegacyRecord
 from components.policy_manager.record import Record
 from schemas.message import Wire
 from schemas.performance import PerfEffect, PerfEvent, PerfOutcome
@@ -168,9 +168,9 @@ class Journal:
                     "the record of %s on %s cannot be read; its limits count as its own", workload, node
                 )
 
-    def earlier(self) -> dict[Key, Earlier]:
+    def earlier(self) -> dict[Key, LegacyRecord]:
         """What an earlier version stored, of workloads that have no record yet."""
-        found: defaultdict[Key, Earlier] = defaultdict(Earlier)
+        found: defaultdict[Key, LegacyRecord] = defaultdict(LegacyRecord)
         for node, workload, body in self._texts("SELECT node, workload, body FROM history"):
             found[node, workload].history = body
         for node, workload, body in self._texts("SELECT node, workload, body FROM lender"):
@@ -223,7 +223,11 @@ class Journal:
                 ("lender", change.converted),
             ):
                 run(f"DELETE FROM {table} WHERE node = ? AND workload = ?", keys)  # noqa: S608
-            kept = [(*key, _RECORD.dump_json(one).decode()) for key, one in change.records.items() if one]
+            kept = [
+                (*key, _RECORD.dump_json(one, by_alias=True).decode())
+                for key, one in change.records.items()
+                if one
+            ]
             run("INSERT INTO record VALUES (?, ?, ?)", kept)
             run("INSERT INTO notice VALUES (?, NULL, NULL, ?)", [(now.epoch_ms, text) for text in change.notices])
             if change.pauses is not None:

@@ -25,8 +25,8 @@ def next_need(facts: Facts) -> Record:
         return record
     account, limit, last = facts.account(CPU_LIMIT), facts.limits[CPU_LIMIT], facts.cpu_use(tuning.SATURATED_S)
     late = record.episode is not None and record.episode.about_cpu
-    in_want = late or account.need > limit
-    if not (late or account.raised) or (last is None and (in_want or cpu.saturated)):
+    has_unmet_need = late or account.need > limit
+    if not (late or account.raised) or (last is None and (has_unmet_need or cpu.saturated)):
         return record
 
     if last and cpu.saturated:
@@ -34,16 +34,16 @@ def next_need(facts: Facts) -> Record:
         if late and facts.patience is None:
             return search(facts, CPU_LIMIT, why)
         # One that stays saturated and in time only soaks up what it gets.
-        sudden = not late and cpu.saturated_since > max(record.calm_at, facts.now - tuning.SECOND_S)
+        sudden = not late and cpu.saturated_since > max(record.recovered_at, facts.now - tuning.SECOND_S)
         step = tuning.NUDGE if damping.rise_shows_uneven_load(facts) else math.sqrt(facts.policy.factor)
         need = max(account.need, math.ceil(limit * step) if sudden else limit)
-    elif (estimate := facts.cpu_need) is None or (in_want and facts.cpu_short):
+    elif (estimate := facts.cpu_need) is None or (has_unmet_need and facts.cpu_short):
         return record
     else:
         need = damping.damped(facts, estimate)
-        why = f"its measured need is {CPU.show(need if need > account.own else estimate)} CPU"
+        why = f"its measured need is {CPU.show(need if need > account.baseline else estimate)} CPU"
     record = replace(record, falls=damping.falls_after(facts, need))
-    return record.having(cpu_limit=account.needing(need, why, has=limit))
+    return record.with_accounts(cpu_limit=account.with_need(need, why, has=limit))
 
 
 def search(facts: Facts, name: str, evidence: str, too_low: int = 0) -> Record:
@@ -61,9 +61,9 @@ def require(facts: Facts, name: str, need: int, evidence: str) -> Record:
     record, account = facts.record, facts.account(name)
     if (episode := record.episode) is None:
         return record
-    own = account.own if account.by_hand else facts.policy.baseline.number(name) or account.own
+    baseline = account.baseline if account.by_hand else facts.policy.baseline.number(name) or account.baseline
     why = "; ".join(filter(None, (episode.symptom, evidence)))
-    account = replace(account, own=own, need=need, why=why, urgent=episode.urgent, caller=episode.caller)
+    account = replace(account, baseline=baseline, need=need, why=why, urgent=episode.urgent, caller=episode.caller)
     if name == CPU_LIMIT:
         record = replace(record, searched_at=facts.now, falls=damping.falls_after(facts, need))
-    return record.having(**{name: account})
+    return record.with_accounts(**{name: account})

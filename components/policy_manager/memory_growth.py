@@ -19,7 +19,7 @@ GROWTH_KEPT_S: Final = 600.0
 LIMITS_MAX: Final = 64
 
 
-def noted(facts: Facts, record: Record, event: PerfEvent) -> Record:
+def record_growth(facts: Facts, record: Record, event: PerfEvent) -> Record:
     """The record after memory ran short under the present limit."""
     used, limit, known = used_by(event).memory, facts.limits[MEMORY_LIMIT], record.growth
     if known is None or limit < known.limits[-1]:
@@ -32,11 +32,11 @@ def noted(facts: Facts, record: Record, event: PerfEvent) -> Record:
 def on_trial(facts: Facts, record: Record, event: PerfEvent) -> Record:
     """The record with its memory raise on trial, unless something has proved the raise necessary."""
     account = record.accounts[MEMORY_LIMIT]
-    grows = used_by(event).memory > GROWS_BY * (account.seemed_steady_at or math.inf)
+    grows = used_by(event).memory > GROWS_BY * (account.steady_usage_mib or math.inf)
     rereads = cache_is_short(event.strain or Strain())
     proven = memory_ran_out(facts, event) or facts.high_memory_is_short or grows or rereads
     trial_from = None if proven else facts.limits[MEMORY_LIMIT]
-    return record.having(memory_limit=replace(account, on_trial_from=trial_from))
+    return record.with_accounts(memory_limit=replace(account, on_trial_from=trial_from))
 
 
 def end_trial(facts: Facts) -> Record:
@@ -44,13 +44,13 @@ def end_trial(facts: Facts) -> Record:
     record, account = facts.record, facts.record.accounts.get(MEMORY_LIMIT)
     if account is None or (before := account.on_trial_from) is None or account.given <= before:
         return record
-    safe, since = facts.safe_memory(account.own), max(facts.usage.grew_at, record.ended_at)
+    safe, since = facts.safe_memory(account.baseline), max(facts.usage.grew_at, record.ended_at)
     used = facts.usage.memory.since(facts.now - NEEDLESS_S)
     if used is None or safe is None or safe > before or facts.now - since < NEEDLESS_S:
         return record
-    account = replace(account, need=before, keeps=before, why="the raise was needless: its memory is steady")
-    steady = account.seemed_steady_at or used
-    return record.having(memory_limit=replace(account, on_trial_from=None, seemed_steady_at=steady))
+    account = replace(account, need=before, with_spare=before, why="the raise was needless: its memory is steady")
+    steady = account.steady_usage_mib or used
+    return record.with_accounts(memory_limit=replace(account, on_trial_from=None, steady_usage_mib=steady))
 
 
 def forget_growth(facts: Facts) -> Record:
@@ -58,6 +58,6 @@ def forget_growth(facts: Facts) -> Record:
     record, growth = facts.record, facts.record.growth
     if growth is not None and facts.now - growth.last_at > GROWTH_KEPT_S + 3 * (growth.last_at - growth.first_at):
         memory = record.accounts.get(MEMORY_LIMIT)
-        if growth.leaks or memory is None or memory.given <= memory.own:  # else a slow leak may be under way
+        if growth.leaks or memory is None or memory.given <= memory.baseline:  # else a slow leak may be under way
             return replace(record, growth=None)
     return record

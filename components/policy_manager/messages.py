@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, TypedDict
 
 from components.common.repeater import request_id
-from components.policy_manager.demand import baseline
+from components.policy_manager.demand import baseline_in_mode
 from components.policy_manager.effect import Result, worst_before
 from components.policy_manager.reconcile import Move, Plan
 from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT
@@ -64,7 +64,7 @@ def _joined(reasons: Iterable[str]) -> str:
     return "; ".join(dict.fromkeys(part for one in reasons for part in one.split("; ")))[:TEXT_LENGTH_MAX]
 
 
-def would(action: ScalingAction) -> str:
+def describe_dry_run(action: ScalingAction) -> str:
     """What a dry run stands for: "would raise CPU 0.2 → 0.4, because …"."""
     changes = (
         f"{KINDS[name].noun} {KINDS[name].plain(before)} → {KINDS[name].plain(action.target.number(name))}"
@@ -112,24 +112,26 @@ def effects_of(
 def demand_of(plan: Plan, unknown_dependencies: Sequence[str]) -> WorkloadDemand | None:
     """A workload's plan as people see it; None: it is in time with its own limits, and is not observed."""
     facts, limits = plan.facts, plan.facts.limits
-    own = {name: facts.account(name).own for name in limits if name in ROOMS or name in facts.record.accounts}
-    wanted = {name: plan.demands[name].limit for name in own}
-    changed = [name for name in own if not own[name] == limits[name] == wanted[name]]
+    baseline = {
+        name: facts.account(name).baseline for name in limits if name in ROOMS or name in facts.record.accounts
+    }
+    wanted = {name: plan.demands[name].limit for name in baseline}
+    changed = [name for name in baseline if not baseline[name] == limits[name] == wanted[name]]
     unknown = (f"it depends on {name!r}, but its node has no such workload" for name in unknown_dependencies)
-    attention = "; ".join((*_troubles(plan), *unknown))
+    attention = "; ".join((*_attention_texts(plan), *unknown))
     if not (changed or attention or (limits and (plan.workload.diagnoses or facts.policy.observe))):
         return None
     lent = (f"it lends to {who}" for name in changed if (who := facts.account(name).lent_to))
-    whys = (plan.demands[name].why for name in changed if wanted[name] != own[name])
+    whys = (plan.demands[name].why for name in changed if wanted[name] != baseline[name])
     lacks = (text for name, text in plan.lacks.items() if not facts.account(name).lent_to)
     return WorkloadDemand(
         node=plan.workload.node,
         workload_id=facts.name,
         priority=facts.policy.priority,
-        baseline=Limits.model_validate(own),
+        baseline=Limits.model_validate(baseline),
         demand=Limits.model_validate(wanted),
-        given=Limits.model_validate({name: limits[name] for name in own}),
-        extra=amount_of({name: max(0, limits[name] - own[name]) for name in own if name in ROOMS}),
+        given=Limits.model_validate({name: limits[name] for name in baseline}),
+        extra=amount_of({name: max(0, limits[name] - baseline[name]) for name in baseline if name in ROOMS}),
         observe=facts.policy.observe,
         message=_joined([*whys, *lent, *lacks]),
         attention=attention[:TEXT_LENGTH_MAX] or None,
@@ -140,7 +142,7 @@ def demand_of(plan: Plan, unknown_dependencies: Sequence[str]) -> WorkloadDemand
     )
 
 
-def _troubles(plan: Plan) -> Iterable[str]:
+def _attention_texts(plan: Plan) -> Iterable[str]:
     growth, limits = plan.facts.record.growth, plan.facts.limits
     if growth is not None and growth.leaks and MEMORY_LIMIT in limits:
         rate = (growth.last_mib - growth.first_mib) / max(growth.last_at - growth.first_at, 0.1)
@@ -151,7 +153,7 @@ def _troubles(plan: Plan) -> Iterable[str]:
         )
     if plan.facts.episode.gave_up.spins:
         yield "likely hung: it used all the CPU that it got, and was no better for it. Look at the application"
-    if plan.facts.policy.observe and any(limits[name] < baseline(plan.facts, name) for name in limits):
+    if plan.facts.policy.observe and any(limits[name] < baseline_in_mode(plan.facts, name) for name in limits):
         yield "it has less than its own limits, and is only observed; scale it by hand"
     mode, most, peak = plan.facts.policy.mode, plan.facts.policy.max.memory_limit, plan.facts.memory_peak
     if mode and most and peak and MEMORY_LIMIT in limits and plan.demands[MEMORY_LIMIT].limit > most:
@@ -166,14 +168,14 @@ def loans_of(plans: Iterable[Plan], known: Iterable[Loan], now_ms: int) -> tuple
     """The loans of a node: what its lenders have less than their own limits."""
     since, loans = {one.lender: one.since for one in known}, []
     for facts in (plan.facts for plan in plans):
-        own = {name: baseline(facts, name) for name in ROOMS if name in facts.limits}
-        lent = {name: own[name] - facts.limits[name] for name in own if facts.account(name).lent_to}
+        baseline = {name: baseline_in_mode(facts, name) for name in ROOMS if name in facts.limits}
+        lent = {name: baseline[name] - facts.limits[name] for name in baseline if facts.account(name).lent_to}
         if lent := {name: amount for name, amount in lent.items() if amount > 0}:
             loan = Loan(
                 lender=facts.name,
                 borrower=facts.account(next(iter(lent))).lent_to or facts.name,
                 lent=amount_of(lent),
-                had=amount_of(own),
+                had=amount_of(baseline),
                 since=since.get(facts.name, now_ms),
             )
             loans.append(loan)

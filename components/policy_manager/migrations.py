@@ -16,7 +16,7 @@ from schemas.scaling import Loan
 
 
 @dataclass
-class Earlier:
+class LegacyRecord:
     """One workload in a journal up to version 7, as JSON. It has limits to return to, but not the present ones."""
 
     history: str = "{}"
@@ -33,7 +33,7 @@ class Earlier:
         return Record(
             accounts={name: one for name in limits if (one := self._account(history, name, limits[name]))},
             episode=_episode(history["episode"], at) if "episode" in history else None,
-            calm_at=moment(history.get("recovered", (0, now.epoch_ms))[1]),
+            recovered_at=moment(history.get("recovered", (0, now.epoch_ms))[1]),
             ended_at=moment(history.get("ended", (0, None))[1]),
             boosted_run=boost.get("run", ""),
             boost_until=moment(boost["since"]) + boost["for_ms"] / 1000 if boost else LONG_AGO,
@@ -51,11 +51,13 @@ class Earlier:
             (CauseType.LEND, max((ROOMS[name].room(one.had) for one in loans), default=None)),
         )
         cause, need = next(((cause, before) for cause, before in temporary if before), (CauseType.PERF, limit))
-        own = history.get("baseline", {}).get(name) or need
-        if own == need == limit:
+        baseline = history.get("baseline", {}).get(name) or need
+        if baseline == need == limit:
             return None
-        lent_to = loans[-1].borrower if loans and limit < own else None
-        return Account(own=own, given=limit, need=need, why="it was raised earlier", cause=cause, lent_to=lent_to)
+        lent_to = loans[-1].borrower if loans and limit < baseline else None
+        return Account(
+            baseline=baseline, given=limit, need=need, why="it was raised earlier", cause=cause, lent_to=lent_to
+        )
 
 
 def _episode(stored: Mapping[str, Any], at: float) -> Episode:
@@ -76,23 +78,23 @@ def _episode(stored: Mapping[str, Any], at: float) -> Episode:
         if one.get("in_force") and one.get("verdict") != "HELPED"
     )
     given_up = frozenset(SCALED if stored.get("given_up") else ())
-    return Episode(episode_id=stored["episode_id"], heard_at=at, steps=tuple(steps), given_up=given_up)
+    return Episode(episode_id=stored["episode_id"], last_event_at=at, steps=tuple(steps), given_up=given_up)
 
 
 def adopted(retained: WorkloadDemand, at: float) -> Record:
     """The record that a retained plan shows. Extra returns in steps, and what is missing returns at once."""
-    own, given = retained.baseline.numbers, retained.given.numbers
+    baseline, given = retained.baseline.numbers, retained.given.numbers
     why = "it was raised earlier"
     accounts = {
         name: Account(
-            own=own[name],
+            baseline=baseline[name],
             given=given[name],
-            need=max(own[name], given[name]),
+            need=max(baseline[name], given[name]),
             why=why,
-            cause=CauseType.PERF if given[name] > own[name] else CauseType.LEND,
-            lent_to=retained.workload_id if given[name] < own[name] else None,
+            cause=CauseType.PERF if given[name] > baseline[name] else CauseType.LEND,
+            lent_to=retained.workload_id if given[name] < baseline[name] else None,
         )
-        for name in own.keys() & given.keys()
-        if own[name] != given[name]
+        for name in baseline.keys() & given.keys()
+        if baseline[name] != given[name]
     }
-    return Record(accounts=accounts, calm_at=at, needed_own_at=at)
+    return Record(accounts=accounts, recovered_at=at, needed_baseline_at=at)

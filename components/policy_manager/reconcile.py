@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from components.policy_manager import tuning
 from components.policy_manager.allocate import Claim, allocate
 from components.policy_manager.claims import claim, is_idle_lender
-from components.policy_manager.demand import Demand, baseline, ceiling, demand
+from components.policy_manager.demand import Demand, baseline_in_mode, ceiling, demand
 from components.policy_manager.facts import Facts
 from components.policy_manager.fleet import Node, Workload
 from components.policy_manager.record import CPU_LIMIT
@@ -27,7 +27,7 @@ class Move(NamedTuple):
     limit: int
     cause: Cause
     waits: bool = False
-    """Whether it is a raise that falls have yet to pay for."""
+    """Whether the move is a raise that falls have yet to pay for."""
 
 
 @dataclass(eq=False)
@@ -52,7 +52,7 @@ def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float) -> lis
     for name in SCALED:
         free, sharing = node.free(name, now), {}
         for plan in plans:
-            if (wanted := _within_reach(plan, name, now)) is None:
+            if (wanted := _attainable_demand(plan, name, now)) is None:
                 continue
             if free is None or node.in_full_pod(plan.workload, name):
                 _move(plan, name, wanted)  # it takes no capacity, or none that is known
@@ -75,10 +75,12 @@ def _demand(facts: Facts, name: str) -> Demand:
     found = demand(facts, name)
     if facts.paused is None:
         return found
-    return found._replace(limit=baseline(facts, name) if facts.account(name).lent_to else facts.limits[name])
+    return found._replace(
+        limit=baseline_in_mode(facts, name) if facts.account(name).lent_to else facts.limits[name]
+    )
 
 
-def _within_reach(plan: Plan, name: str, now: float) -> int | None:
+def _attainable_demand(plan: Plan, name: str, now: float) -> int | None:
     """The part of a demand that can be asked for now; None: this limit cannot be changed at all."""
     workload, labels = plan.workload, plan.workload.labels or OwnPolicy()
     if (
@@ -91,7 +93,7 @@ def _within_reach(plan: Plan, name: str, now: float) -> int | None:
         return None
     state, refused, limit = workload.reported.state, workload.refusals.get(name), plan.facts.limits[name]
     # For an event a raise is tried anyway: ResourceManager knows best why it cannot be done.
-    rises = state.actual is not None or state.oom_killed or plan.facts.record.asks is not None
+    rises = state.actual is not None or state.oom_killed or plan.facts.record.pending_event_id is not None
     if refused is not None and now < refused.retry_at:
         if (refused.action.target.number(name) or 0) < limit:
             return None
@@ -120,7 +122,9 @@ def _share(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: fl
         jobs = [plan for plan, one in claims.items() if not one.urgent and shares[plan] < one.need]
         shares |= {plan: _in_whole_steps(claims[plan], shares[plan], limits[plan]) for plan in jobs}
 
-    rising = [plan for plan in wanted if shares[plan] > limits[plan] and _worthwhile(plan, name, shares[plan])]
+    rising = [
+        plan for plan in wanted if shares[plan] > limits[plan] and _outside_deadband(plan, name, shares[plan])
+    ]
     rising.sort(key=lambda plan: (not plan.facts.account(name).lent_to, -plan.facts.policy.priority))
     for plan in rising:
         free -= max(0, shares[plan] - has[plan])
@@ -134,11 +138,11 @@ def _share(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: fl
     for_lender = any(plan.facts.account(name).lent_to for plan in rising)
     for plan, share in shares.items():
         called_for = (
-            pays or wanted[plan] < limits[plan] or ((free < 0 or gaining) and _worthwhile(plan, name, share))
+            pays or wanted[plan] < limits[plan] or ((free < 0 or gaining) and _outside_deadband(plan, name, share))
         )
         if share < limits[plan] and (called_for or plan in giving_way):
             _move(plan, name, share, gainer=gainer, for_lender=for_lender)
-        if share < min(wanted[plan], max(plan.facts.account(name).need, claims[plan].own, claims[plan].need)):
+        if share < min(wanted[plan], max(plan.facts.account(name).need, claims[plan].baseline, claims[plan].need)):
             _note_lack(node, plan, name, by_name, now)
 
 
@@ -158,7 +162,7 @@ def _attainable_shares(
 def _searcher(claims: Mapping[Plan, Claim], capacity: int) -> Plan | None:
     """The most important application that searches for its need, if its next step would find the node full."""
     searching = [plan for plan, one in claims.items() if one.urgent and _searches(plan.facts)]
-    asked = {plan: max(one.floor, one.own, one.need) for plan, one in claims.items()}
+    asked = {plan: max(one.floor, one.baseline, one.need) for plan, one in claims.items()}
     for plan in searching:
         next_step = max(asked[plan], plan.facts.limits[CPU_LIMIT]) * plan.facts.policy.factor
         asked[plan] = min(round(next_step), ceiling(plan.facts, CPU_LIMIT).limit)
@@ -178,12 +182,14 @@ def _gives_way(job: Claim, searcher: Claim) -> bool:
 
 
 def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) -> Iterator[Claim]:
-    own = {plan: baseline(plan.facts, name) for plan in wanted}
+    baseline = {plan: baseline_in_mode(plan.facts, name) for plan in wanted}
     owed = sum(
-        max(0, min(own[it], wanted[it]) - it.facts.limits[name]) for it in wanted if not is_idle_lender(it.facts)
+        max(0, min(baseline[it], wanted[it]) - it.facts.limits[name])
+        for it in wanted
+        if not is_idle_lender(it.facts)
     )
     # On an overcommitted node nobody lends: ResourceManager could not give it back.
-    returnable = sum(own.values()) <= capacity
+    returnable = sum(baseline.values()) <= capacity
     for plan in wanted:
         report, fresh = plan.workload.report, now - plan.workload.peak_at < PEAK_FRESH_S
         peak = report.peak if report is not None and fresh and returnable else None
@@ -195,15 +201,15 @@ def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) ->
         )
 
 
-def _worthwhile(plan: Plan, name: str, share: int) -> bool:
+def _outside_deadband(plan: Plan, name: str, share: int) -> bool:
     limit = plan.facts.limits[name]
-    called_for = share in (plan.demands[name].limit, baseline(plan.facts, name))
+    called_for = share in (plan.demands[name].limit, baseline_in_mode(plan.facts, name))
     return called_for or abs(share - limit) >= tuning.DEADBAND * limit
 
 
 def _in_whole_steps(job: Claim, share: int, limit: int) -> int:
     """A job's share beside applications that follow their use. Else each of their small moves would cost two."""
-    stepped = max(job.floor, job.own, job.kept, share - share % tuning.JOB_STEP)
+    stepped = max(job.floor, job.baseline, job.kept, share - share % tuning.JOB_STEP)
     return min(share, stepped) if share < limit else max(limit, min(share, stepped))
 
 
@@ -221,7 +227,7 @@ def _move(
         cause = Cause(type=CauseType.RETURN, message=why)
     elif share < min(facts.limits[name], wanted.limit):
         gainer = gainer if gainer != facts.name else None
-        kind = CauseType.LEND if share < baseline(facts, name) else CauseType.RESTORE
+        kind = CauseType.LEND if share < baseline_in_mode(facts, name) else CauseType.RESTORE
         why = f"{gainer} needs the capacity" if gainer else "the node is overcommitted"
         cause = Cause(
             type=CauseType.RETURN if for_lender and kind is CauseType.RESTORE else kind,
@@ -233,10 +239,10 @@ def _move(
 
 def _note_lack(node: Node, plan: Plan, name: str, shares: Mapping[str, int], now: float) -> None:
     """Note why a workload gets less than its demand. The first words are those of ResourceManager's refusals."""
-    kind, own = ROOMS[name], plan.facts.name
+    kind, lacking = ROOMS[name], plan.facts.name
     held = {one.name: shares.get(one.name) or one.holds(name, now) for one in node.workloads.values()}
-    holders = sorted(((-amount, who) for who, amount in held.items() if amount and who != own))[:HOLDERS_NAMED]
-    text = f"needs {kind.show(plan.demands[name].limit - shares[own])} {kind.lack}, node {node.name} is full"
+    holders = sorted(((-amount, who) for who, amount in held.items() if amount and who != lacking))[:HOLDERS_NAMED]
+    text = f"needs {kind.show(plan.demands[name].limit - shares[lacking])} {kind.lack}, node {node.name} is full"
     if holders:
         text += f". Held by {', '.join(f'{who} {kind.show(-amount)}' for amount, who in holders)}"
     if node.capacity is not None and sum(held.values()) > kind.room(node.capacity.grantable):

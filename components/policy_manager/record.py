@@ -1,8 +1,10 @@
-"""What is stored of one workload. Moments are seconds of the journal's clock."""
+"""What is stored of one workload. Moments are seconds of the journal's clock. An alias is the stored key."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, Final, Self
+from typing import Annotated, Any, Final, Self
+
+from pydantic import Field
 
 from components.policy_manager.effect import Reading, Result, Step
 from schemas.diagnosis import Diagnosis
@@ -21,14 +23,13 @@ LONG_AGO: Final = -1e12
 class Account:
     """One limit that piriscale changes. It counts only while the limit is `given`: else somebody else set it."""
 
-    own: int
-    """The baseline."""
+    baseline: Annotated[int, Field(alias="own")]
     given: int
     by_hand: bool = False
     """Whether a person set the baseline. Else that of the policy counts, from its first raise on."""
     need: int
     """The limit that the control law calls for."""
-    keeps: int = 0
+    with_spare: Annotated[int, Field(alias="keeps")] = 0
     """The limit with its spare. It keeps that while nobody else asks for it."""
     why: str = ""
     """The reason for `need`."""
@@ -38,7 +39,7 @@ class Account:
     """The workload whose metric that was; None: its own."""
     on_trial_from: int | None = None
     """The memory limit before a raise that no kill and no pressure has proved necessary."""
-    seemed_steady_at: int | None = None
+    steady_usage_mib: Annotated[int | None, Field(alias="seemed_steady_at")] = None
     """The memory in use when such a raise was first taken back. One that has grown past it gets no more trials."""
     cause: CauseType | None = None
     """The cause of the action that set `given`; None: no action has changed it yet."""
@@ -48,12 +49,12 @@ class Account:
     @property
     def raised(self) -> bool:
         """Whether piriscale has raised the limit, and the time of health that ends the raise is not over."""
-        return self.cause is not None and max(self.need, self.keeps) > self.own
+        return self.cause is not None and max(self.need, self.with_spare) > self.baseline
 
-    def needing(self, need: int, why: str, *, has: int) -> Self:
+    def with_need(self, need: int, why: str, *, has: int) -> Self:
         """A copy with another need. What the workload `has` of the earlier need becomes spare."""
-        keeps = max(self.keeps, min(self.need, has))
-        return self if need == self.need else replace(self, need=need, keeps=keeps, why=why)
+        with_spare = max(self.with_spare, min(self.need, has))
+        return self if need == self.need else replace(self, need=need, with_spare=with_spare, why=why)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -76,9 +77,9 @@ class Episode:
     episode_id: str
     event_id: str = ""
     """Its newest event."""
-    heard_at: float
+    last_event_at: Annotated[float, Field(alias="heard_at")]
     short: frozenset[str] = frozenset()
-    """The limits that its newest event found too low."""
+    """The limits that the newest event found too low."""
     diagnoses: tuple[Diagnosis, ...] = ()
     """The evidence for each of them."""
     reading: Reading | None = None
@@ -107,7 +108,7 @@ class Growth:
 
     @property
     def leaks(self) -> bool:
-        """Whether it is a likely leak."""
+        """Whether the growth is a likely leak."""
         return len(self.limits) >= LEAK_AFTER
 
 
@@ -132,48 +133,52 @@ class Record:
     container: str = ""
     """The id of the container that the episode and the cooldown belong to."""
     episode: Episode | None = None
-    asks: str | None = None
+    pending_event_id: Annotated[str | None, Field(alias="asks")] = None
     """The event that the reconciler has yet to answer, by an action or an outcome."""
-    calm_at: float = LONG_AGO
-    """When it recovered."""
+    recovered_at: Annotated[float, Field(alias="calm_at")] = LONG_AGO
+    """When the workload recovered."""
     held_since: float = LONG_AGO
-    """When it last rose or stepped back, outside an episode."""
+    """When the workload last rose or stepped back, outside an episode."""
     searched_at: float = LONG_AGO
     """When a search last raised its need for CPU."""
     falls: Falls = Falls()
     results: tuple[Result, ...] = ()
     """The verdicts that are not published yet."""
     growth: Growth | None = None
-    needed_own_at: float = LONG_AGO
-    """When it last needed its baseline, as a lender."""
+    needed_baseline_at: Annotated[float, Field(alias="needed_own_at")] = LONG_AGO
+    """When the workload last needed its baseline, as a lender."""
     boosted_run: str = ""
     boost_until: float = LONG_AGO
     ended_at: float = LONG_AGO
-    """When its last action came into force."""
+    """When the workload's last action came into force."""
     generation: int = 0
     """The generation of that action."""
     proposed: Mapping[str, int] = field(default_factory=dict)
     """The target of its last dry run, while it is only observed."""
 
-    def having(self, **accounts: Account) -> Self:
+    def with_accounts(self, **accounts: Account) -> Self:
         """A copy with these accounts."""
         return replace(self, accounts={**self.accounts, **accounts})
 
-    def in_episode(self, **changes: Any) -> Self:
+    def with_episode(self, **changes: Any) -> Self:
         """A copy with these fields of its open episode changed."""
         return replace(self, episode=self.episode and replace(self.episode, **changes))
 
-    def renewed(self, container: str, now: float) -> "Record":
+    def for_new_container(self, container: str, now: float) -> "Record":
         """The record of a new container. It keeps the limits that ResourceManager gives back to it.
 
         Of an unmet need it keeps only memory: the kill of a job is answered in its next run.
         """
         accounts = {
-            name: one if name == MEMORY_LIMIT else replace(one, need=min(one.need, max(one.given, one.own)))
+            name: one if name == MEMORY_LIMIT else replace(one, need=min(one.need, max(one.given, one.baseline)))
             for name, one in self.accounts.items()
         }
         return Record(
-            accounts=accounts, container=container, asks=self.asks, calm_at=now, generation=self.generation
+            accounts=accounts,
+            container=container,
+            pending_event_id=self.pending_event_id,
+            recovered_at=now,
+            generation=self.generation,
         )
 
     def without(self, names: Collection[str]) -> Self:

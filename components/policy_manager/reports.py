@@ -26,11 +26,11 @@ def on_state(state: State, reported: ResourceState, work: Work) -> None:
     key = (reported.node, reported.workload_id)
     if (workload := state.workload(*key)) is None:
         return
-    node, before = state.touched(workload), workload.reported
+    node, before = state.mark_changed(workload), workload.reported
     last_seen = before.state.actual or before.last_seen if before else Limits()
     workload.reported, node.state_at = Reported(reported, work.at, last_seen), work.at
     if before is None or before.state.policy != reported.policy:
-        state.look_up(workload, reported.policy)
+        state.resolve_policy(workload, reported.policy)
     if reported.actual is not None and (before is None or before.state.actual is None):
         node.newest, workload.refusals = workload.name, {}
     if limits := workload.limits(work.at):
@@ -39,8 +39,8 @@ def on_state(state: State, reported: ResourceState, work: Work) -> None:
             work.edit(workload, replace(earlier, accounts={**workload.record.accounts, **earlier.accounts}))
             work.change.converted.append(key)
         accounts = workload.valid_record(work.at).accounts
-        own = {name: accounts[name].own if name in accounts else limit for name, limit in limits.items()}
-        state.sizing.baseline(*key, Limits.model_validate(own))
+        baseline = {name: accounts[name].baseline if name in accounts else limit for name, limit in limits.items()}
+        state.sizing.baseline(*key, Limits.model_validate(baseline))
 
 
 def on_capacity(state: State, capacity: NodeCapacity, _work: Work) -> None:
@@ -62,22 +62,29 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
                 cpu, account = workload.usage.cpu, workload.record.accounts.get(CPU_LIMIT)
                 news = cpu.saturated or cpu.second_ended
                 if news and workload.involved and (account is None or account.need <= account.given):
-                    state.touched(workload)
+                    state.mark_changed(workload)
 
 
 def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
     """Note which containers there are, and boost those that start. Only their node's clock tells their age."""
     work.out += state.sizing.identify(snapshot)
-    found = _take(state, snapshot.node, snapshot.containers)
+    found = _store_reports(state, snapshot.node, snapshot.containers)
     known = state.nodes[snapshot.node].workloads.values() if found else ()
     by_container = {one.record.container: (one, one.record) for one in known if one.record.container}
     for workload, report in found:
         named, record = by_container.get(report.runtime_id, (workload, workload.record))
         if named is not workload:  # ResourceManager moves its limits to the new name, so its baseline must follow
-            work.edit(workload, replace(_with_open_actions(record, named, report), asks=workload.record.asks))
-            work.edit(named, Record(asks=record.asks) if named.record is record else named.record)
+            work.edit(
+                workload,
+                replace(
+                    _with_open_actions(record, named, report), pending_event_id=workload.record.pending_event_id
+                ),
+            )
+            work.edit(
+                named, Record(pending_event_id=record.pending_event_id) if named.record is record else named.record
+            )
         elif report.runtime_id and workload.record.container not in ("", report.runtime_id):
-            work.edit(workload, workload.record.renewed(report.runtime_id, work.at))
+            work.edit(workload, workload.record.for_new_container(report.runtime_id, work.at))
         run, startup = f"start-{report.runtime_id[:12]}-{report.started_at}", workload.policy.startup
         age_s = ((snapshot.ts or 0) - report.started_at) / 1000
         if startup and report.running and 0 <= age_s < startup.for_s and run != workload.record.boosted_run:
@@ -91,25 +98,27 @@ def _with_open_actions(record: Record, named: Workload, report: ContainerReport)
         for name, limit in action.target.numbers.items():
             if name in record.accounts and report.actual is not None and report.actual.number(name) == limit:
                 given = replace(record.accounts[name], given=limit, cause=action.cause.type)
-                record = record.having(**{name: given})
+                record = record.with_accounts(**{name: given})
     return record
 
 
 def on_agent_reply(state: State, reply: StatusReply, work: Work) -> None:
     """Note what lenders need."""
-    for workload, _ in _take(state, reply.node, reply.containers if reply.success else ()):
+    for workload, _ in _store_reports(state, reply.node, reply.containers if reply.success else ()):
         workload.peak_at = work.at
 
 
-def _take(state: State, node: str, reports: Iterable[ContainerReport]) -> list[tuple[Workload, ContainerReport]]:
+def _store_reports(
+    state: State, node: str, reports: Iterable[ContainerReport]
+) -> list[tuple[Workload, ContainerReport]]:
     found = [(one, report) for report in reports if (one := state.workload(node, report.workload_id))]
     for workload, report in found:
         before, workload.report = workload.report, report
         if before is not None and before.runtime_id != report.runtime_id:
             workload.usage, workload.sample, workload.refusals = None, None, {}
         if (labels := labels_of(state.settings, report)) != workload.labels:
-            state.look_up(workload, labels)
-        state.touched(workload)
+            state.resolve_policy(workload, labels)
+        state.mark_changed(workload)
     return found
 
 
@@ -117,7 +126,7 @@ def on_demand(state: State, retained: WorkloadDemand, work: Work) -> None:
     """Note a retained plan, so that it is deleted if it is not ours any more. A new journal adopts it."""
     workload = state.workload(retained.node, retained.workload_id)
     if workload is not None and workload.name not in state.nodes[workload.node].demands:
-        state.touched(workload).demands[workload.name] = retained
+        state.mark_changed(workload).demands[workload.name] = retained
         if work.now.monotonic < state.adopts_until and not workload.record.accounts:
             work.edit(workload, adopted(retained, work.at))
 
@@ -147,7 +156,7 @@ def on_cleared(state: State, item: Cleared, work: Work) -> None:
     if item.message is ResourceState and node and (workload := node.workloads.get(item.values["workload_id"])):
         # Its record stays: ResourceManager remembers the limits of a container that is gone, too.
         workload.reported = workload.sample = workload.usage = None
-        state.touched(workload)
+        state.mark_changed(workload)
     elif item.message is NodeCapacity and node is not None:
         node.capacity = None
         if not any(one.reported for one in node.workloads.values()):  # another machine may take its name

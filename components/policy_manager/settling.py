@@ -11,7 +11,7 @@ from components.policy_manager.claims import is_idle_lender
 from components.policy_manager.diagnosis import diagnose
 from components.policy_manager.facts import Facts
 from components.policy_manager.fleet import Node, Workload
-from components.policy_manager.messages import action_of, demand_of, effects_of, loans_of, would
+from components.policy_manager.messages import action_of, demand_of, describe_dry_run, effects_of, loans_of
 from components.policy_manager.reconcile import PEAK_FRESH_S, Plan, next_moves, reconcile
 from components.policy_manager.record import CPU_LIMIT, LONG_AGO
 from components.policy_manager.state import State, Work
@@ -47,26 +47,26 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
             workload.foreign = {key: one for key, one in workload.foreign.items() if one.until > work.at}
         outranks = weighted and workload.has_threshold and workload.policy.priority > node.priority_of(weighted)
         if workload.involved or outranks:
-            facts = _advance(state, workload, work)
+            facts = _update_record(state, workload, work)
             involved[workload] = replace(facts, outweighed_by=weighted.name) if weighted and outranks else facts
     if involved and informed:
         node.calibrate(work.at)
     plans = reconcile(node, involved, work.at) if involved else []
     asking = _ask_lenders(node, plans, work)
     for plan in sorted(plans, key=lambda one: (_rises(one), -one.facts.policy.priority)):
-        if not plan.workload.actions and not (asking and plan.lacks and plan.facts.record.asks):
-            _act(state, plan, work)
+        if not plan.workload.actions and not (asking and plan.lacks and plan.facts.record.pending_event_id):
+            _open_next_action(state, plan, work)
     _record_reasons(node, plans, work)
     return plans
 
 
-def _advance(state: State, workload: Workload, work: Work) -> Facts:
+def _update_record(state: State, workload: Workload, work: Work) -> Facts:
     """Bring a workload's record up to date, and publish the verdicts that are due."""
     facts = state.facts(workload, work.at)
     before = facts.record
     if not facts.paused:
         # A restart of MonitoringServer ends an episode without a recovery.
-        if work.at - facts.episode.heard_at >= SILENT_REPEATS * state.settings.monitoring.repeat_s:
+        if work.at - facts.episode.last_event_at >= SILENT_REPEATS * state.settings.monitoring.repeat_s:
             facts = replace(facts, record=episodes.end_episode(facts))
         if LONG_AGO < facts.record.boost_until <= work.at:
             facts = replace(facts, record=replace(facts.record, boost_until=LONG_AGO))
@@ -92,7 +92,7 @@ def _record_reasons(node: Node, plans: Sequence[Plan], work: Work) -> None:
         (name, plan.facts.name)
         for plan in plans
         for name, account in plan.facts.record.accounts.items()
-        if account.given > account.own
+        if account.given > account.baseline
     }
     node.starved = frozenset(it.facts.name for it in plans if it.facts.episode.urgent and CPU_LIMIT in it.lacks)
     found = {}
@@ -117,28 +117,30 @@ def _ask_lenders(node: Node, plans: Sequence[Plan], work: Work) -> bool:
     waits = any(one.waits_for for workload in node.workloads.values() for one in workload.foreign.values())
     if not (short or waits) or all(work.at - plan.workload.peak_at < PEAK_FRESH_S for plan in lenders):
         return False
-    if work.at - node.asked_at >= (PEAK_FRESH_S if any(plan.facts.record.asks for plan in short) else ASK_AGAIN_S):
+    if work.at - node.asked_at >= (
+        PEAK_FRESH_S if any(plan.facts.record.pending_event_id for plan in short) else ASK_AGAIN_S
+    ):
         node.asked_at = work.at
         work.out.append(StatusRequest(id=request_id("lend", work.now.epoch_ms), node=node.name))
     return work.at - node.asked_at < ANSWER_S
 
 
-def _act(state: State, plan: Plan, work: Work) -> None:
+def _open_next_action(state: State, plan: Plan, work: Work) -> None:
     """Open a workload's next action. An event that asks for more gets a raise, or the reason why there is none."""
     facts, record, moves = plan.facts, plan.facts.record, next_moves(plan)
-    answers, observes = record.asks if _rises(plan) else None, facts.policy.observe
+    answers, observes = record.pending_event_id if _rises(plan) else None, facts.policy.observe
     action = action_of(plan, moves, answers, work.stamp()) if moves else None
     if observes:
         proposed = action.target.numbers if action else record.proposed if record.episode else {}
         action, record = action if proposed != record.proposed else None, replace(record, proposed=proposed)
     if action is not None:
-        record = record.having(**{name: facts.account(name) for name in moves})
+        record = record.with_accounts(**{name: facts.account(name) for name in moves})
         work.begin(plan.workload, action)
         work.decisions.append(_decision(plan, action, answers))
-    if record.asks is not None and (answers or action is None):
+    if record.pending_event_id is not None and (answers or action is None):
         if action is None or observes:
             _refuse(state, plan, action, work)
-        record = replace(record, asks=None)
+        record = replace(record, pending_event_id=None)
     if record != facts.record:
         work.edit(plan.workload, record)
 
@@ -157,7 +159,7 @@ def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work)
     workload, outcome, reason = plan.workload, EventOutcome.NOT_REQUIRED, Reason.COOLDOWN
     if plan.facts.policy.observe:
         why_not = "; ".join([f"{workload.name} is only observed", *plan.lacks.values()])
-        reason, text = Reason.PAUSED, would(dry_run) if dry_run else why_not
+        reason, text = Reason.PAUSED, describe_dry_run(dry_run) if dry_run else why_not
     elif workload.labels is not None and workload.labels.held & plan.facts.record.accounts.keys():
         reason, text = Reason.UNSUPPORTED, f"a label is unreadable: {workload.labels.unreadable}"
     elif plan.lacks:
@@ -168,7 +170,7 @@ def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work)
         text = f"its last action is tried again in {max(0, refused.retry_at - work.at):.1f} s: {refused.text}"
     else:
         text = "somebody else's action has not ended yet" if workload.foreign else "it has what it asks for by now"
-    event_id = plan.facts.record.asks or ""
+    event_id = plan.facts.record.pending_event_id or ""
     decided = state.decided(event_id)
     wire = next((one.wire for one in work.change.events if one.event_id == event_id), decided and decided.wire)
     identity = {"event_id": event_id, "node": workload.node, "workload_id": workload.name, "wire": wire}

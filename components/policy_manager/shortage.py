@@ -104,7 +104,7 @@ def is_about_cpu(event: PerfEvent) -> bool:
 
 def has_application_metric(event: PerfEvent) -> bool:
     """Whether the application misses a threshold of its own. An event without metrics is taken at its word."""
-    return not event.indicators or any(one.own and one.over for one in event.indicators)
+    return not event.indicators or any(one.is_app_metric and one.over for one in event.indicators)
 
 
 def memory_ran_out(facts: Facts, event: PerfEvent) -> bool:

@@ -18,7 +18,7 @@ from components.policy_manager.facts import Facts
 from components.policy_manager.fleet import Node, Workload
 from components.policy_manager.journal import Change, Decided, Journal, Key
 from components.policy_manager.messages import Stamp, outcome_of
-from components.policy_manager.migrations import Earlier
+from components.policy_manager.migrations import LegacyRecord
 from components.policy_manager.record import Record
 from components.policy_manager.shortage import MEMORY_METRIC
 from components.policy_manager.sizing import Sizing
@@ -97,7 +97,7 @@ class State:
         self.mode: str | None = None
         self.unwritten: dict[str, PerfOutcome] = {}
         """Outcomes that were published but are not in the journal yet, by event id."""
-        self.earlier: dict[Key, Earlier] = {}
+        self.earlier: dict[Key, LegacyRecord] = {}
         self.adopts_until = -math.inf
         """A new journal takes the retained plans for what is left of the last one; monotonic seconds."""
         self._new_id, self._requests, self._size = new_id, requests, 0
@@ -135,10 +135,10 @@ class State:
             return None
         self._size += 1
         node.workloads[name] = found = Workload(node_name, name)
-        self.look_up(found, None)
+        self.resolve_policy(found, None)
         return found
 
-    def touched(self, workload: Workload) -> Node:
+    def mark_changed(self, workload: Workload) -> Node:
         """Mark a workload's node for the reconciler, and return it."""
         self.changed.add(workload.node)
         return self.nodes[workload.node]
@@ -146,21 +146,21 @@ class State:
     def forget(self, node: Node, work: Work, *, after_s: float) -> None:
         """Forget a node's workloads that are gone, if nothing has happened to them for so long."""
         for one in node.workloads.values():
-            quiet_s = work.at - max(one.record.ended_at, one.record.calm_at, one.record.needed_own_at)
-            lent = any(account.given != account.own for account in one.record.accounts.values())
+            quiet_s = work.at - max(one.record.ended_at, one.record.recovered_at, one.record.needed_baseline_at)
+            lent = any(account.given != account.baseline for account in one.record.accounts.values())
             old = quiet_s >= after_s * (KEPT_LONGER if lent else 1)
-            if old and not (one.reported or one.actions or one.record.asks):
+            if old and not (one.reported or one.actions or one.record.pending_event_id):
                 work.change.records |= {(one.node, one.name): None} if one.record != Record() else {}
                 work.forgotten.append(one)
 
-    def look_up(self, workload: Workload, labels: OwnPolicy | None) -> None:
+    def resolve_policy(self, workload: Workload, labels: OwnPolicy | None) -> None:
         """Find a workload's policy. Called when its labels or the mode change."""
         policy = policy_for(self.settings, workload.name, labels)
         observed = {"observe": True} if self.settings.policy_manager.observe else {}
         workload.labels, workload.policy = labels, policy.model_copy(update=observed) if observed else policy
         workload.high_memory_is_short = MEMORY_METRIC in named_uses(self.settings, workload.name, labels)
         thresholds = thresholds_for(self.settings, workload.name, labels)
-        workload.has_threshold = bool(thresholds and thresholds.own)
+        workload.has_threshold = bool(thresholds and thresholds.app_thresholds)
 
     def _latency_ms(self, node: str, name: str) -> float | None:
         workload = self.known(node, name)
@@ -171,8 +171,8 @@ class State:
         """A mode applies at once, even where the last one's limits were refused."""
         self.mode, self.settings = mode, self._configured.in_mode(mode)
         for workload in (one for node in self.nodes.values() for one in node.workloads.values()):
-            self.look_up(workload, workload.labels)
-            self.touched(workload)
+            self.resolve_policy(workload, workload.labels)
+            self.mark_changed(workload)
             workload.refusals = {}
 
     def facts(self, workload: Workload, at: float) -> Facts:

@@ -20,7 +20,7 @@ class Usage:
     def __init__(self) -> None:
         self.cpu, self.memory = CpuEstimator(), Peaks()
         self.grew_at = -math.inf
-        """When its memory last grew."""
+        """When the workload's memory last grew."""
         self._level_mib = self._highest_cache_mib = 0
         self.cache_need = 0
         """The memory limit that holds its working set; 0: it rereads no files."""

@@ -80,7 +80,7 @@ def _out_of_patience(facts: Facts, now: Reading) -> bool:
 
 def _with_result(facts: Facts, after: Reading, *, better: bool) -> Record:
     result = Result(episode_id=facts.episode.episode_id, steps=facts.episode.steps, after=after, better=better)
-    return replace(facts.record.in_episode(steps=()), results=(*facts.record.results, result))
+    return replace(facts.record.with_episode(steps=()), results=(*facts.record.results, result))
 
 
 def was_needed(facts: Facts, result: Result) -> bool | None:
@@ -96,10 +96,10 @@ def was_needed(facts: Facts, result: Result) -> bool | None:
     memory = facts.record.accounts.get(MEMORY_LIMIT)
     if MEMORY_LIMIT not in names or memory is None:
         return names != {CPU_LIMIT}
-    if max(memory.need, memory.keeps) <= result.came_from[MEMORY_LIMIT]:
+    if max(memory.need, memory.with_spare) <= result.came_from[MEMORY_LIMIT]:
         return False
-    outgrown = (facts.safe_memory(memory.own) or 0) > result.came_from[MEMORY_LIMIT]
-    return True if memory.on_trial_from is None or outgrown else None
+    exceeds_earlier_limit = (facts.safe_memory(memory.baseline) or 0) > result.came_from[MEMORY_LIMIT]
+    return True if memory.on_trial_from is None or exceeds_earlier_limit else None
 
 
 def _give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
@@ -112,11 +112,11 @@ def _give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
         need = facts.limits[name]
         if undo:
             need = min(need, max(result.came_from[name], facts.policy.min.number(name) or 0))
-        account = replace(facts.account(name), need=need, keeps=need, why=why, urgent=False)
-        record = record.having(**{name: account})
+        account = replace(facts.account(name), need=need, with_spare=need, why=why, urgent=False)
+        record = record.with_accounts(**{name: account})
     used = result.after.used.cpu
     gave_up = GaveUp(at=facts.now, why=why, reading=result.after, cpu=used, spins=CPU_LIMIT in facts.episode.short)
-    return record.in_episode(given_up=facts.episode.given_up | names, gave_up=gave_up)
+    return record.with_episode(given_up=facts.episode.given_up | names, gave_up=gave_up)
 
 
 def _worse_since_giving_up(gave_up: GaveUp, now: Reading) -> bool:
@@ -139,9 +139,9 @@ def reconsider(facts: Facts) -> Record:
     if needs_more or (gave_up.spins and facts.now - gave_up.at >= tuning.RETRY_S):
         return _resumed(record)
     if last and not facts.cpu_short and last.used < gave_up.cpu * (1 - tuning.CLEAR_DROP):
-        return record.in_episode(gave_up=replace(gave_up, cpu=int(last.used), spins=False))
+        return record.with_episode(gave_up=replace(gave_up, cpu=int(last.used), spins=False))
     return record
 
 
 def _resumed(record: Record) -> Record:
-    return record.in_episode(given_up=frozenset(), gave_up=GaveUp())
+    return record.with_episode(given_up=frozenset(), gave_up=GaveUp())

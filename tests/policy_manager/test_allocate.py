@@ -14,7 +14,7 @@ CLAIM = st.builds(
     name=st.sampled_from("abcdef"),
     priority=st.sampled_from([0, 50, 100]),
     floor=st.integers(1, 500),
-    own=st.integers(0, 700),
+    baseline=st.integers(0, 700),
     kept=st.just(0) | LEVEL,
     need=LEVEL,
     urgent=st.booleans(),
@@ -85,7 +85,7 @@ def test_the_order_of_ranks():
         Claim(name="busy", priority=50, floor=0, need=100),
         Claim(name="urgent", priority=50, floor=0, need=100, urgent=True),
         Claim(name="not reclaimed", priority=0, floor=0, kept=100),
-        Claim(name="awake lender", priority=0, floor=0, own=100),
+        Claim(name="awake lender", priority=0, floor=0, baseline=100),
     ]
     served = [{name for name, share in allocate(100 * n, claims, [100]).items() if share} for n in range(9)]
     newly = [", ".join(after - before) for before, after in pairwise(served)]

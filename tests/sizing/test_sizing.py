@@ -6,7 +6,7 @@ import pytest
 
 from components.common.storage import Database, StorageError
 from components.policy_manager.sizing import Sizing, sizing
-from components.policy_manager.sizing.record import MODES_MAX
+from components.policy_manager.sizing.profile import MODES_MAX
 from schemas.codec import Cleared
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse

@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterator
 from typing import Final
 
-from components.policy_manager.sizing.record import BUCKET, Record, Usage
+from components.policy_manager.sizing.profile import BUCKET, Profile, UsageHistogram
 from schemas.limits import CPU, MEMORY, Limits
 from schemas.sizing import Recommendation
 from schemas.units import LARGEST_QUANTITY
@@ -22,7 +22,7 @@ EXHAUSTED_FACTOR: Final = 2
 ENOUGH_S: Final = 3600
 
 
-def advise(node: str, workload: str, record: Record) -> Recommendation:
+def advise(node: str, workload: str, record: Profile) -> Recommendation:
     """The recommendation for the present mode."""
     usage = record.usage
     (cpu, cpu_why), (memory, memory_why) = _cpu(usage), _memory(record)
@@ -40,13 +40,13 @@ def advise(node: str, workload: str, record: Record) -> Recommendation:
         workload_id=workload,
         name=record.name if record.name not in ("", workload) else None,
         observed_s=round(usage.observed_s),
-        current=record.own,
+        current=record.baseline,
         recommended=Limits(cpu_limit=cpu or None, memory_limit=memory or None),
         message="; ".join(filter(None, reasons)),
     )
 
 
-def _doubts(record: Record) -> Iterator[str]:
+def _doubts(record: Profile) -> Iterator[str]:
     """What was not seen, so that the limits may be too low."""
     if record.leak_mib:
         time = f"{record.leak_s} s" if record.leak_s < 120 else f"{record.leak_s // 60} min"
@@ -62,7 +62,7 @@ def _doubts(record: Record) -> Iterator[str]:
         yield f"too little data{image}: observe it for an hour or more, under its real load"
 
 
-def _cpu(usage: Usage) -> tuple[int, str]:
+def _cpu(usage: UsageHistogram) -> tuple[int, str]:
     needed = usage.cpu_percentile(PERCENTILE)
     if usage.held_share > 1 - PERCENTILE and needed <= usage.highest("cpu_held") * BUCKET:
         limit = _round_up(round(needed * ESTIMATE_MARGIN), CPU_STEP)
@@ -71,7 +71,7 @@ def _cpu(usage: Usage) -> tuple[int, str]:
     return limit, f"needed up to {CPU.words(round(needed))} for {PERCENTILE:.0%} of the time" if needed else ""
 
 
-def _memory(record: Record) -> tuple[int, str]:
+def _memory(record: Profile) -> tuple[int, str]:
     usage, peak = record.usage, record.memory_peak
     need, exhausted = max(peak, usage.highest("working_set")), usage.highest("memory_exhausted")
     if not record.starts or not (need or exhausted):

@@ -5,7 +5,7 @@ from typing import Final
 
 from components.common.signs import cache_is_short
 from components.policy_manager.sizing.need import SPAN_S, Span
-from components.policy_manager.sizing.record import STARTS_MAX, Record
+from components.policy_manager.sizing.profile import STARTS_MAX, Profile
 from components.policy_manager.sizing.start import START_S, Start
 from components.policy_manager.sizing.trend import Trend
 from schemas.metrics import ContainerUse
@@ -34,13 +34,13 @@ class Run:
         younger = use.age_ms is not None and use.age_ms < self._age_ms / 2
         return use.runtime_id == self.runtime_id and at - self.sampled <= GAP_S and not younger
 
-    def learn(self, record: Record, use: ContainerUse, at: float) -> bool:
+    def learn(self, record: Profile, use: ContainerUse, at: float) -> bool:
         """Add a sample to the record, but for its CPU use. Returns whether the advice may have changed."""
         self._age_ms = use.age_ms or self._age_ms
         steps = (self._learn_start, self._learn_peaks, self._learn_shortage, self._learn_growth)
         return sum(step(record, use, at) for step in steps) > 0
 
-    def _learn_start(self, record: Record, use: ContainerUse, _at: float) -> bool:
+    def _learn_start(self, record: Profile, use: ContainerUse, _at: float) -> bool:
         start, counted, before = self._start, self._start.seen, self._start.millicores
         if not start.add(use):
             return False
@@ -51,7 +51,7 @@ class Run:
             record.unseen_start_cpu = start.millicores
         return start.millicores != before
 
-    def _learn_peaks(self, record: Record, use: ContainerUse, at: float) -> bool:
+    def _learn_peaks(self, record: Profile, use: ContainerUse, at: float) -> bool:
         window, memory = record.usage.windows[-1], max(use.usage.memory, use.memory_peak or 0)
         before = (record.starts[-1], window.memory, window.working_set)
         if at - self.began <= START_S:
@@ -62,7 +62,7 @@ class Run:
         window.working_set = max(window.working_set, self.working_set_mib)
         return before != (record.starts[-1], window.memory, window.working_set)
 
-    def _learn_shortage(self, record: Record, use: ContainerUse, at: float) -> bool:
+    def _learn_shortage(self, record: Profile, use: ContainerUse, at: float) -> bool:
         window, limit = record.usage.windows[-1], use.limits.memory_limit or 0
         if use.oom_kills and use.killed_by_other_limit:
             window.foreign_kills += use.oom_kills
@@ -79,7 +79,7 @@ class Run:
             return False
         return True
 
-    def _learn_growth(self, record: Record, use: ContainerUse, at: float) -> bool:
+    def _learn_growth(self, record: Profile, use: ContainerUse, at: float) -> bool:
         elapsed_s, before = at - self.began, (record.leak_mib, record.cache_grows)
         if self._cache.add(max(0, self.working_set_mib - use.usage.memory), elapsed_s):
             record.cache_grows = self._cache.growth_mib() > 0

@@ -15,9 +15,9 @@ from components.common.metrics import gauges, totals
 from components.common.storage import Database, StorageError
 from components.policy_manager.sizing.advice import advise
 from components.policy_manager.sizing.need import SPAN_S, Span
-from components.policy_manager.sizing.record import Record
+from components.policy_manager.sizing.profile import Profile
 from components.policy_manager.sizing.run import GAP_S, Run
-from components.policy_manager.sizing.store import ALL_ROWS, MIGRATIONS, RECORD, Key, parse_rows
+from components.policy_manager.sizing.store import ALL_ROWS, MIGRATIONS, PROFILE, Key, parse_rows
 from schemas.codec import Cleared
 from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
@@ -42,7 +42,7 @@ class Sizing:
     def __init__(self, path: Path | None, latency_ms: Callable[[str, str], float | None] | None = None) -> None:
         """`path` None: nothing is stored. `latency_ms(node, workload)` gives a workload's latency threshold."""
         self._latency_ms = latency_ms or (lambda _node, _workload: None)
-        self._records: dict[Key, Record] = {}
+        self._records: dict[Key, Profile] = {}
         self._runs: dict[Key, Run] = {}
         self._published: dict[Key, Recommendation] = {}
         self._namesakes: dict[Key, set[Key]] = {}
@@ -95,20 +95,20 @@ class Sizing:
         for run in self._runs.values():
             run.span = Span()
 
-    def _record(self, key: Key, own: Limits) -> Record | None:
+    def _record(self, key: Key, baseline: Limits) -> Profile | None:
         """The record of a workload, which is made if there is space for it."""
         if key not in self._records:
             if len(self._records) >= WORKLOADS_MAX:
                 self._dropped += 1
                 return None
-            self._records[key] = Record(own, self._mode or "", seen_s=self._clocks.get(key[0], (0, 0))[0])
+            self._records[key] = Profile(baseline, self._mode or "", seen_s=self._clocks.get(key[0], (0, 0))[0])
         return self._records[key]
 
     def _changed(self, key: Key) -> None:
         self._outdated.add(key)
         self._unsaved.add(key)
 
-    def _learn(self, key: Key, record: Record, use: ContainerUse, at: float) -> None:
+    def _learn(self, key: Key, record: Profile, use: ContainerUse, at: float) -> None:
         run = self._runs.get(key)
         if use.oom_kills and use.runtime_id == self._superseded.get(key):
             return
@@ -125,7 +125,7 @@ class Sizing:
         if run.span.seconds >= SPAN_S:
             self._close_span(key, record, run)
 
-    def _close_span(self, key: Key, record: Record, run: Run) -> None:
+    def _close_span(self, key: Key, record: Profile, run: Run) -> None:
         span, run.span = run.span, Span(run.span.limit, run.span.unfinished)
         if span.seconds < SPAN_S / 3:
             return
@@ -136,11 +136,11 @@ class Sizing:
         if last is None or need > (last.recommended.cpu_limit or -1) or _aged(last, usage.observed_s):
             self._outdated.add(key)
 
-    def baseline(self, node: str, workload: str, own: Limits) -> None:
+    def baseline(self, node: str, workload: str, baseline: Limits) -> None:
         """Note a workload's own limits. Until then they are those of its first sample."""
-        record = self._record((node, workload), own)
-        if record is not None and record.own != own:
-            record.own = own
+        record = self._record((node, workload), baseline)
+        if record is not None and record.baseline != baseline:
+            record.baseline = baseline
             self._changed((node, workload))
 
     def identify(self, snapshot: NodeSnapshot) -> list[Output]:
@@ -157,7 +157,7 @@ class Sizing:
             if others and not record.name:
                 latest = max((self._records[one] for one in others), key=lambda one: one.seen_s)
                 if latest.observed_s >= record.observed_s:
-                    self._replace(key, replace(deepcopy(latest), own=record.own, seen_s=record.seen_s))
+                    self._replace(key, replace(deepcopy(latest), baseline=record.baseline, seen_s=record.seen_s))
             namesakes.add(key)
             self._note_container(key, report)
             if report.running and not snapshot.truncated:
@@ -175,7 +175,7 @@ class Sizing:
             self._changed(key)
         record.name, record.image_id = report.history_name, report.image_id or record.image_id
 
-    def _replace(self, key: Key, record: Record) -> None:
+    def _replace(self, key: Key, record: Profile) -> None:
         self._records[key] = record
         self._runs.pop(key, None)
         self._changed(key)
@@ -235,7 +235,7 @@ class Sizing:
         self._save()
         return out
 
-    def _gone(self, node: str, record: Record) -> bool:
+    def _gone(self, node: str, record: Profile) -> bool:
         return self._clocks.get(node, (0, 0))[0] - record.seen_s > _within(100 * record.observed_s, FORGET_S)
 
     def _forget(self, keys: list[Key]) -> list[Output]:
@@ -257,8 +257,8 @@ class Sizing:
             with self._database.transaction() as tables:
                 for key in sorted(self._unsaved):
                     if key in self._records:
-                        body = RECORD.dump_json(
-                            self._records[key], exclude_none=True, exclude_defaults=True
+                        body = PROFILE.dump_json(
+                            self._records[key], by_alias=True, exclude_none=True, exclude_defaults=True
                         ).decode()
                         tables.execute("INSERT OR REPLACE INTO records VALUES (?, ?, ?)", (*key, body))
                     else:

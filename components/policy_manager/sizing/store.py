@@ -10,7 +10,7 @@ from pydantic import TypeAdapter, ValidationError
 from components.common.readonly import open_readonly
 from components.common.storage import StorageError
 from components.policy_manager.sizing.advice import advise
-from components.policy_manager.sizing.record import Record
+from components.policy_manager.sizing.profile import Profile
 from schemas.sizing import Recommendation
 
 _log = logging.getLogger(__name__)
@@ -20,7 +20,7 @@ MIGRATIONS: Final = (
     "SELECT 1",  # a body has more keys, and each has a default
 )
 ALL_ROWS: Final = "SELECT node, workload, body FROM records"
-RECORD: Final = TypeAdapter(Record)
+PROFILE: Final = TypeAdapter(Profile)
 Key = tuple[str, str]
 
 
@@ -29,11 +29,11 @@ def file_beside(journal: Path) -> Path:
     return journal.with_name(f"{journal.stem}-sizing.sqlite3")
 
 
-def parse_rows(rows: Iterable[Sequence[object]]) -> Iterator[tuple[Key, Record | None]]:
+def parse_rows(rows: Iterable[Sequence[object]]) -> Iterator[tuple[Key, Profile | None]]:
     """The record of each row; None: it is unreadable, which is logged."""
     for node, workload, body in rows:
         try:
-            yield (str(node), str(workload)), RECORD.validate_json(str(body))
+            yield (str(node), str(workload)), PROFILE.validate_json(str(body))
         except ValidationError:
             _log.warning("the stored use of %s on %s is unreadable; it must be observed anew", workload, node)
             yield (str(node), str(workload)), None

@@ -167,8 +167,10 @@ class Tracker:
         self, workload: _Workload, episode: Episode, message: PerfDegraded | PerfState, now: Instant
     ) -> None:
         """Choose the episode's metric: the application's own, as soon as that misses its threshold."""
-        first = min(message.indicators, key=lambda one: (not one.over, not one.own), default=None)
-        if first and (episode.worst is None or (first.own and first.over and not episode.worst.own)):
+        first = min(message.indicators, key=lambda one: (not one.over, not one.is_app_metric), default=None)
+        if first and (
+            episode.worst is None or (first.is_app_metric and first.over and not episode.worst.is_app_metric)
+        ):
             lead_in = [
                 (at, measures[first.metric])
                 for at, measures in workload.samples

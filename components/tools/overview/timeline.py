@@ -185,7 +185,7 @@ class Timelines:
         match message:
             case PerfDegraded() | PerfRecovered():
                 line.event_id = message.event_id
-                line.indicators = tuple(one for one in message.indicators if one.own and one.over)
+                line.indicators = tuple(one for one in message.indicators if one.is_app_metric and one.over)
             case ScalingAction():
                 if line.outcome is None or line.action_id is None:  # later ones ask for a part, or for the rest
                     line.action_id, line.target, line.dry_run = message.action_id, message.target, message.dry_run

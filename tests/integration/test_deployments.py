@@ -7,7 +7,7 @@ from components.node_agent.runtime import ContainerState
 from schemas.labels import OwnPolicy
 from schemas.performance import WorkloadHealth
 from schemas.scaling import ScalingControl
-from tests.room.vehicle import NODE
+from tests.integration.vehicle import NODE
 
 APP = {"latency_ms": "300"}
 

@@ -5,7 +5,9 @@ It ages with the time for which the workload was observed, not with the calendar
 
 import math
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Annotated, Final
+
+from pydantic import Field
 
 from components.policy_manager.sizing.need import Span
 from schemas.limits import Limits
@@ -45,7 +47,7 @@ class Window:
 
 
 @dataclass(slots=True)
-class Usage:
+class UsageHistogram:
     """A workload's use in one mode."""
 
     observed_s: float = 0.0
@@ -92,17 +94,17 @@ class Usage:
 
 
 @dataclass(slots=True)
-class Record:
+class Profile:
     """All that is stored of a workload."""
 
-    own: Limits
+    baseline: Annotated[Limits, Field(alias="own")]
     mode: str = ""
     """The present mode; empty: none."""
-    modes: dict[str, Usage] = field(default_factory=dict)
+    modes: dict[str, UsageHistogram] = field(default_factory=dict)
     starts: list[int] = field(default_factory=list)
     """The memory peak of each of its last starts, MiB. It may start in any mode."""
     seen_s: float = 0.0
-    """When it last ran, in seconds for which its node was observed."""
+    """When the workload last ran, in seconds for which its node was observed."""
     name: str = ""
     """Its name across deployments."""
     image_id: str = ""
@@ -121,18 +123,18 @@ class Record:
     run_peak: int = 0
     """The most MiB of the run with that id and start."""
 
-    def emptied(self) -> "Record":
+    def emptied(self) -> "Profile":
         """The record of the same container without anything that an advice rests on."""
         kept = ("mode", "seen_s", "name", "image_id", "runtime_id", "started_at", "run_peak")
-        return Record(self.own, **{name: getattr(self, name) for name in kept})
+        return Profile(self.baseline, **{name: getattr(self, name) for name in kept})
 
     @property
-    def usage(self) -> Usage:
+    def usage(self) -> UsageHistogram:
         """Its use in the present mode. Beyond MODES_MAX, a new mode replaces the one that was observed least."""
         if self.mode not in self.modes:
             if len(self.modes) >= MODES_MAX:
                 del self.modes[min(self.modes, key=lambda mode: self.modes[mode].observed_s)]
-            self.modes[self.mode] = Usage()
+            self.modes[self.mode] = UsageHistogram()
         return self.modes[self.mode]
 
     @property

@@ -14,7 +14,7 @@ from schemas.limits import Amount
 from schemas.metrics import AppMetrics
 from schemas.scaling import ScalingAction
 from tests.fixtures.simulated import FaultyRuntime
-from tests.room.vehicle import NODE, Vehicle
+from tests.integration.vehicle import NODE, Vehicle
 
 SLICE_S = 0.01
 SLICES_A_PERIOD = 10

@@ -3,7 +3,7 @@
 import pytest
 
 from schemas.limits import Amount
-from tests.room.vehicle import Vehicle
+from tests.integration.vehicle import Vehicle
 
 SECTIONS = {
     "monitoring": {"thresholds": [{"workload": "*", "latency_ms": 300, "cpu_percent": "off"}]},

@@ -11,8 +11,8 @@ from schemas.metrics import AppMetrics, Strain
 from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfOutcome
 from schemas.scaling import ScalingControl
 from tests.fixtures.simulated import Fault
-from tests.room.queues import QueueVehicle
-from tests.room.vehicle import NODE
+from tests.integration.queues import QueueVehicle
+from tests.integration.vehicle import NODE
 
 FIRST = {"priority": "100"}
 

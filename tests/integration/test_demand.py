@@ -8,7 +8,7 @@ from schemas.limits import Limits
 from schemas.performance import PerfEffect, PerfOutcome
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingControl
-from tests.room.vehicle import NODE
+from tests.integration.vehicle import NODE
 
 APP = {"latency_ms": "300"}
 

@@ -9,7 +9,7 @@ from schemas.enums import Reason
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.performance import PerfEffect, PerfOutcome
-from tests.room.vehicle import NODE
+from tests.integration.vehicle import NODE
 
 HEAP_MIB = 5
 

@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from tests.room.queues import QueueVehicle
+from tests.integration.queues import QueueVehicle
 
 SEEDS = [0, 14, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 30) if seed != 14)]
 

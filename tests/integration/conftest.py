@@ -3,7 +3,7 @@
 import pytest
 
 from schemas.limits import Amount
-from tests.room.vehicle import Vehicle
+from tests.integration.vehicle import Vehicle
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from schemas.limits import Amount
 from schemas.metrics import Strain
 from schemas.performance import PerfDegraded
 from schemas.scaling import Loan, NodeLoans, ScalingAction
-from tests.room.vehicle import NODE, Vehicle
+from tests.integration.vehicle import NODE, Vehicle
 
 WATCHED_S = 65.0
 """Who lends must have been watched for a minute."""
