@@ -1,6 +1,6 @@
 """How performance events begin, continue and end an episode. Pure: facts in, a new record out."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -146,8 +146,11 @@ def _cap_needs(record: Record, limits: Mapping[str, int]) -> Record:
     )
 
 
-def recovered(facts: Facts, event: PerfEvent) -> Decision:
+def recovered(facts: Facts, event: PerfEvent, open_actions: Iterable[ScalingAction] = ()) -> Decision:
     """End the episode. Only the application's own metric ends a boost."""
+    for action in open_actions:  # a raise can take effect before its status is here
+        if action.cause.type is CauseType.PERF and _measured_under(action.target.numbers, event):
+            facts = replace(facts, record=_with_step(facts.record, action, facts.now))
     own_episode = facts.record.episode is not None and facts.record.episode.caller is None
     record = end_episode(facts, event) if own_episode else facts.record
     if not event.indicators or any(one.is_app_metric for one in event.indicators):
@@ -187,12 +190,19 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
         target[name] <= replace(facts, limits=before).account(name).with_spare for name in before
     ):
         return record  # a job has only got back what it had
+    return _with_step(record, action, facts.now)
+
+
+def _with_step(record: Record, action: ScalingAction, now: float) -> Record:
+    """The record in which a raise waits for the verdict of the open episode."""
+    if (episode := record.episode) is None or episode.reading is None or action.dry_run:
+        return record
     step = Step(
         action_id=action.action_id,
-        event_id=cause.event_id or episode.event_id,
+        event_id=action.cause.event_id or episode.event_id,
         before=episode.reading,
-        came_from=before,
-        target=target,
-        at=facts.now,
+        came_from=action.replaced.numbers,
+        target=action.target.numbers,
+        at=now,
     )
     return record.with_episode(steps=(*episode.steps, step)[:STEPS_MAX])

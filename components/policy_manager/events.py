@@ -43,7 +43,7 @@ def _decide(state: State, workload: Workload | None, event: PerfEvent, at: float
     record = workload.record if workload else Record()
     if isinstance(event, PerfRecovered):
         facts = state.facts(workload, at) if workload else Facts(name=event.workload_id, now=at, limits={})
-        return episodes.recovered(facts, event)
+        return episodes.recovered(facts, event, workload.actions.values() if workload else ())
     if workload is None or (reported := workload.reported) is None:
         return episodes.Decision(
             record, Reason.NO_DATA, f"nothing is known of {event.workload_id} on {event.node}"

@@ -297,3 +297,27 @@ def test_an_unknown_dependency_is_told_and_the_throttled_container_is_named(queu
     assert [(one.bottleneck, one.workloads) for one in vehicle.plan("front").diagnoses] == [
         (Bottleneck.NONE, ("tiles",))
     ]
+
+
+def test_a_job_does_not_follow_each_small_move_of_an_application(queues):
+    vehicle = queues()
+    vehicle.add_job()
+    app = vehicle.serve("app", load=0.25)
+    vehicle.wait(10)
+    since = vehicle.seconds
+    for _ in range(20):
+        app.load += 0.01
+        vehicle.wait(2)
+    assert app.late_s(since) == 0
+    assert 0 < len(vehicle.actions("job", since)) < len(vehicle.actions("app", since))
+
+
+@pytest.mark.parametrize("phase_s", [0.2, 0.5, 0.8])
+def test_the_end_of_a_load_costs_one_fall(queues, phase_s):
+    vehicle = queues()
+    vehicle.add_job()
+    app = vehicle.serve("app", load=0.7)
+    vehicle.wait(12 + phase_s)
+    since, app.load = vehicle.seconds, 0.05
+    vehicle.wait(4)
+    assert [one.target.cpu_limit for one in vehicle.actions("app", since)] == [200]

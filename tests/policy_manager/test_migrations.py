@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from components.common.settings import PolicySettings, StartupSettings
-from components.policy_manager.journal import _MIGRATIONS
+from components.policy_manager.journal import _MIGRATIONS, _RECORD
 from schemas.codec import Cleared
 from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.limits import Amount, Limits
@@ -157,3 +157,12 @@ def test_an_episode_of_version_8_gets_a_verdict_for_its_open_raises_and_returns_
     assert (effect.action_id, effect.helped) == ("open", True)
     assert next_action(driver, 65).target == Limits(cpu_limit=500)
     assert driver.retained["scaling/demand/hpc-1/nav"].baseline.cpu_limit == 250
+
+
+def test_renamed_fields_are_read_and_written_under_their_stored_keys():
+    account = {"own": 250, "given": 500, "need": 400, "keeps": 500, "seemed_steady_at": 30}
+    moments = {"asks": "event", "calm_at": 1.0, "needed_own_at": 2.0}
+    stored = {"accounts": {"cpu_limit": account}, "episode": {"episode_id": "e", "heard_at": 3.0}, **moments}
+    record = _RECORD.validate_json(json.dumps(stored))
+    assert (record.pending_event_id, record.accounts["cpu_limit"].steady_usage_mib) == ("event", 30)
+    assert json.loads(_RECORD.dump_json(record, by_alias=True, exclude_defaults=True)) == stored
