@@ -24,6 +24,7 @@ BENCHMARKS = {
     "relief": "relief.run",
     "drive": "drive.run",
     "helping": "helping",
+    "watched": "watched",
     "sources": "sources",
     "load-step": "load_step",
     "against-release": "against_release",

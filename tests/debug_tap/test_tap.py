@@ -167,20 +167,20 @@ def test_samples_are_shown_twice_a_second() -> None:
 
 def test_a_fast_retained_topic_ends_with_its_newest_value() -> None:
     tap = DebugTap()
-    for n in range(100):
+    for n in range(200):
         say(tap, STATE, {"revision": n})
 
     assert tap.tick(at(0.9)) == []
-    assert shown(tap.tick(at(1.0))) == [{"revision": 99}]
+    assert shown(tap.tick(at(1.0))) == [{"revision": 199}]
     assert tap.tick(at(3.0)) == []
 
 
 def test_a_value_withheld_does_not_overwrite_a_newer_one() -> None:
     tap = DebugTap()
-    for n in range(100):
+    for n in range(200):
         say(tap, STATE, {"revision": n})
 
-    say(tap, STATE, {"revision": 100}, now=1.5)
+    say(tap, STATE, {"revision": 200}, now=1.5)
 
     assert tap.tick(at(1.6)) == []
     assert tap.tick(at(3.0)) == []
