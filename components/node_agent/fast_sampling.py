@@ -45,6 +45,11 @@ class FastPeriods:
         elif self._rests_until.get(container_id, at) <= at:
             self.restart(container_id, at)
 
+    def note_raise(self, container_id: str, at: float) -> None:
+        """A container that was short lately may be short under its new limit, too."""
+        if container_id in self.running or container_id in self._rests_until:
+            self.restart(container_id, at)
+
     def restart(self, container_id: str, at: float) -> None:
         """Begin a whole period, also in a rest."""
         if container_id in self.running or len(self.running) < AT_ONCE_MAX:

@@ -184,7 +184,7 @@ class Sampler:
             periods.expire(now.monotonic)
             for key, limits in self._limits.items():
                 if (getattr(limits, name) or 0) > (getattr(before.get(key, limits), name) or math.inf):
-                    periods.restart(key, now.monotonic)
+                    periods.note_raise(key, now.monotonic)
 
     # Between two regular samples.
 

@@ -36,7 +36,6 @@ OBSERVER_WAITING_MAX: Final = 50
 TICK_S: Final = 0.05
 IDLE_TICK_S: Final = 0.25
 """The longest pause between two ticks, reached when no messages come. 200 idle agents must cost little."""
-TIMER_SLACK_S: Final = 0.001
 GROWTH: Final = 1.5
 POSTED_MAX: Final = 10_000
 STALLED_S: Final = 10.0
@@ -250,14 +249,13 @@ class Shell:
             self._end()
 
     def _until_due(self, usual_s: float) -> float:
-        """A component that knows when its next work is due is ticked then. All others share their wake-ups."""
-        now = time.monotonic()
-        ahead_s = (self.component.due_at or 0.0) - now
-        return min(ahead_s, 2 * IDLE_TICK_S) if ahead_s > 0 else usual_s - (now + usual_s) % TICK_S
+        """A component that knows when its next work is due is ticked then, and not before."""
+        ahead_s = (self.component.due_at or 0.0) - time.monotonic()
+        return min(ahead_s, 2 * IDLE_TICK_S) if ahead_s > 0 else usual_s
 
     def _tick_within(self, pause_s: float) -> None:
         at = time.monotonic() + pause_s
-        if self._next_tick is None or at < self._next_tick.when() - TIMER_SLACK_S:
+        if self._next_tick is None or at < self._next_tick.when():
             if self._next_tick is not None:
                 self._next_tick.cancel()
             self._next_tick = loop().call_at(at, self._turn, self._tick)
@@ -270,7 +268,8 @@ class Shell:
         self._dispatcher.tick(self._denial() or self._withheld_source() or self.beside)
         self._status.report("noisy", self.noise.report(now))
         self._check_denial(now)
-        self._tick_within(self._until_due(self._pause_s))
+        shared_at = round((now + self._pause_s) / TICK_S) * TICK_S  # one wake-up serves all components
+        self._tick_within(self._until_due(max(shared_at - time.monotonic(), TICK_S / 2)))
         self._pause_s = min(self._pause_s * GROWTH, IDLE_TICK_S)
 
     def _denial(self) -> str | None:

@@ -80,6 +80,7 @@ class Dashboard(Component):
 
     role = Role.DASHBOARD
     observes_only = True
+    batch_s = Recorder.batch_s
     raw = True  # it needs each delivery's retain flag, and leaves dead letters to the other components
 
     def __init__(
@@ -174,11 +175,16 @@ class Dashboard(Component):
             return []
         retained = delivery.retained
         self._overview.update(message, now.epoch_ms, retained=retained)
-        self._timelines.update(message, self._clock.epoch_ms(now), retained=retained)
+        self._timelines.update(message, self._sent_ms(message, now), retained=retained)
         if isinstance(message, ScalingStatus):
             self._requested.update(message)
         self._received_ms = now.epoch_ms
         return self._recorder.handle(delivery, now)
+
+    def _sent_ms(self, message: Decoded, now: Instant) -> float:
+        """Messages are read in batches. So the sender's stamp counts, unless its clock differs from ours."""
+        read_ms, stamp_ms = self._clock.epoch_ms(now), getattr(message, "ts", None) or 0
+        return stamp_ms if 0 <= read_ms - stamp_ms <= 2000 * self.batch_s else read_ms
 
     def _on_viewer(self, viewer: Viewer, now: Instant) -> list[Output]:
         if viewer.watches:

@@ -51,6 +51,7 @@ class Recorder(Component):
 
     role = Role.DASHBOARD
     observes_only = True
+    batch_s = 0.2
     raw = True  # it leaves dead letters to the other components
 
     def __init__(self, store: Store, keep_s: float, *, signs: bool = False) -> None:

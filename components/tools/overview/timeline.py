@@ -96,7 +96,8 @@ class Timeline:
             self.left_out += 1
             return
         last_ms = self.steps[-1].at_ms if self.steps else at_ms
-        since_start, since_last = at_ms - self.began_ms, max(0.0, at_ms - last_ms)
+        at_ms = max(at_ms, last_ms)
+        since_start, since_last = at_ms - self.began_ms, at_ms - last_ms
         self.steps.append(replace(new, at_ms=at_ms, since_start_ms=since_start, since_last_ms=since_last))
 
 
