@@ -180,6 +180,16 @@ def test_one_scaling_can_be_looked_at_step_by_step_from_the_metric_on() -> None:
     assert desk.ask(Query("timeline", ("e-1",))) == document
 
 
+@pytest.mark.parametrize(("clock_ahead_ms", "times"), [(0, [0, 30]), (5000, [0, 0]), (-5000, [0, 0])])
+def test_steps_that_are_read_together_keep_their_times_unless_the_senders_clock_differs(clock_ahead_ms, times):
+    desk = DashboardDriver()
+    sent_ms = desk.now.epoch_ms + clock_ahead_ms - 100
+    action = ScalingAction(action_id="a-1", node=NODE, workload_id=WORKLOAD, target=Limits(cpu_limit=2000))
+    desk.hear(action.model_copy(update={"ts": sent_ms}), status("a-1", ts=sent_ms + 30))
+    steps = desk.ask(Query("timeline", ("a-1",)))["steps"]
+    assert [step["since_start_ms"] for step in steps] == pytest.approx(times, abs=1)
+
+
 def test_a_scaling_nobody_knows_is_said_to_be_unknown() -> None:
     with pytest.raises(QueryError, match="not known") as caught:
         DashboardDriver().ask(Query("timeline", ("nothing",)))

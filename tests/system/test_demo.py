@@ -110,6 +110,7 @@ def test_interrupted_in_the_middle_it_cleans_up(folder: Path, number: signal.Sig
     folder.rmdir()
 
 
+@pytest.mark.extended
 def test_a_reader_who_has_seen_enough_ends_it_and_it_cleans_up(folder: Path) -> None:
     require(has_mosquitto(), "mosquitto")
     demo = start(folder, "--simulated")
@@ -126,6 +127,7 @@ def test_a_reader_who_has_seen_enough_ends_it_and_it_cleans_up(folder: Path) -> 
     folder.rmdir()
 
 
+@pytest.mark.extended
 def test_its_result_counts_though_nobody_reads_the_story(folder: Path) -> None:
     # Else a script that reads the JSON saw exit code 0, and no JSON.
     require(has_mosquitto(), "mosquitto")

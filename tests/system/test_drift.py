@@ -250,6 +250,7 @@ def test_who_changes_it_again_is_told_and_not_fought_until_somebody_decides(benc
 
 
 @pytest.mark.slow
+@pytest.mark.extended
 def test_a_second_writer_is_seen_for_as_long_as_it_writes(ordinary: Bench, box: MakeBox) -> None:
     """Once a second its value was undone, and each look found all synchronized."""
     container = box(cpus=0.2, memory_mib=64)

@@ -29,6 +29,7 @@ def until_quota(container: Box, quota: int, within_s: float) -> float:
 
 @pytest.mark.slow
 @pytest.mark.timeout(200)
+@pytest.mark.extended
 def test_a_full_node_lends_what_sleeps_and_gives_it_back(
     private_podman: PrivatePodman, box: MakeBox, request: pytest.FixtureRequest
 ) -> None:

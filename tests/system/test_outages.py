@@ -281,6 +281,7 @@ def network() -> Iterator[None]:
         ip("netns", "delete", NAMESPACE)
 
 
+@pytest.mark.extended
 def test_a_node_cut_off_is_told_unavailable_and_heals_when_the_network_is_back(
     network: None,
 ) -> None:

@@ -33,6 +33,7 @@ def bursts(client, name, port, count):
     return statistics.median(taken)
 
 
+@pytest.mark.extended
 def test_a_service_created_with_the_printed_flags_meets_its_threshold_without_scaling(own_podman):
     port = free_port()
     with running({"podman_url": own_podman.url, "metrics_interval_s": 1}) as bench:

@@ -131,10 +131,11 @@ def test_nginx_that_waits_behind_busy_neighbours_gets_weight_and_is_in_time_agai
     with Users(port, lambda _: 5) as users:
         before = cpu_s(first)
         until(lambda: len(users.answers) >= 10, lambda: users.answers)
-        threshold_ms = round(2000 * (cpu_s(first) - before) / len(users.answers))
+        # Beside three neighbours a request takes 4 × its CPU time, and 1.4 × with the weight of priority 100.
+        threshold_ms = round(2400 * (cpu_s(first) - before) / len(users.answers))
     podman.command("rm", "--force", "--time", "0", "by-itself")
 
-    port, labels = free_port(), {"piriscale.latency-ms": threshold_ms}
+    port, labels = free_port(), {"piriscale.latency-ms": threshold_ms, "piriscale.priority": 100}
     web = programs.nginx(podman, "crowded", port, cpus=1, page_kb=600, labels=labels, **one_processor)
     for number in range(3):
         programs.xz(podman, f"neighbour-{number}", cpus=1, memory_mib=64, **one_processor)
@@ -177,6 +178,7 @@ def test_a_healthy_program_is_not_raised_for_its_start_or_its_health_check(syste
     assert not heard(system, "perf/degraded", "healthy")
 
 
+@pytest.mark.extended
 def test_a_heap_that_is_sized_by_the_limit_does_not_grow_from_start_to_start(system, podman):
     heap = programs.python(podman, "job-heap", HEAP, cpus=0.8, memory_mib=100)
     for starts in (1, 2):

@@ -86,7 +86,7 @@ class Step:
     mark: str
     """The ids of the message. A repeat has the same ones."""
     at_ms: float = 0.0
-    """When it first arrived, UTC epoch ms. The time line sets all three times."""
+    """When the step was taken, UTC epoch ms. The time line sets all three times."""
     since_start_ms: float = 0.0
     since_last_ms: float = 0.0
 

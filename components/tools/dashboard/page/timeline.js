@@ -44,7 +44,7 @@ function draw(line) {
   drawPhases(line.timings_ms);
   const distinct = line.steps.map((step, number) => ({ ...step, number }));
   keyed(byId('timeline-steps'), distinct, (step) => `${line.key} ${step.number}`, makeStep, () => {});
-  const notes = [`began ${clock(line.began)}. On the right: the time since the previous message arrived`];
+  const notes = [`began ${clock(line.began)}. On the right: the time since the previous message`];
   if (line.left_out) notes.push(`${line.left_out} steps left out`);
   setText(byId('timeline-note'), notes.join(', '));
 }
