@@ -8,6 +8,8 @@ import time
 import urllib.request
 from pathlib import Path
 
+import pytest
+
 from tests.fixtures.broker import free_port
 from tests.fixtures.programs import nginx, python
 from tests.system.bench import NODE, running
