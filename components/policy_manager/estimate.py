@@ -9,10 +9,11 @@ take the whole second under that limit. `law.py` acts on the estimate, and `sizi
 import math
 from collections import deque
 from collections.abc import Sequence
+from statistics import fmean
 from typing import NamedTuple
 
 from components.common.peaks import Peaks
-from components.common.signs import CpuSigns, Signs
+from components.common.signs import CpuSigns, Signs, spends_quota
 from components.policy_manager import tuning
 from schemas.metrics import ContainerUse, Strain
 from schemas.units import MILLICORES_PER_CPU
@@ -64,6 +65,8 @@ class CpuEstimator:
         """The newest sample, and the newest that showed a saturation."""
         self.saturated_since = math.inf
         """When the present saturation began. Half a second without one ends it; another limit does not."""
+        self._full_at = -math.inf
+        """When the container last worked off a queue. With all threads busy, it is not throttled meanwhile."""
         self.threads: int | None = None
         """How many threads wanted a processor at once, when its limit last held them back."""
         self.peak_needs, self.peak_uses = Peaks(), Peaks()
@@ -71,6 +74,8 @@ class CpuEstimator:
         """The newest samples that were taken wholly under `limit`."""
         self._open_second: Interval | None = None
         self._seconds: deque[Interval] = deque(maxlen=round(tuning.CALM_S))
+        self._level: deque[float] = deque(maxlen=tuning.LEVEL_SECONDS)
+        """The use in each of the last seconds, since the last queue or clear change of the load."""
 
     def add(self, sample: ContainerUse, now: float, signs: Signs) -> None:
         """Add what the container used since the last sample."""
@@ -88,11 +93,15 @@ class CpuEstimator:
         if sample.limits.cpu_limit == self.limit:
             self._under_limit.append(interval)
         else:
+            if (sample.limits.cpu_limit or 0) * (1 - tuning.CLEAR_DROP) > (self.limit or 0):
+                self._full_at = now  # a search can be quicker than the samples that show its queue
             self.limit = sample.limits.cpu_limit
             self._under_limit.clear()
         if self.limit and (last := self.last(tuning.SATURATED_S)):
             self._note_saturation(last, self.limit, signs)
             self._count_threads(last, self.limit, signs)
+        elif self.limit and self._under_limit and self.threads is None:  # a search may leave only one sample
+            self._count_threads(interval, self.limit, signs)
         self._open_second = merged((self._open_second, interval)) if self._open_second else interval
         # A second ends with the agent's regular sample, which alone has a peak. Fast ones come in between.
         regular = sample.cpu_peak or seconds > tuning.SECOND_S / 2
@@ -101,7 +110,10 @@ class CpuEstimator:
             self._open_second = None
 
     def _note_saturation(self, last: Interval, limit: int, signs: Signs) -> None:
-        if signs.saturated(last.used, limit, last.throttled_percent):
+        saturated = signs.saturated(last.used, limit, last.throttled_percent)
+        if saturated or (self._just_drained and spends_quota(last.used, limit)):
+            self._full_at = self.sampled_at
+        if saturated:
             self.saturated_at, self.saturated_since = self.sampled_at, min(self.saturated_since, self.sampled_at)
         elif self.sampled_at - self.saturated_at >= tuning.SECOND_S / 2 and self.last(tuning.SECOND_S / 2):
             self.saturated_since = math.inf
@@ -136,10 +148,14 @@ class CpuEstimator:
         return self._open_second is None
 
     @property
+    def _just_drained(self) -> bool:
+        """Whether the second before the last may still hold the work on a queue."""
+        return self.sampled_at - self._full_at <= 2 * tuning.CALM_S
+
+    @property
     def falling(self) -> bool:
         """Whether the load is on its way down. Less use after a saturation only means that the queue is gone."""
-        drained = self.sampled_at - self.saturated_at <= 2 * tuning.CALM_S
-        return not drained and self._seconds[-1].used < self._seconds[0].used * (1 - tuning.DEADBAND)
+        return not self._just_drained and self._seconds[-1].used < self._seconds[0].used * (1 - tuning.DEADBAND)
 
     def need(self, now: float, signs: Signs) -> float | None:
         """The millicores at which the container is just not held back; None: not known."""
@@ -148,10 +164,8 @@ class CpuEstimator:
         headroom = 100 / signs.cpu_percent
         # A burst counts if each second has one: the second in which a load ends looks like one, too.
         bursts = min(burst_need(one.used, one.peak) for one in self._seconds)
-        used, mean = self._seconds[-1].used, merged(self._seconds).used
-        used = mean if abs(used - mean) < tuning.DEADBAND * mean else used  # less noise, but no lag after a step
-        if self._seconds[-1].shows(signs, self.limit).waits:  # its use may have dipped because others ran
-            used = max(one.used for one in self._seconds)
+        recent = list(self._level)[-2:]  # a second in which others had the processor is made up for in the next
+        used = max(fmean(recent), fmean(self._level))
         need = max(used * headroom, min(bursts, self.limit or bursts))
         if (second := self.last(tuning.SECOND_S)) and second.shows(signs, self.limit).throttled:
             need = max(need, self.limit or 0)
@@ -162,6 +176,10 @@ class CpuEstimator:
 
     def _close_second(self, second: Interval, signs: Signs) -> None:
         self._seconds.append(second)
+        level = fmean(self._level or (0,))
+        if self._just_drained or abs(second.used - level) > tuning.CLEAR_DROP * level:
+            self._level.clear()
+        self._level.append(second.used)
         last = self.last(second.seconds - tuning.PERIOD_S / 2)
         reached = self.limit if self.limit and last and last.throttled_percent else 0
         in_one_period = second.used + (second.peak - second.used) * tuning.PEAK_PERIODS

@@ -13,6 +13,8 @@ SATURATED_S: Final = 1.5 * PERIOD_S
 """Two samples show a saturation. One request can fill a single period."""
 CALM_S: Final = 2 * SECOND_S
 """This long after a saturation, one whole second has been measured without it."""
+LEVEL_SECONDS: Final = 5
+"""Use is a mean of so many seconds. On a busy node a single one is off by more than the deadband."""
 STALE_S: Final = 60.0
 """An older sample says nothing about now."""
 

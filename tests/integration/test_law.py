@@ -321,3 +321,15 @@ def test_the_end_of_a_load_costs_one_fall(queues, phase_s):
     since, app.load = vehicle.seconds, 0.05
     vehicle.wait(4)
     assert [one.target.cpu_limit for one in vehicle.actions("app", since)] == [200]
+
+
+def test_a_dip_of_two_seconds_moves_no_limit(queues):
+    vehicle = queues()
+    vehicle.add_job()
+    app = vehicle.serve("app", load=0.5)
+    vehicle.wait(15)
+    since, app.load = vehicle.seconds, 0.42
+    vehicle.wait(2.5)
+    app.load = 0.5
+    vehicle.wait(5)
+    assert vehicle.actions("app", since) == []

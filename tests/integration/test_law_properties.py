@@ -49,9 +49,9 @@ def test_needs_that_fit_are_met_with_little_more_and_come_to_rest(seed):
     rng = random.Random(seed)
     with closing(QueueVehicle(rng.choice((2, 2, 4, 8, 16)))) as vehicle:
         services = populate(vehicle, rng)
-        for _ in range(2):
+        for settle_s in (4, 7):  # a small drop of the load shows only in the mean of five seconds
             draw_loads(vehicle, services, rng, headroom=1.4)
-            vehicle.wait(4)
+            vehicle.wait(settle_s)
             vehicle.until(lambda: drained(vehicle, services), 20)
             for name, one in services.items():
                 assert vehicle.cpu(name) <= max(200, 1500 * one.load), vehicle.history()
@@ -74,4 +74,7 @@ def test_under_random_arrivals_nobody_stays_late_and_the_limits_come_to_rest(see
         vehicle.wait(180)
         for name, one in services.items():
             assert one.late_s(since) <= 2, vehicle.history()
-            assert len(vehicle.actions(name, since)) <= 3, vehicle.history()
+            # A service that nearly fits its baseline may be raised for the first time only after minutes.
+            first = vehicle.actions(name)[:1]
+            learnt_at = max([since, *(at + 60 for at, said in vehicle.said if said in first)])
+            assert len(vehicle.actions(name, learnt_at)) <= 3, vehicle.history()
