@@ -97,10 +97,13 @@ def test_its_own_cpu_limit(system, podman):
         podman, "web", port, cpus=0.1, memory_mib=64, labels={**THRESHOLD, "piriscale.probe": f":{port}/health"}
     )
     with Users(port, lambda _: 25):
-        found = why(system, "web", "CPU_LIMIT", "RECOVERED")
+        found, end = why(system, "web", "CPU_LIMIT", "RECOVERED"), time.monotonic() + WITHIN_S
+        # The episode can be shorter than the three seconds that a first advice for CPU takes.
+        while "--cpus=" not in (advice := cli(system, *found["remedy"]["paste"].split()[1:]).stdout):
+            assert time.monotonic() < end, advice
+            time.sleep(0.5)
     assert found["episode"]["effect"]["helped"]
     assert "web" in found["episode"]["raised"]
-    assert "--cpus=" in cli(system, *found["remedy"]["paste"].split()[1:]).stdout
 
 
 def test_its_memory(system, podman):
