@@ -65,7 +65,7 @@ class CpuEstimator:
         """The newest sample, and the newest that showed a saturation."""
         self.saturated_since = math.inf
         """When the present saturation began. Half a second without one ends it; another limit does not."""
-        self._full_at = -math.inf
+        self._queued_at = -math.inf
         """When the container last worked off a queue. With all threads busy, it is not throttled meanwhile."""
         self.threads: int | None = None
         """How many threads wanted a processor at once, when its limit last held them back."""
@@ -74,7 +74,7 @@ class CpuEstimator:
         """The newest samples that were taken wholly under `limit`."""
         self._open_second: Interval | None = None
         self._seconds: deque[Interval] = deque(maxlen=round(tuning.CALM_S))
-        self._level: deque[float] = deque(maxlen=tuning.LEVEL_SECONDS)
+        self._uses: deque[float] = deque(maxlen=tuning.MEAN_OVER_S)
         """The use in each of the last seconds, since the last queue or clear change of the load."""
 
     def add(self, sample: ContainerUse, now: float, signs: Signs) -> None:
@@ -94,7 +94,7 @@ class CpuEstimator:
             self._under_limit.append(interval)
         else:
             if (sample.limits.cpu_limit or 0) * (1 - tuning.CLEAR_DROP) > (self.limit or 0):
-                self._full_at = now  # a search can be quicker than the samples that show its queue
+                self._queued_at = now  # a search can be quicker than the samples that show its queue
             self.limit = sample.limits.cpu_limit
             self._under_limit.clear()
         if self.limit and (last := self.last(tuning.SATURATED_S)):
@@ -112,7 +112,7 @@ class CpuEstimator:
     def _note_saturation(self, last: Interval, limit: int, signs: Signs) -> None:
         saturated = signs.saturated(last.used, limit, last.throttled_percent)
         if saturated or (self._just_drained and spends_quota(last.used, limit)):
-            self._full_at = self.sampled_at
+            self._queued_at = self.sampled_at
         if saturated:
             self.saturated_at, self.saturated_since = self.sampled_at, min(self.saturated_since, self.sampled_at)
         elif self.sampled_at - self.saturated_at >= tuning.SECOND_S / 2 and self.last(tuning.SECOND_S / 2):
@@ -150,7 +150,7 @@ class CpuEstimator:
     @property
     def _just_drained(self) -> bool:
         """Whether the second before the last may still hold the work on a queue."""
-        return self.sampled_at - self._full_at <= 2 * tuning.CALM_S
+        return self.sampled_at - self._queued_at <= 2 * tuning.CALM_S
 
     @property
     def falling(self) -> bool:
@@ -164,8 +164,8 @@ class CpuEstimator:
         headroom = 100 / signs.cpu_percent
         # A burst counts if each second has one: the second in which a load ends looks like one, too.
         bursts = min(burst_need(one.used, one.peak) for one in self._seconds)
-        recent = list(self._level)[-2:]  # a second in which others had the processor is made up for in the next
-        used = max(fmean(recent), fmean(self._level))
+        recent = list(self._uses)[-2:]  # a second in which others had the processor is made up for in the next
+        used = max(fmean(recent), fmean(self._uses))
         need = max(used * headroom, min(bursts, self.limit or bursts))
         if (second := self.last(tuning.SECOND_S)) and second.shows(signs, self.limit).throttled:
             need = max(need, self.limit or 0)
@@ -176,10 +176,10 @@ class CpuEstimator:
 
     def _close_second(self, second: Interval, signs: Signs) -> None:
         self._seconds.append(second)
-        level = fmean(self._level or (0,))
+        level = fmean(self._uses or (0,))
         if self._just_drained or abs(second.used - level) > tuning.CLEAR_DROP * level:
-            self._level.clear()
-        self._level.append(second.used)
+            self._uses.clear()
+        self._uses.append(second.used)
         last = self.last(second.seconds - tuning.PERIOD_S / 2)
         reached = self.limit if self.limit and last and last.throttled_percent else 0
         in_one_period = second.used + (second.peak - second.used) * tuning.PEAK_PERIODS

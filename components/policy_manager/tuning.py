@@ -13,7 +13,7 @@ SATURATED_S: Final = 1.5 * PERIOD_S
 """Two samples show a saturation. One request can fill a single period."""
 CALM_S: Final = 2 * SECOND_S
 """This long after a saturation, one whole second has been measured without it."""
-LEVEL_SECONDS: Final = 5
+MEAN_OVER_S: Final = 5
 """Use is a mean of so many seconds. On a busy node a single one is off by more than the deadband."""
 STALE_S: Final = 60.0
 """An older sample says nothing about now."""
@@ -23,7 +23,7 @@ DEADBAND: Final = 0.1
 NUDGE: Final = 1 + 1.5 * DEADBAND
 """The smallest factor that is clearly outside the deadband."""
 JOB_STEP: Final = 100
-"""Millicores. A job's limit moves in such steps: an action costs the node about as much for a second."""
+"""Millicores. A job's limit moves in such steps. A smaller move is not worth the CPU that an action costs."""
 CLEAR_DROP: Final = 0.3
 """A load has clearly dropped when even its peaks are lower by this share."""
 PEAKS_S: Final = 10.0
