@@ -11,11 +11,10 @@ from collections.abc import Callable
 from functools import partial
 
 from components.common.component import Component
-from components.common.labelled import policy_for
 from components.common.pullpiri.labels import with_model_labels
 from components.common.settings import Settings, state_directory
 from components.node_agent.agent import NodeAgent
-from components.node_agent.identity import labelled_policy
+from components.node_agent.identity import scales_unit
 from components.node_agent.runtime import ContainerRuntime
 from components.node_agent.store import FileStore, machine_id
 from components.node_agent.telemetry import MachineUse
@@ -66,6 +65,6 @@ def _runtime(settings: Settings) -> tuple[ContainerRuntime, Callable[[str], Node
         mine.call_timeout_s,
         model_labels=settings.model_labels,
         capacity=mine.capacity,
-        scales_unit=lambda one: policy_for(settings, one.name, labelled_policy(one)).scale_unit,
+        scales_unit=partial(scales_unit, settings),
     )
     return runtime, MachineUse()

@@ -5,7 +5,9 @@ from collections.abc import Mapping
 from typing import Final
 
 from components.common.label_scope import combine
+from components.common.labelled import policy_for
 from components.common.labels import LABELS_MAX, LENGTH_MAX, own_policy
+from components.common.settings import Settings
 from components.node_agent.runtime import Container
 from schemas.labels import OwnPolicy
 from schemas.message import is_name
@@ -28,6 +30,11 @@ def labelled_policy(container: Container) -> OwnPolicy | None:
     if (own is None or own.name is None) and (name := _platform_name(container)):
         return (own or OwnPolicy()).model_copy(update={"name": name})
     return own
+
+
+def scales_unit(settings: Settings, container: Container) -> bool:
+    """Whether labels or the configuration ask to scale the container's systemd unit too."""
+    return policy_for(settings, container.name, labelled_policy(container)).scale_unit
 
 
 def group_of(container: Container) -> str | None:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from components.common.settings import NodeAgentSettings
+from components.common.settings import NodeAgentSettings, Settings
 from components.node_agent.podman import systemd
 from components.node_agent.podman.kernel import Kernel
 from components.node_agent.podman.units import Unit
@@ -167,6 +167,13 @@ def test_doctor_says_that_systemd_is_out_of_reach(in_unit, scaled, level):
     app = in_unit(labels={"piriscale.scale-unit": scaled})
     findings = check_podman(NodeAgentSettings(podman_url=app.podman.url), read_cgroups())
     assert [one.level for one in findings if "cannot reach app.service" in one.text] == [level]
+
+
+def test_doctor_knows_that_the_configuration_scales_the_unit(in_unit):
+    app = in_unit()
+    settings = Settings.model_validate({"policy": [{"workload": app.name, "scale_unit": True}]})
+    findings = check_podman(NodeAgentSettings(podman_url=app.podman.url), read_cgroups(), settings)
+    assert [one.level for one in findings if "cannot reach app.service" in one.text] == [Level.WRONG]
 
 
 def test_with_the_label_unit_and_container_rise_and_fall_and_the_kernel_judges(in_unit, tmp_path, monkeypatch):

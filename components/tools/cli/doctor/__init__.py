@@ -53,7 +53,11 @@ def doctor(
     ]
     on_this_machine = [
         Check("certs", lambda: check_certificates(settings), "see whether the broker hangs"),
-        Check("podman", lambda: check_podman(settings.node_agent, read_cgroups()), "restart Podman's service"),
+        Check(
+            "podman",
+            lambda: check_podman(settings.node_agent, read_cgroups(), settings),
+            "restart Podman's service",
+        ),
         Check("storage", lambda: check_storage(settings), "see whether a disk or a mount hangs"),
     ]
     connected = all(one.level is Level.OK for one in found)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from components.common.settings import NodeAgentSettings
+from components.common.settings import NodeAgentSettings, Settings
 from components.node_agent.podman.adapter import FIRST_WITH_UPDATE
 from components.node_agent.podman.catalog import from_list
 from components.node_agent.podman.events import NO_EVENTS, NO_EVENTS_REMEDY, keeps_events
@@ -49,8 +49,8 @@ def read_cgroups(root: Path = Path("/")) -> Cgroups:
     return Cgroups(2 if v2 else 0, hybrid=v2 and bool(v1))
 
 
-def check_podman(settings: NodeAgentSettings, cgroups: Cgroups) -> list[Finding]:
-    """Socket, version, OCI runtime, cgroups and delegated controllers."""
+def check_podman(settings: NodeAgentSettings, cgroups: Cgroups, policies: Settings | None = None) -> list[Finding]:
+    """Socket, version, OCI runtime, cgroups and delegated controllers. Without `policies`, only labels count."""
     if settings.runtime == "simulated":
         return [ok("not needed: node_agent.runtime is simulated")]
     url = settings.podman_url or default_url()
@@ -67,7 +67,7 @@ def check_podman(settings: NodeAgentSettings, cgroups: Cgroups) -> list[Finding]
         return [wrong(str(error), f"restart it: {start_command(url)}")]
     found = [*_judge_version(version), *judge_host(host, cgroups, running=bool(running)), *judge_sight(running)]
     works = ok(f"Podman {version} on cgroup v{cgroups.version} can change limits")
-    return [*(found or [works]), *judge_ulimits(version), *check_systemd(containers)]
+    return [*(found or [works]), *judge_ulimits(version), *check_systemd(containers, policies or Settings())]
 
 
 def _judge_socket(path: Path, url: str) -> Finding | None:

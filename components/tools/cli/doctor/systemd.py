@@ -5,7 +5,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from components.node_agent.identity import labelled_policy
+from components.common.settings import Settings
+from components.node_agent.identity import scales_unit
 from components.node_agent.podman.cgroups import Cgroups
 from components.node_agent.podman.kinds import CONTROLLERS
 from components.node_agent.podman.units import Unit, unit_of
@@ -15,9 +16,9 @@ from components.tools.cli.doctor.checks import Finding, note, ok, wrong
 ANSWER_WITHIN_S: Final = 4.0
 
 
-def check_systemd(containers: Iterable[Container]) -> Iterator[Finding]:
+def check_systemd(containers: Iterable[Container], settings: Settings) -> Iterator[Finding]:
     """Ask for one unit, since all of a Podman's are in one systemd. Without a unit, nothing is said."""
-    scaled = dict(_units(containers))
+    scaled = dict(_units(containers, settings))
     if not scaled:
         return
     from components.node_agent.podman import systemd
@@ -32,12 +33,11 @@ def check_systemd(containers: Iterable[Container]) -> Iterator[Finding]:
         yield ok(f"an agent here reaches systemd, for units such as {unit.name}")
 
 
-def _units(containers: Iterable[Container]) -> Iterator[tuple[Unit, bool]]:
-    """Each unit that holds one container, and whether a label asks to scale it."""
+def _units(containers: Iterable[Container], settings: Settings) -> Iterator[tuple[Unit, bool]]:
+    """Each unit that holds one container, and whether its policy asks to scale it."""
     with suppress(ContainerRuntimeError):  # other checks tell of cgroups that cannot be seen
         cgroups = Cgroups(Path("/"), CONTROLLERS)
         for container in containers:
             with suppress(ContainerRuntimeError):
                 if unit := unit_of(cgroups.of(container)):
-                    own = labelled_policy(container)
-                    yield unit, bool(own and own.scale_unit)
+                    yield unit, scales_unit(settings, container)
