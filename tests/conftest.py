@@ -1,5 +1,6 @@
 """For all tests."""
 
+import gc
 import os
 import signal
 import sys
@@ -38,6 +39,17 @@ ALONE = {
     "test_sources.py",
 }
 """The files of tests/system in which busy containers must get the CPU that their limits allow."""
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Thousands of tests and their modules stay to the end. The garbage collector need not search them."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects

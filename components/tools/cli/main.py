@@ -4,7 +4,9 @@ A command is a function in a module beside this one. Its parameters are its opti
 It returns its exit code, or None for 0. Only the module of the command that runs is imported.
 """
 
+import atexit
 import errno
+import gc
 import importlib
 import io
 import logging
@@ -139,6 +141,7 @@ def main() -> None:
     for optional in ("rich.progress", "charset_normalizer"):
         sys.modules[optional] = None  # type: ignore[assignment]
     warnings.filterwarnings("ignore", "Unable to find acceptable character detection")
+    atexit.register(gc.freeze)  # collecting all the models at the exit would take a tenth of a short command
     app()
 
 
