@@ -17,8 +17,6 @@ class Boot:
     """The Debian release its packages come from."""
     python: str
     kernel_arguments: str = ""
-    quick: bool = False
-    """Whether it does without what is costly to emulate."""
 
 
 @dataclass(frozen=True)

@@ -87,9 +87,7 @@ def carry_out(boot: Boot, jobs: Mapping[Job, Future[Any]]) -> None:
             scratch = Path(name)
             more = [runc.binary()] if any(job.column.runtime == "runc" for job in jobs) else []
             disk = checkout.disk(boot.python, scratch, more)
-            with Machine(
-                build_image(boot.suite), disk, scratch, boot.kernel_arguments, quick=boot.quick
-            ) as machine:
+            with Machine(build_image(boot.suite), disk, scratch, boot.kernel_arguments) as machine:
                 ready = set[Column]()
                 for job, result in jobs.items():
                     fill(result, partial(do, machine, job, ready))

@@ -34,6 +34,7 @@ KERNEL_ARGUMENTS: Final = (
 )
 QUICK: Final = "mitigations=off norandmaps nokaslr init_on_alloc=0 cryptomgr.notests tsc=reliable"
 """With these arguments of the kernel, and a processor without wide vectors, a boot costs half."""
+PROCESSOR: Final = "Nehalem"
 HERE: Final = Path(__file__).parent
 
 
@@ -81,7 +82,6 @@ class Machine:
         *,
         reboots: bool = False,
         cpus: int = CPUS,
-        quick: bool = False,
     ) -> None:
         """`checkout` is an ext4 image labelled "checkout"; sockets and logs go to the folder `scratch`.
 
@@ -91,10 +91,9 @@ class Machine:
         self._checkout = checkout
         self._socket_path = scratch / "command.sock"
         self.console = scratch / "console.log"
-        self._kernel_arguments = f"{QUICK} {kernel_arguments}" if quick else kernel_arguments
+        self._kernel_arguments = f"{QUICK} {kernel_arguments}"
         self._reboots = reboots
         self._cpus = cpus
-        self._processor = "Nehalem" if quick else "max"
         self._ids = itertools.count(1)
         self._received = b""
         self._process: subprocess.Popen[bytes] | None = None
@@ -122,7 +121,7 @@ class Machine:
         # With panic=-1 the kernel reboots at once, and -no-reboot ends QEMU. A real reboot would hide the panic.
         on_panic = "" if self._reboots else "panic=-1"
         return [
-            *("qemu-system-x86_64", "-accel", ACCELERATOR, "-cpu", self._processor),
+            *("qemu-system-x86_64", "-accel", ACCELERATOR, "-cpu", PROCESSOR),
             *("-smp", str(self._cpus), "-m", str(MEMORY_MIB), "-nodefaults", "-display", "none"),
             *(() if self._reboots else ("-no-reboot",)),
             *(

@@ -79,7 +79,7 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
     images.require_tools()
     scratch = tmp_path_factory.mktemp("containers")
     disk = checkout.disk(DEBIAN_13.python, scratch, shipped(scratch))
-    with Machine(build_image(DEBIAN_13.suite), disk, scratch, quick=True) as machine:
+    with Machine(build_image(DEBIAN_13.suite), disk, scratch) as machine:
         prepare(machine)
         yield machine
 

@@ -19,7 +19,7 @@ PIRISCALE = "from components.tools.cli.main import main; main()"
 def test_the_demo_shows_a_higher_limit_and_a_faster_application(tmp_path: Path, boot: Boot) -> None:
     require(can_build() is None, can_build() or "")
     disk = checkout.disk(boot.python, tmp_path)
-    with Machine(build_image(boot.suite), disk, tmp_path, boot.kernel_arguments, quick=True) as machine:
+    with Machine(build_image(boot.suite), disk, tmp_path, boot.kernel_arguments) as machine:
         # An emulated machine compiles for longer than the demo waits.
         machine.run(*PYTHON, "-c", PIRISCALE, "demo", "--simulated", timeout_s=600)
         finished = machine.run(*PYTHON, "-c", PIRISCALE, "demo", "--json", timeout_s=600)

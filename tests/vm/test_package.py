@@ -95,7 +95,7 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
     scratch = tmp_path_factory.mktemp("package")
     image = build_image(DEBIAN_13.suite)
     disk = checkout.disk(DEBIAN_13.python, scratch, packages(scratch))
-    with Machine(image, disk, scratch, reboots=True, cpus=1, quick=True) as machine:
+    with Machine(image, disk, scratch, reboots=True, cpus=1) as machine:
         yield machine
 
 

@@ -4,14 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from tests.vm.columns import COLUMNS
+from tests.vm.columns import COLUMNS, DEBIAN_13
 from tests.vm.fleet import Job
 from tests.vm.guest.units import STEPS
-from tests.vm.test_whole import BOOT, WHERE
+from tests.vm.test_whole import WHERE
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000)]
 
-OWN_BOOT = replace(BOOT, kernel_arguments=f"{BOOT.kernel_arguments} systemd.hostname=units")
+OWN_BOOT = replace(DEBIAN_13, kernel_arguments=f"{DEBIAN_13.kernel_arguments} systemd.hostname=units")
 """A machine of its own: a container that another job left would live outside the slice, and widen the node."""
 JOBS = [
     pytest.param(Job(replace(one, boot=OWN_BOOT), "units"), id=one.name) for one in COLUMNS if one.name in WHERE

@@ -11,7 +11,8 @@ from tests.vm.guest.whole import STEPS
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000)]
 
 WHERE = ("podman54-v2-rootful-systemd", "podman54-v2-rootless-systemd")
-BOOT = replace(DEBIAN_13, quick=True)
+BOOT = replace(DEBIAN_13, kernel_arguments=f"{DEBIAN_13.kernel_arguments} systemd.hostname=whole")
+"""A machine of its own, without the containers of other jobs."""
 JOBS = [
     pytest.param(Job(replace(column, boot=BOOT), "whole", tuple(column.command)), id=column.name)
     for column in COLUMNS
