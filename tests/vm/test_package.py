@@ -153,7 +153,7 @@ def test_started_as_services_all_is_well(machine: Machine) -> None:
 
 def test_stopped_locked_and_started_every_component_is_ready(machine: Machine) -> None:
     do(machine, f"systemctl stop {ALL}")
-    assert set(of_units(machine, "Result")) == {"success"}
+    assert set(of_units(machine, "Result")) == {"success"}, do(machine, "journalctl -n 80")
     lock = blocks(DOCUMENT, "### Locked units")[0].replace("WORKLOAD", "navigation")
     do(machine, lock)
     configuration = blocks(DOCUMENT, "### Locked units", "toml")[0] + THRESHOLD
