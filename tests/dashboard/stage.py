@@ -44,7 +44,7 @@ def staged(**page: Any) -> Iterator[Stage]:
             "repeat_s": 5,
             "thresholds": [{"workload": "sim-*", "latency_ms": 300, "cpu_percent": 1000, "memory_percent": 1000}],
         },
-        policy=[{"workload": "*", "cpu_percent": 20, "cooldown_s": 1}],
+        policy=[{"workload": "*", "cpu_percent": 25, "cooldown_s": 1}],  # a use of 0.25 then needs 1 CPU
         dashboard={"port": port, **page},
     ) as bench:
         yield Stage(bench, port)
