@@ -79,7 +79,7 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
     images.require_tools()
     scratch = tmp_path_factory.mktemp("containers")
     disk = checkout.disk(DEBIAN_13.python, scratch, shipped(scratch))
-    with Machine(build_image(DEBIAN_13.suite), disk, scratch) as machine:
+    with Machine(build_image(DEBIAN_13.suite), disk, scratch, cpus=1) as machine:
         prepare(machine)
         yield machine
 
@@ -119,6 +119,9 @@ def test_prometheus_sees_less_memory_a_drift_and_an_unusable_message(machine: Ma
     action = {"action_id": "less", "node": "node-1", "workload_id": "navigation", "target": {"memory_limit": 48}}
     machine.check("mosquitto_pub", "-t", "scaling/action", "-m", json.dumps(action))
     until_data(machine, 'piriscale_actual_memory_bytes{workload="navigation"} == 48 * 2^20')
+    # An action that is still open would put the limit back by itself, and no drift would be seen.
+    until_data(machine, 'piriscale_sync_state{workload="navigation",state="SYNCHRONIZED"} == 1')
+    until_data(machine, "sum(piriscale_scaling_open_actions) == 0")
     do(machine, "podman update --cpus 0.07 navigation; mosquitto_pub -t perf/degraded -m '{garbage'")
     until_enforced(machine, 100)
     until_data(machine, "piriscale_drift_total > 0")
