@@ -13,6 +13,8 @@ from schemas.metrics import Measure, Strain
 LOWER_IS_WORSE: Final = frozenset({"throughput"})
 """For all other metrics, higher is worse, unless an indicator says `below`."""
 USE_METRICS: Final = frozenset({"cpu_percent", "throttled_percent", "memory_percent"})
+NEEDLESS: Final = "; the raise was needless"
+"""Ends the message of an effect whose metric became better by itself."""
 
 
 class Indicator(Frozen):

@@ -12,7 +12,7 @@ from schemas.allocation import WorkloadDemand
 from schemas.codec import TEXT_LENGTH_MAX, BadRequest
 from schemas.enums import CauseType, EventOutcome, OnShortage, Reason
 from schemas.limits import KINDS, ROOMS, Limits, amount_of
-from schemas.performance import PerfEffect, PerfEvent, PerfOutcome
+from schemas.performance import NEEDLESS, PerfEffect, PerfEvent, PerfOutcome
 from schemas.scaling import LOANS_MAX, PRIORITY_DEFAULT, Loan, ScalingAction
 
 FREED_WITHIN_S: Final = 3.0
@@ -104,7 +104,7 @@ def effects_of(
             after=result.after.value,
             threshold=result.after.threshold,
             helped=result.better and needed,
-            message=str(result) + ("; the raise was needless" if result.better and not needed else ""),
+            message=str(result) + (NEEDLESS if result.better and not needed else ""),
             **stamp(),
         )
 

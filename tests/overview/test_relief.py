@@ -1,6 +1,7 @@
 """What was done for a workload, in a few words, as every view tells it."""
 
 from components.tools.overview.attention import attention
+from components.tools.overview.decisions import result_of
 from components.tools.overview.relief import Relief, relieved
 from schemas.enums import ActionOutcome, CauseType, Phase, TaskState
 from schemas.limits import Limits
@@ -92,3 +93,10 @@ def test_a_problem_is_one_line_with_what_was_done_and_why_no_more() -> None:
         seen(SLOW, first, ended(first, ONE), effect(helped=False), stuck.model_copy(update={"message": ""}))
     )
     assert need.text.endswith("CPU → 1 · did not help: 900 → 95.2 ms")
+
+
+def test_a_metric_that_became_good_by_itself_says_why_the_raise_did_not_help():
+    needless = effect(helped=False).model_copy(
+        update={"message": "latency_ms 900, then 95; the raise was needless"}
+    )
+    assert result_of(needless) == "did not help: 900 → 95.2 ms; the raise was needless"

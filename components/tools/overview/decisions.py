@@ -6,7 +6,7 @@ from components.tools.overview.words import compared, joined, measure, number
 from schemas.allocation import WorkloadDemand
 from schemas.enums import CauseType, Reason
 from schemas.limits import KINDS, Limits
-from schemas.performance import USE_METRICS, PerfEffect, PerfOutcome, PerfState
+from schemas.performance import NEEDLESS, USE_METRICS, PerfEffect, PerfOutcome, PerfState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from schemas.wording import describe, for_people
 
@@ -94,4 +94,5 @@ def result_of(effect: PerfEffect | None) -> str:
     if effect.metric in USE_METRICS:
         return for_people(effect.message) or f"now {measure(effect.metric, effect.after)}"
     threshold = None if effect.threshold is None else f"(threshold {number(effect.threshold)})"
-    return joined(f"{verdict_of(effect)}:", compared(effect.metric, effect.before, "→", effect.after), threshold)
+    result = joined(f"{verdict_of(effect)}:", compared(effect.metric, effect.before, "→", effect.after), threshold)
+    return result + (NEEDLESS if effect.message.endswith(NEEDLESS) else "")
