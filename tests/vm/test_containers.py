@@ -36,6 +36,8 @@ STARTED: Final = [name for name in SERVICES if name != "grafana"]
 NO_TIMERS: Final = "DISABLE_HC_SYSTEMD=true"
 """Eight health checks every ten seconds are more than an emulated machine can do."""
 THRESHOLD: Final = """
+[action_controller]
+deadline_ms = 60000  # an emulated Podman is slow
 [[monitoring.thresholds]]
 workload = "navigation"
 latency_ms = 300
