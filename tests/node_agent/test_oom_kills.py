@@ -64,7 +64,19 @@ def test_a_container_that_dies_long_after_a_kill_elsewhere_was_not_that(machine)
     machine.kills = 8
     machine.told()
     machine.now += 10
+    machine.read("a", kills=0)
     assert (machine.dies("a"), machine.told()) == (False, [])
+
+
+@pytest.mark.parametrize("was_read", [True, False])
+@pytest.mark.parametrize(("late_s", "blamed"), [(20, True), (70, False)])
+def test_a_death_that_podman_dates_late_is_explained_for_a_minute(machine, was_read, late_s, blamed):
+    if was_read:
+        machine.read("a", kills=0)
+    machine.kills = 8
+    machine.told()
+    machine.now += late_s
+    assert (machine.dies("a"), machine.told()) == (blamed, [("a", 1, 64)] * blamed)
 
 
 def test_a_container_that_podman_killed_leaves_an_oom_kill_to_its_victim(machine):

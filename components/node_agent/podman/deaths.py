@@ -2,7 +2,8 @@
 
 A living container shows its kills in its cgroup. The cgroup of a dead one is gone, and only Podman 6 says in its
 event why it died. But the machine counts all OOM kills. A kill that no living container shows is attributed to a
-container that died of SIGKILL at that time, unless Podman had sent it a signal, or no limit over it ran out.
+container that died of SIGKILL and was not seen alive long after the kill, unless Podman had sent it a signal, or no
+limit over it ran out.
 """
 
 import threading
@@ -22,6 +23,8 @@ KILLED: Final = 137
 """The exit code of a first process that was ended by SIGKILL."""
 SIGNAL_S: Final = 1.0
 """A death this soon after Podman's signal comes from it. A later one may not: the signal can be a reload."""
+CLEANUP_S: Final = 60.0
+"""Podman dates a death when it cleans up. On a node that is short of memory, that can be this much later."""
 CONTAINERS_MAX: Final = 2000
 RUNS_KEPT: Final = 3
 """Of each container. In a crash loop, the next run may be read before the death of the last is reported."""
@@ -35,6 +38,7 @@ class _Run:
     limits: Limits
     kills: int = 0
     killed_at: float = -TOGETHER_S
+    read_at: float = 0.0
     spared_under: int | None = None
     """The run's memory limit at the last reading without a kill."""
     ended: bool = False
@@ -121,7 +125,7 @@ class OomDeaths:
                 self._shown += kills - run.kills
                 run.kills = kills
                 run.killed_at = self._history(container).killed_at = self._clock()
-            run.limits = reading.limits
+            run.limits, run.read_at = reading.limits, self._clock()
             run.spared_under = run.spared_under if kills else reading.limits.memory_limit
             self._watch(run, reading)
 
@@ -189,7 +193,7 @@ class OomDeaths:
         self._counted, self._shown = counted, 0
         # Negative: a container shows only now a kill that the machine had counted before.
         spare = self._spare[:more] if more < 0 else [*self._spare, *[now] * min(more, CONTAINERS_MAX)]
-        self._spare = [moment for moment in spare if moment >= now - TOGETHER_S]
+        self._spare = [moment for moment in spare if moment >= now - CLEANUP_S][-CONTAINERS_MAX:]
 
     def _judge(self, death: _Death) -> Container:
         """The run that ended, and whether an OOM kill ended it. A kill that no reading showed is counted now."""
@@ -197,9 +201,13 @@ class OomDeaths:
         runs = [run for run in history.runs if not run.ended and run.container.started_at <= death.at * 1000]
         last = runs[-1] if runs else _Run(history.container, history.container.starts_with or NO_LIMITS)
         watched = self._counted is not None and death.at >= max(self._began, self._clock() - TOGETHER_S)
-        shown = bool(told.exit_code) and last.killed_at >= death.at - TOGETHER_S
-        unexplained = watched and bool(told.exit_code and self._spare)
-        suspects = last.suspects(death.at) if unexplained or told.oom_killed else None
+        alive_at = last.read_at or last.container.started_at / 1000 or death.at
+        since = max(min(alive_at, death.at) - TOGETHER_S, death.at - CLEANUP_S)
+        spare = [moment for moment in self._spare if moment >= since]
+        shown = bool(told.exit_code) and last.killed_at >= since
+        unexplained = watched and bool(told.exit_code and spare)
+        killed_at = min(max(spare[-1], alive_at), death.at) if spare else death.at
+        suspects = last.suspects(killed_at) if unexplained or told.oom_killed else None
         for run in runs:
             run.ended = True
             run.dismiss_witness()
@@ -207,7 +215,7 @@ class OomDeaths:
         unseen = inferred or (told.oom_killed and not last.kills)
         oom_killed = bool(unseen or shown or (told.oom_killed and told.exit_code))
         # In a crash loop, the kill may have been counted for another run.
-        doubt = unexplained or (told.exit_code == KILLED and history.killed_at >= death.at - TOGETHER_S)
+        doubt = unexplained or (told.exit_code == KILLED and history.killed_at >= since)
         container = replace(
             last.container,
             state=ContainerState.STOPPED,
@@ -217,7 +225,8 @@ class OomDeaths:
             oom_killed=oom_killed if oom_killed or (watched and not doubt) else None,
         )
         if unseen:
-            del self._spare[:1]
+            if spare:
+                self._spare.remove(spare[0])
             history.killed_at = death.at
             self._kills.append(_attributed(container, 1, last.limits, suspects))
         return container

@@ -20,7 +20,7 @@ from schemas.metrics import OomCause
 from schemas.units import BYTES_PER_MIB
 
 TOGETHER_S: Final = 5.0
-"""Running out of memory, the kill and the death are reported within this time of each other."""
+"""Running out of memory, the kill and the death come within this time of each other."""
 KILL_S: Final = 0.5
 """A kill follows its signal within this time. A witness that came later may have missed the signal."""
 REMOVAL_S: Final = 0.25
