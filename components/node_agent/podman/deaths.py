@@ -2,8 +2,8 @@
 
 A living container shows its kills in its cgroup. The cgroup of a dead one is gone, and only Podman 6 says in its
 event why it died. But the machine counts all OOM kills. A kill that no living container shows is attributed to a
-container that died of SIGKILL and was not seen alive long after the kill, unless Podman had sent it a signal, or no
-limit over it ran out.
+container that died of SIGKILL and was not seen alive long after the kill, unless Podman had sent it a signal,
+or no limit over it ran out.
 """
 
 import threading
