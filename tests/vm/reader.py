@@ -7,8 +7,8 @@ from typing import Final
 from tests.vm.checkout import ROOT
 from tests.vm.machine import Machine
 
-PATIENCE_S: Final = 600.0
-"""An emulated machine is some ten times slower than a real one."""
+PATIENCE_S: Final = 1200.0
+"""On a slow and busy host, an emulated machine takes ten minutes to start all components."""
 LOOK_S: Final = 4.0
 SUDO: Final = 'sudo() { "$@"; }'
 """The machine has none, and root needs none."""
