@@ -100,6 +100,8 @@ def prepare(machine: Machine) -> None:
     do(machine, "touch /etc/resolv.conf")  # Podman's name server does not start without it
     do(machine, f"podman load --input {CHECKOUT}/images.tar; {IMPORT_IMAGE}")
     do(machine, f"tar -xf {CHECKOUT}/compose.tar; {PATIENT} compose/piriscale.toml")
+    # Seven scrapes every 5 s would take all the time of an emulated machine.
+    do(machine, "sed -i 's/scrape_interval: 5s/scrape_interval: 20s/' compose/prometheus/prometheus.yml")
     machine.check("tee", "--append", "compose/piriscale.toml", stdin=THRESHOLD)
 
 
