@@ -5,6 +5,7 @@ import signal
 import tempfile
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -77,6 +78,17 @@ def test_a_death_that_podman_dates_late_is_explained_for_a_minute(machine, was_r
     machine.told()
     machine.now += late_s
     assert (machine.dies("a"), machine.told()) == (blamed, [("a", 1, 64)] * blamed)
+
+
+def test_the_cause_of_a_late_death_is_sought_at_the_time_of_the_kill(machine):
+    witness = Mock(**{"suspects.return_value": []})
+    machine.deaths = OomDeaths(lambda: machine.kills, lambda: machine.now, lambda _: witness)
+    machine.read("a", kills=0)
+    machine.now, machine.kills = 101, 8
+    machine.told()
+    machine.now = 120
+    assert machine.dies("a") is None
+    witness.suspects.assert_called_once_with(101, 0)
 
 
 def test_a_container_that_podman_killed_leaves_an_oom_kill_to_its_victim(machine):

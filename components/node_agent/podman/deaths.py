@@ -2,8 +2,8 @@
 
 A living container shows its kills in its cgroup. The cgroup of a dead one is gone, and only Podman 6 says in its
 event why it died. But the machine counts all OOM kills. A kill that no living container shows is attributed to a
-container that died of SIGKILL and was not seen alive long after the kill, unless Podman had sent it a signal,
-or no limit over it ran out.
+container that died of SIGKILL. Three things clear a container: it was seen alive long after the kill, Podman had
+sent it a signal, or no limit over it ran out.
 """
 
 import threading
@@ -24,7 +24,7 @@ KILLED: Final = 137
 SIGNAL_S: Final = 1.0
 """A death this soon after Podman's signal comes from it. A later one may not: the signal can be a reload."""
 CLEANUP_S: Final = 60.0
-"""Podman dates a death when it cleans up. On a node that is short of memory, that can be this much later."""
+"""Podman dates a death when it cleans up. On a slow node that is late, so a kill is kept this long."""
 CONTAINERS_MAX: Final = 2000
 RUNS_KEPT: Final = 3
 """Of each container. In a crash loop, the next run may be read before the death of the last is reported."""
@@ -201,6 +201,7 @@ class OomDeaths:
         runs = [run for run in history.runs if not run.ended and run.container.started_at <= death.at * 1000]
         last = runs[-1] if runs else _Run(history.container, history.container.starts_with or NO_LIMITS)
         watched = self._counted is not None and death.at >= max(self._began, self._clock() - TOGETHER_S)
+        # The run died between its last sign of life and the date that Podman gives.
         alive_at = last.read_at or last.container.started_at / 1000 or death.at
         since = max(min(alive_at, death.at) - TOGETHER_S, death.at - CLEANUP_S)
         spare = [moment for moment in self._spare if moment >= since]

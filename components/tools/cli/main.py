@@ -141,7 +141,7 @@ def main() -> None:
     for optional in ("rich.progress", "charset_normalizer"):
         sys.modules[optional] = None  # type: ignore[assignment]
     warnings.filterwarnings("ignore", "Unable to find acceptable character detection")
-    atexit.register(gc.freeze)  # collecting all the models at the exit would take a tenth of a short command
+    atexit.register(gc.freeze)  # spares the last garbage collection, which would search all the models
     app()
 
 
