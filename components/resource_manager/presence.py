@@ -261,8 +261,10 @@ def note_missing_containers(work: UnitOfWork, report: NodeSnapshot) -> None:
         work.live.missing[record.key] += 1
         if not (record.managed or record.running or record.awaits_start):
             end_hold(work, record)
-        elif record.running and (event or work.live.missing[record.key] >= SNAPSHOTS_TO_VANISH):
-            note_absent(work, work.save(replace(record, running=False, stamp=stamp)))
+        elif (record.running or record.busy) and (event or work.live.missing[record.key] >= SNAPSHOTS_TO_VANISH):
+            gone = work.save(replace(record, running=False, busy=False, stamp=stamp))  # no write can reach it
+            if record.running:
+                note_absent(work, gone)
 
 
 def note_absent(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:

@@ -67,6 +67,18 @@ def test_otherwise_the_hold_stays(bench, case):
     assert held(bench) == ["high", "low"]
 
 
+@pytest.mark.parametrize("running", [True, False])
+def test_one_that_was_last_reported_busy_yields_once_it_is_gone(bench, running):
+    only(bench, NAV, container("low", 1000))
+    bench.scaled("low", "low", cpu_limit=4000)
+    only(bench, NAV, container("low", 4000, running=running, busy=True))
+    only(bench, NAV)
+    demand(bench, 5000)
+    assert held(bench) == ["low"]
+    bench.advance(10)
+    assert held(bench) == []
+
+
 def test_one_that_yielded_gets_its_limits_when_it_returns_and_they_fit(bench):
     fill_with_absent(bench)
     demand(bench, 4000)
