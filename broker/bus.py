@@ -166,7 +166,10 @@ class Bus(Protocol):
         """
 
     def ack(self, delivery: Delivery) -> None:
-        """Acknowledge a delivery. Does nothing if it has QoS 0 or belongs to an earlier connection."""
+        """Acknowledge a delivery, after the frames that were published before.
+
+        Does nothing if the delivery has QoS 0 or belongs to an earlier connection.
+        """
 
     def flush(self) -> None:
         """Write pending frames and acknowledgements now. Otherwise the loop writes them in its next iteration."""

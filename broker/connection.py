@@ -138,11 +138,17 @@ class Connection:
             frame, packet_id = taken
             self._client.send(frame, packet_id, duplicate=sending.is_duplicate(packet_id))
             self._counts.published += not frame.qos
+        self._write_acks()
 
     def ack(self, packet_id: int) -> None:
         """Acknowledge a delivery of this connection, once."""
         if packet_id in self._unacknowledged and not self.ended.done():
             self._unacknowledged.remove(packet_id)
+            self._sending.put_ack(packet_id)
+            self._write_acks()
+
+    def _write_acks(self) -> None:
+        for packet_id in self._sending.take_acks():
             self._client.ack(packet_id, 1)
 
     def flush(self) -> None:

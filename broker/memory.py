@@ -312,6 +312,9 @@ class MemoryBus:
             else:
                 self._sending.acknowledged(packet_id)
                 self.counts.published += 1
+        for packet_id in self._sending.take_acks():
+            if self._session is not None:
+                self._broker.acknowledge(self.identity.client_id, packet_id)
 
     def _send(self, frame: Frame | None) -> None:
         if frame is not None:
@@ -319,7 +322,8 @@ class MemoryBus:
 
     def _ack(self, packet_id: int) -> None:
         if self._session is not None:
-            self._broker.acknowledge(self.identity.client_id, packet_id)
+            self._sending.put_ack(packet_id)
+            self._write()
 
     def close(self, *, with_will: bool) -> None:
         """End the present connection, if there is one."""

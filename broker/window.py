@@ -1,10 +1,13 @@
 """Outgoing frames: a bounded queue, and a window of at most ten QoS 1 frames in flight.
 
+Our acknowledgements wait behind the frames that were queued before them. If one overtook the answer to its
+message, a crash would lose both the message and the answer.
+
 Pure: no clock, no thread, no I/O.
 """
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
@@ -27,6 +30,7 @@ REFUSALS_MAX: Final = 10
 @dataclass(slots=True)
 class _Entry:
     frame: Frame
+    sequence: int
     earlier_id: int = 0
     """Its packet id on an earlier connection of this session; 0: it has none."""
     disconnects: int = 0
@@ -52,6 +56,9 @@ class SendQueue:
         self._queued_qos0 = 0
         self._in_flight: dict[int, _Entry | None] = {}
         """None takes a place in the window, and is not sent again."""
+        self._acks: deque[tuple[int, int]] = deque()
+        """The sequence number of the frame before, and the packet id. Our Receive Maximum bounds them."""
+        self._sequence = 0
         self._last_id = 0
         self._window = WINDOW
         self._alone = False
@@ -78,7 +85,8 @@ class SendQueue:
         """
         if frame.qos == 0 and not self._connected:
             return 1
-        self._queue.append(_Entry(frame))
+        self._sequence += 1
+        self._queue.append(_Entry(frame, self._sequence))
         self._count(frame, 1)
         dropped = 0
         while len(self._queue) > self._frames_max or self._queued_bytes > self._bytes_max:
@@ -99,6 +107,15 @@ class SendQueue:
         self._remove()
         self._alone = first.goes_alone
         return first.frame, self._sent(first) if first.frame.qos else 0
+
+    def put_ack(self, packet_id: int) -> None:
+        """Queue the acknowledgement of a delivery of the present connection."""
+        self._acks.append((self._sequence, packet_id))
+
+    def take_acks(self) -> Iterator[int]:
+        """The packet ids to acknowledge now, in order: no earlier frame is still queued."""
+        while self._acks and (not self._queue or self._acks[0][0] < self._queue[0].sequence):
+            yield self._acks.popleft()[1]
 
     def is_duplicate(self, packet_id: int) -> bool:
         """Whether the frame in flight was sent before under this id, in this session."""
@@ -169,6 +186,7 @@ class SendQueue:
                 entry.earlier_id = packet_id
                 self._put_back(entry)
         self._in_flight.clear()
+        self._acks.clear()  # their messages are delivered again
         return len(self.drop(lambda frame: not frame.qos))
 
     def clear(self) -> int:

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from broker.window import WINDOW
 from schemas.codec import Frame
 from tests.broker.words import BIRTH, LAST, frame, numbers, who
 from tests.broker.worlds import World
@@ -162,6 +163,32 @@ class TestAcknowledgement:
         world.cut("worker")
         worker.wait_messages(b"1", b"2", b"3", b"2", b"3")
         assert worker.wait_connected(2).session_present
+
+    @pytest.mark.parametrize("answer_left", [False, True])
+    def test_an_acknowledgement_never_overtakes_the_answer(self, world: World, answer_left) -> None:
+        asker = world.connect(who("asker", "answers"))
+        worker = world.connect(who("worker", "t", persistent=True), acks=False)
+        asker.wait_connected()
+        worker.wait_connected()
+        asker.bus.publish(frame("t", "request"))
+        worker.wait_messages(b"request")
+        world.hold_acks("worker")
+        for number in range(WINDOW + 1):  # the last one waits for the window
+            worker.bus.publish(frame("answers", number))
+        worker.bus.ack(worker.deliveries[0])
+        worker.bus.flush()
+        asker.wait(lambda: len(asker.messages) == WINDOW)
+        asker.round_trip()
+        if answer_left:
+            world.release_acks("worker")
+            worker.round_trip()
+            worker.round_trip()  # the first may have left together with the answer
+        world.cut("worker")
+        world.release_acks("worker")
+        worker.wait_connected(2)
+        asker.bus.publish(frame("t", "end"))
+        worker.wait_messages(b"end")
+        assert worker.messages.count(("t", b"request")) == (1 if answer_left else 2)
 
     def test_an_acknowledgement_for_an_earlier_connection_has_no_effect(self, world: World) -> None:
         worker = world.connect(who("worker", "t", persistent=True), acks=False)

@@ -1,6 +1,7 @@
 """The broker: sessions, retained messages, wills, acknowledgements; and how each of them is lost.
 
 Every frame travels on its own: what one client publishes on one topic stays in order, topics overtake each other.
+An acknowledgement is lost with any frame that was published before it, as in `broker.window`.
 """
 
 import itertools
@@ -28,6 +29,8 @@ class _Transit:
     frame: Frame
     sent: float
     arrives: bool = True
+    acked_after: dict[int, tuple[str, Frame]] = field(default_factory=dict)
+    """The deliveries that were acknowledged between this frame and the next, by packet id."""
 
 
 @dataclass(eq=False)
@@ -282,6 +285,8 @@ class Link:
     def ack(self, delivery: Delivery) -> None:
         """Acknowledge, unless the connection changed."""
         if self.connected and delivery.connection == self.connection and self.session is not None:
+            if self._transit and (kept := self.session.waiting.get(delivery.packet_id)):
+                self._transit[-1].acked_after[delivery.packet_id] = kept
             self.broker.acknowledged(self.session, delivery.packet_id)
 
     def lost(self, reason: str, *, will: bool = True, fatal: bool = False) -> None:
@@ -319,9 +324,13 @@ class Link:
         under_way = list(self._transit)
         self._transit.clear()
         cut = self.world.rng.randint(0, len(under_way))
+        gap = False
         for number, transit in enumerate(under_way):
             if number < cut:
                 self._arrive(transit, self.broker.life)  # it was in the broker's buffers already
+            gap = gap or transit.arrives
+            if gap and self.session is not None:
+                self.session.waiting |= transit.acked_after
             transit.arrives = False
             if resend and transit.frame.qos:
                 self._outbox.append(transit.frame)
