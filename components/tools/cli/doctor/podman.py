@@ -5,7 +5,7 @@ import resource
 import shutil
 import tomllib
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -58,16 +58,16 @@ def check_podman(settings: NodeAgentSettings, cgroups: Cgroups, policies: Settin
     if url.startswith("unix://") and (trouble := _judge_socket(path, url)):
         return [trouble]
     try:
-        rest = PodmanRest(url, ANSWER_WITHIN_S)
-        version, host = rest.info()
-        containers = [from_list(row) for row in rest.containers()]
-        running = {one.id: one.pid for one in containers if one.pid}
-        rest.close()
+        with closing(PodmanRest(url, ANSWER_WITHIN_S)) as rest:
+            version, host = rest.info()
+            containers = [from_list(row) for row in rest.containers()]
+            of_systemd = list(check_systemd(containers, rest, policies or Settings()))
     except (ContainerRuntimeError, ValueError) as error:
         return [wrong(str(error), f"restart it: {start_command(url)}")]
+    running = {one.id: one.pid for one in containers if one.pid}
     found = [*_judge_version(version), *judge_host(host, cgroups, running=bool(running)), *judge_sight(running)]
     works = ok(f"Podman {version} on cgroup v{cgroups.version} can change limits")
-    return [*(found or [works]), *judge_ulimits(version), *check_systemd(containers, policies or Settings())]
+    return [*(found or [works]), *judge_ulimits(version), *of_systemd]
 
 
 def _judge_socket(path: Path, url: str) -> Finding | None:
