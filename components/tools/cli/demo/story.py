@@ -47,7 +47,7 @@ from schemas.scaling import ScalingStatus
 NODE: Final = "demo-ecu"
 THRESHOLD_MS: Final = 180.0
 """An answer costs 50 ms of CPU: it takes about 250 ms with 200m CPU, and about 120 ms with 400m."""
-READY_WITHIN_S: Final = 30.0
+READY_WITHIN_S: Final = 90.0
 FAST_WITHIN_S: Final = 90.0
 PERIOD_S: Final = 0.2
 """The time from the start of one request to the start of the next, unless the request takes longer."""
@@ -66,6 +66,7 @@ port = {port}
 [node_agent]
 node = "{node}"
 metrics_interval_s = 0.5
+call_timeout_s = 60      # `podman info` asks the package manager, which is slow on a small board
 {application.agent}
 [monitoring]
 repeat_s = 5
