@@ -129,6 +129,12 @@ class Monitor:
         if changed:
             self._kernel_is_covered()
 
+    def _release_took_effect(self, key: Key, old: WorkloadRecord | None) -> None:
+        self.wished[key].clear()
+        kernel = self.system.kernels[key[0]]
+        if old is not None and old.desired is not None and (truth := kernel.containers_by_name.get(key[1])):
+            kernel.released_with[truth.name].add(truth.limits.cpu_limit)
+
     def _record_changed(self, key: Key, old: WorkloadRecord | None, new: WorkloadRecord, item: object) -> None:
         before = old.generation if old else 0
         if new.generation != before and new.desired is not None:
@@ -144,7 +150,7 @@ class Monitor:
                 self.births[key, new.generation] = self._birth(key, new)
             self.generations[key] = max(self.generations[key], new.generation)
         if key in self.released and new.desired is None:
-            self.wished[key].clear()
+            self._release_took_effect(key, old)
         elif key in self.released and new.generation != before:
             self.released.discard(key)
         if old is not None and waits(old) and new.managed and not waits(new):

@@ -1,5 +1,6 @@
 """The containers of one node: what the kernel enforces, and a runtime that is slow, hangs, fails, lies."""
 
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -59,6 +60,10 @@ class Kernel(ContainerRuntime):
         self._ids = 0
         self.given: set[tuple[str, str, object]] = set()
         """Container name, limit and value: what people and tools gave."""
+        self.released_with: dict[str, set[int | None]] = defaultdict(set)
+        """By name, the CPU limits at each release. Like desired limits, they pass to the next container."""
+        self.former_names: dict[str, set[str]] = defaultdict(set)
+        """By name, what any container of that name was called before."""
         self.births: dict[str, Limits] = {}
         """Limits of the creation of every container there ever was, by id."""
 
@@ -86,6 +91,7 @@ class Kernel(ContainerRuntime):
         """Give a container another name, which is free."""
         truth = self.containers_by_name.pop(name)
         truth.names.add(name)
+        self.former_names[new] |= {name, *self.former_names[name]}
         truth.name = new
         self.containers_by_name[new] = truth
         self.given |= {(new, limit, value) for whose, limit, value in self.given if whose == name}

@@ -112,8 +112,8 @@ class Policies:
     def _chosen(self, node, truth):
         kernel = self._system.kernels[node]
         yield truth.born_with.cpu_limit
+        names = {truth.name, truth.id, *kernel.former_names[truth.name]}
+        yield from (cpu for name in names for cpu in kernel.released_with[name])
         yield from (value for _, limit, value in kernel.given if limit == "cpu_limit")
         asked = (one for one in self._system.requester.asked.values() if one.node == node and not one.dry_run)
-        yield from (
-            one.target.cpu_limit for one in asked if one.workload_id in (truth.name, truth.id, *truth.names)
-        )
+        yield from (one.target.cpu_limit for one in asked if one.workload_id in names)
