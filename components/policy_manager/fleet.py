@@ -12,7 +12,7 @@ from components.policy_manager.record import CPU_LIMIT, LONG_AGO, WEIGHT, Record
 from components.policy_manager.usage import Usage
 from schemas.allocation import WorkloadDemand
 from schemas.diagnosis import Diagnosis
-from schemas.enums import Reason
+from schemas.enums import Reason, SyncState
 from schemas.labels import OwnPolicy
 from schemas.limits import CPU, KINDS, ROOMS, SCALED, SHORTAGES, Amount, Limits, parse_cpuset, rooms
 from schemas.metrics import ContainerUse
@@ -158,18 +158,28 @@ class Workload:
         lags = known is not None and known.state.generation < record.generation and known.at <= record.ended_at
         return lags and now - record.ended_at < BEHIND_S
 
+    def _record_prevails(self, now: float) -> bool:
+        """Whether the record counts instead of the state: that lags, or shows a change that may still fail."""
+        known, record = self.reported, self.record
+        return self._awaits_state(now) or (
+            known is not None
+            and known.state.sync_state in (SyncState.PENDING, SyncState.APPLYING)
+            and known.state.generation > record.generation
+            and any(one.cause and one.given != known.limits.get(name) for name, one in record.accounts.items())
+        )
+
     def generation(self, now: float) -> int:
         """The generation that an action is decided on."""
         return (
             self.reported.state.generation
-            if self.reported and not self._awaits_state(now)
+            if self.reported and not self._record_prevails(now)
             else self.record.generation
         )
 
     def limits(self, now: float) -> dict[str, int]:
         """Its scaled limits. Those that an open action changes are as before it."""
         found = dict(self.reported.limits) if self.reported else {}
-        if self._awaits_state(now):
+        if self._record_prevails(now):
             found |= {name: one.given for name, one in self.record.accounts.items() if name in found and one.cause}
         for action in self.actions.values():
             found |= {name: value for name, value in action.replaced.numbers.items() if name in found}
@@ -185,7 +195,7 @@ class Workload:
             record = replace(record, container=self.report.runtime_id)
         if (
             self.reported is None
-            or self._awaits_state(now)
+            or self._record_prevails(now)
             or 0 < self.reported.state.generation < record.generation
         ):
             return record

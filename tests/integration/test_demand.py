@@ -2,6 +2,7 @@
 
 import pytest
 
+from components.node_agent.runtime import RuntimeRefusedError
 from schemas.codec import Cleared
 from schemas.enums import Reason
 from schemas.limits import Limits
@@ -61,6 +62,25 @@ def test_what_a_person_sets_is_the_new_baseline(node, cpu):
     vehicle.need("app", 10)
     vehicle.wait(40)
     assert (vehicle.cpu("app"), vehicle.plan("app")) == (cpu, None)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("cpu", [300, 1200])
+def test_what_a_person_fails_to_set_leaves_the_baseline(node, monkeypatch, cpu, restarts):
+    def refuse(*_):
+        raise RuntimeRefusedError("not now")
+
+    vehicle = cured(node(policy=[{"restore_after_s": 30}]))
+    with monkeypatch.context() as patch:
+        patch.setattr(vehicle.runtime, "update", refuse)
+        vehicle.scale("app", cpu_limit=cpu)
+        if restarts:
+            vehicle.restart_policy_manager()
+        vehicle.need("app", 1500)  # an event edits the record while the person's action is open
+        vehicle.until(lambda: vehicle.all(ResourceState)[-1].last_failure, 20)
+    vehicle.need("app", 10)
+    vehicle.wait(150)
+    assert vehicle.cpu("app") == 200
 
 
 def test_setting_memory_by_hand_leaves_the_cpu_lent(node):
