@@ -66,7 +66,8 @@ def _workload(system: "System", key: Key, record: WorkloadRecord) -> Iterator[st
         yield f"11: a reconcile of {key} is under way"
     total = system.kernels[key[0]].total
     for name, most in (("cpu_limit", total.cpu), ("memory_limit", total.memory)):
-        if (getattr(truth.limits, name) or 0) >= most and name not in record.unlimited:
+        drifts = record.sync_state is SyncState.DRIFT_DETECTED and name in truth.by_hand  # it counts as it is
+        if (getattr(truth.limits, name) or 0) >= most and name not in record.unlimited and not drifts:
             yield f"2: {key} has all of {name}, which binds nothing, and counts whole"
     if record.managed:
         yield from _managed(system, key, record, truth)
