@@ -107,7 +107,8 @@ def test_its_own_cpu_limit(system, podman):
 
 
 def test_its_memory(system, podman):
-    box = programs.python(podman, "heap", GROWS, cpus=0.5, memory_mib=64, labels=THRESHOLD)
+    # More CPU than one thread can use: a throttled start would be a second cause.
+    box = programs.python(podman, "heap", GROWS, cpus=1.5, memory_mib=64, labels=THRESHOLD)
     with late(system, "heap", slow_until_changed(lambda: box.memory)):
         why(system, "heap", "MEMORY_LIMIT", "RECOVERED")
 
