@@ -39,6 +39,8 @@ ALONE = {
     "test_sources.py",
 }
 """The files of tests/system in which busy containers must get the CPU that their limits allow."""
+LONG = {"test_kills.py", "test_mixes.py", "test_outages.py", "test_outputs.py", "test_working_set.py"}
+"""Files that begin first with --no-loadscope-reorder, so that no worker ends long after the others."""
 
 
 @pytest.hookimpl(wrapper=True)
@@ -54,6 +56,7 @@ def pytest_collection():
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(items):
+    items.sort(key=lambda item: item.path.name not in LONG)
     for item in items:
         if item.path.parent.name == "system" and item.path.name in ALONE:
             item.add_marker("alone")

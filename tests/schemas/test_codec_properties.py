@@ -50,17 +50,17 @@ def assert_answerable(found: object) -> None:
             encode(answer, wire)
 
 
-@pytest.mark.parametrize("wire", list(Wire))
 @pytest.mark.parametrize("model", MESSAGE_TYPES, ids=lambda model: model.__name__)
 @given(data=st.data())
 @settings(max_examples=15, deadline=None)
-def test_every_message_arrives_as_it_was_sent(model: type[Message], wire: Wire, data: st.DataObject) -> None:
+def test_every_message_arrives_as_it_was_sent(model: type[Message], data: st.DataObject) -> None:
     message = data.draw(messages(model))
-    frame = encode(message, wire)
-    arrived = decode(frame.topic, frame.payload)
-    assert isinstance(arrived, Message), arrived
-    assert arrived.wire is wire
-    assert arrived.model_copy(update={"wire": None}) == message
+    for wire in Wire:
+        frame = encode(message, wire)
+        arrived = decode(frame.topic, frame.payload)
+        assert isinstance(arrived, Message), arrived
+        assert arrived.wire is wire
+        assert arrived.model_copy(update={"wire": None}) == message
 
 
 @given(any_message(), st.sampled_from(list(Wire)))

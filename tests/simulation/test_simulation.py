@@ -15,12 +15,12 @@ def simulation(*arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
 
 
-def test_twenty_histories_keep_every_invariant() -> None:
+def test_five_histories_keep_every_invariant() -> None:
     """`.ci/run` goes through more."""
-    done = simulation("--seeds", "20", "--jobs", "1")
+    done = simulation("--seeds", "5", "--jobs", "1")
 
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "20 of 20 seeds" in done.stdout
+    assert "5 of 5 seeds" in done.stdout
 
 
 def test_a_seed_is_one_history() -> None:

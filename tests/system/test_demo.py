@@ -93,7 +93,7 @@ def test_the_demo_makes_a_slow_application_fast_and_says_so(folder: Path, simula
     folder.rmdir()
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("number", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.extended)])
 def test_interrupted_in_the_middle_it_cleans_up(folder: Path, number: signal.Signals) -> None:
     require(has_mosquitto(), "mosquitto")
     require(missing() is None, missing() or "")

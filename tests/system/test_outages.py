@@ -149,7 +149,14 @@ def _of_a_later_version(ledger: Path) -> None:
         connection.execute("PRAGMA user_version = 1000")
 
 
-@pytest.mark.parametrize("lose", [_deleted, _damaged, _of_a_later_version])
+@pytest.mark.parametrize(
+    "lose",
+    [
+        _damaged,
+        pytest.param(_deleted, marks=pytest.mark.extended),
+        pytest.param(_of_a_later_version, marks=pytest.mark.extended),
+    ],
+)
 def test_a_ledger_lost_after_many_corrections_repairs_what_is_wrong_within_seconds_of_its_rebuild(
     fresh: Place, lose: Callable[[Path], None]
 ) -> None:

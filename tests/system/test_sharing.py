@@ -215,7 +215,7 @@ def test_beside_sleepers_that_overcommit_the_node_a_raise_needs_overcommit(own_p
         assert ("overcommit = { cpu = 2.0 }" in outcome["message"]) == (overcommit == 1)
 
 
-@pytest.mark.parametrize("linked_by", ["label", "pod"])
+@pytest.mark.parametrize("linked_by", ["pod", pytest.param("label", marks=pytest.mark.extended)])
 def test_the_server_behind_a_late_proxy_is_raised_for_it(system, podman, linked_by):
     front, tiles, labels, how = f"front-{linked_by}", f"tiles-{linked_by}", {"piriscale.latency-ms": 300}, {}
     if linked_by == "pod":

@@ -153,6 +153,7 @@ def test_a_service_with_prometheus_client_and_two_labels(system, podman):
     assert 'metric = "http_request_duration_seconds"' in sources(system, f"127.0.0.1:{metrics}/metrics")
 
 
+@pytest.mark.extended
 def test_nginx_that_collectd_watches(system, podman):
     port = free_port()
     box = programs.nginx(podman, "maps", port, cpus=0.1)
