@@ -29,6 +29,8 @@ class _Sample:
     cpu_time_us: int
     at: float
     millicores: int
+    cpu_limit: int | None
+    snapshot: bool
 
 
 class UsageMeter:
@@ -37,10 +39,13 @@ class UsageMeter:
     def __init__(self) -> None:
         self._samples: dict[str, _Sample] = {}
 
-    def usage(self, container: Container, reading: Enforced, at: float, epoch_ms: int) -> Amount:
+    def usage(
+        self, container: Container, reading: Enforced, at: float, epoch_ms: int, *, snapshot: bool = False
+    ) -> Amount:
         """Use between this reading, made `at` (seconds), and the one before.
 
         The first reading gives the mean CPU since the container's start, or 0 if the container is too young.
+        A `snapshot` between two samples leaves their span whole, unless it shows a new CPU limit.
         """
         memory = reading.memory_bytes // BYTES_PER_MIB
         last = self._samples.get(container.id)
@@ -48,10 +53,13 @@ class UsageMeter:
             age_ms = epoch_ms - container.started_at
             cpu = reading.cpu_time_us // age_ms if container.started_at and age_ms >= YOUNGEST_AGE_MS else 0
         elif at - last.at < SHORTEST_SPAN_S:
+            last.snapshot &= snapshot
             return Amount(cpu=last.millicores, memory=memory)
         else:
             cpu = round((reading.cpu_time_us - last.cpu_time_us) / (at - last.at) / 1000)
-        self._samples[container.id] = _Sample(reading.cpu_time_us, at, cpu)
+            if snapshot and not last.snapshot and reading.limits.cpu_limit == last.cpu_limit:
+                return Amount(cpu=cpu, memory=memory)
+        self._samples[container.id] = _Sample(reading.cpu_time_us, at, cpu, reading.limits.cpu_limit, snapshot)
         return Amount(cpu=cpu, memory=memory)
 
     def keep_only(self, container_ids: set[str]) -> None:

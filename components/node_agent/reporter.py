@@ -103,7 +103,8 @@ class Reporter:
         )
         if reading is None:
             return report
-        usage, most = self._usage.usage(container, reading, seen.at, epoch_ms), self._most_cpu(container)
+        usage = self._usage.usage(container, reading, seen.at, epoch_ms, snapshot=True)
+        most = self._most_cpu(container)
         memory = max(reading.memory_needed, reading.working_set_bytes // BYTES_PER_MIB)
         peak = None if most is None else Amount(cpu=most, memory=memory)
         read = {"actual": reading.limits, "usage": usage, "peak": peak, "parents": reading.groups or None}

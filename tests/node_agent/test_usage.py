@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from components.node_agent.meters import UsageMeter
 from components.node_agent.runtime import Container, ContainerState, Enforced
 from schemas.limits import Limits
@@ -35,6 +37,15 @@ def test_a_look_right_after_another_tells_the_same_instead_of_noise() -> None:
     meter.usage(APP, reading(51), 2.0, APP.started_at + 101_000)
     assert meter.usage(APP, reading(51.004), 2.001, APP.started_at + 101_001).cpu == 1000
     assert meter.usage(APP, reading(51.5), 3.0, APP.started_at + 102_000).cpu == 500
+
+
+@pytest.mark.parametrize(("limit", "used"), [(None, 400), (800, 0)], ids=["same limit", "new limit"])
+def test_a_snapshot_takes_no_cpu_time_out_of_the_next_sample_of_that_limit(limit, used):
+    meter, later = UsageMeter(), replace(reading(0.4), limits=Limits(cpu_limit=limit))
+    meter.usage(APP, reading(0), 1.0, APP.started_at, snapshot=True)
+    meter.usage(APP, reading(0), 1.01, APP.started_at + 10)
+    assert meter.usage(APP, later, 1.8, APP.started_at + 800, snapshot=True).cpu == 500
+    assert meter.usage(APP, later, 2.0, APP.started_at + 1000).cpu == used
 
 
 def test_after_a_restart_counting_begins_anew() -> None:
