@@ -31,6 +31,7 @@ class _Sample:
     millicores: int
     cpu_limit: int | None
     snapshot: bool
+    """Whether only snapshots have used this reading, so that no sample's span begins at it."""
 
 
 class UsageMeter:

@@ -159,7 +159,7 @@ class Workload:
         return lags and now - record.ended_at < BEHIND_S
 
     def _record_prevails(self, now: float) -> bool:
-        """Whether the record counts instead of the state: that lags, or shows a change that may still fail."""
+        """Whether to trust the record, because the reported state lags or shows a change that may still fail."""
         known, record = self.reported, self.record
         return self._awaits_state(now) or (
             known is not None

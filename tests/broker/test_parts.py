@@ -169,3 +169,16 @@ class TestTakeoverWatch:
     def test_without_a_retained_birth_there_is_nowhere_to_look(self) -> None:
         assert TakeoverWatch(Identity("unit")).subscription is None
         assert TakeoverWatch(Identity("unit", birth=Frame("me", b"born"))).subscription is None
+
+
+def test_an_acknowledgement_waits_for_no_later_frame_and_ends_with_its_connection():
+    sending = SendQueue()
+    sending.connected(WINDOW)
+    for packet_id in (7, 8):
+        sending.put(Frame("answers", b""))
+        sending.put_ack(packet_id)
+    sending.take()
+    assert list(sending.take_acks()) == [7]
+    sending.connection_lost()
+    sending.clear()
+    assert list(sending.take_acks()) == []

@@ -5,8 +5,11 @@ from dataclasses import replace
 import pytest
 
 from components.node_agent.meters import UsageMeter
+from components.node_agent.observe import ContainerSample, Observation
+from components.node_agent.reporter import Reporter
 from components.node_agent.runtime import Container, ContainerState, Enforced
-from schemas.limits import Limits
+from schemas.limits import Amount, Limits
+from schemas.message import Wire
 
 APP = Container("app", "id", ContainerState.RUNNING, started_at=1_000_000)
 SECOND_US = 1_000_000
@@ -41,11 +44,16 @@ def test_a_look_right_after_another_tells_the_same_instead_of_noise() -> None:
 
 @pytest.mark.parametrize(("limit", "used"), [(None, 400), (800, 0)], ids=["same limit", "new limit"])
 def test_a_snapshot_takes_no_cpu_time_out_of_the_next_sample_of_that_limit(limit, used):
-    meter, later = UsageMeter(), replace(reading(0.4), limits=Limits(cpu_limit=limit))
-    meter.usage(APP, reading(0), 1.0, APP.started_at, snapshot=True)
-    meter.usage(APP, reading(0), 1.01, APP.started_at + 10)
-    assert meter.usage(APP, later, 1.8, APP.started_at + 800, snapshot=True).cpu == 500
-    assert meter.usage(APP, later, 2.0, APP.started_at + 1000).cpu == used
+    def seen(at, enforced):
+        return Observation(1, at, (ContainerSample(APP, enforced),), Amount())
+
+    reporter = Reporter(lambda _: None, lambda *_: False, Wire.MSGPACK, lambda _: None)
+    later = replace(reading(0.4), limits=Limits(cpu_limit=limit))
+    reporter.reports(seen(1.0, reading(0)), 1.0, APP.started_at)
+    reporter.uses(seen(1.01, reading(0)), APP.started_at + 10, {})
+    (report,), _ = reporter.reports(seen(1.8, later), 1.8, APP.started_at + 800)
+    [(sample,)] = reporter.uses(seen(2.0, later), APP.started_at + 1000, {})
+    assert (report.usage.cpu, sample.usage.cpu) == (500, used)
 
 
 def test_after_a_restart_counting_begins_anew() -> None:
