@@ -24,3 +24,12 @@ class WorkloadDemand(Message):
     diagnoses: Diagnoses | None = Field(
         None, description="what holds it back now, the decisive one first; absent: it is in time"
     )
+    phase: Text | None = Field(None, description="the state of the law for its CPU")
+    peak_need: Count | None = Field(None, description="the highest CPU need that is remembered, millicores")
+    headroom: Count | None = Field(
+        None, description="a service's CPU limit between its present use and its peak need, millicores"
+    )
+    borrowed: Count | None = Field(
+        None, description="a background job's CPU limit above its baseline, which is not allocated, millicores"
+    )
+    not_borrowing: Text | None = Field(None, description="why a background job is treated as an ordinary one")

@@ -4685,6 +4685,10 @@ components:
         scale_unit:
           type: boolean
           description: 'true: the limits of its systemd unit are scaled too'
+        workload_class:
+          description: the label piriscale.class
+          allOf:
+          - $ref: '#/components/schemas/WorkloadClass'
         from_model:
           type: boolean
           description: 'true: the labels of its Pullpiri model are included'
@@ -6374,6 +6378,12 @@ components:
       - threshold
       - fresh
       type: object
+    WorkloadClass:
+      description: Whether somebody waits for a workload, or whether it yields to everybody.
+      enum:
+      - service
+      - background
+      type: string
     WorkloadDemand:
       description: A workload's own limits, its extra and its demand. Without this message it has just its own limits.
       properties:
@@ -6455,6 +6465,29 @@ components:
           maxItems: 16
           type: array
           description: 'what holds it back now, the decisive one first; absent: it is in time'
+        phase:
+          maxLength: 4096
+          type: string
+          description: the state of the law for its CPU
+        peak_need:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the highest CPU need that is remembered, millicores
+        headroom:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: a service's CPU limit between its present use and its peak need, millicores
+        borrowed:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: a background job's CPU limit above its baseline, which is not allocated, millicores
+        not_borrowing:
+          maxLength: 4096
+          type: string
+          description: why a background job is treated as an ordinary one
       type: object
       required:
       - priority

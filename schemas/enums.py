@@ -175,6 +175,13 @@ class Verdict(StrEnum):
     FAILED = "FAILED"
 
 
+class WorkloadClass(StrEnum):
+    """Whether somebody waits for a workload, or whether it yields to everybody."""
+
+    SERVICE = "service"
+    BACKGROUND = "background"
+
+
 class OnShortage(StrEnum):
     """What happens to an action if capacity is short."""
 

@@ -4,6 +4,7 @@ from typing import Annotated
 
 from pydantic import Field
 
+from schemas.enums import WorkloadClass
 from schemas.limits import SETTINGS
 from schemas.message import Count, Frozen, Text
 
@@ -43,6 +44,7 @@ class OwnPolicy(Frozen):
     container: Text | None = Field(None, description="the member of its pod or model that the labels mean")
     depends_on: tuple[Text, ...] | None = Field(None, description="the workloads that it calls, or patterns")
     scale_unit: bool | None = Field(None, description="true: the limits of its systemd unit are scaled too")
+    workload_class: WorkloadClass | None = Field(None, description="the label piriscale.class")
     from_model: bool | None = Field(None, description="true: the labels of its Pullpiri model are included")
     unreadable: dict[str, Text] | None = Field(None, description="labels that cannot be read, and why")
     warnings: dict[str, Text] | None = Field(

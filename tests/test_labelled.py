@@ -70,3 +70,14 @@ def test_dependencies_and_the_unit_come_from_labels_unless_configured() -> None:
     assert policy_for(configured(), "cam", own).depends_on == ("tiles",)
     policy = policy_for(configured(policy=[{"depends_on": ["db"]}]), "cam", own)
     assert (policy.depends_on, policy.scale_unit) == (("db",), True)
+
+
+def test_a_class_has_a_workload_watched_and_background_comes_last_unless_a_priority_is_set():
+    configured = Settings.model_validate({"policy": [{"workload": "xz", "class": "background"}]})
+    for settings, own in (configured, OwnPolicy()), (Settings(), OwnPolicy(workload_class="background")):
+        assert thresholds_for(settings, "xz", own).cpu_percent == 80
+        assert policy_for(settings, "xz", own).priority == 0
+        assert policy_for(settings, "xz", own.model_copy(update={"priority": 50})).priority == 50
+    assert policy_for(configured, "xz", None).priority == 0
+    assert policy_for(configured, "map", OwnPolicy(workload_class="service")).priority == 50
+    assert thresholds_for(configured, "map", None) is None

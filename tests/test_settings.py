@@ -76,6 +76,7 @@ max_shares = 4096
 lend = true
 depends_on = ["tiles"]
 scale_unit = true
+class = "service"
 startup = { cpu = "2", for_s = 20 }
 undo = false
 priority = 70

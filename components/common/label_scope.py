@@ -3,11 +3,13 @@
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
+from components.common.labels import LABEL_OF
 from schemas.labels import OwnPolicy
 
 _SAFER: Final[Mapping[str, Callable[[Any, Any], Any]]] = {
     **dict.fromkeys(("enabled", "reclaim", "lend", "scale_unit", "cpu_max", "memory_max"), min),
     "observe": max,
+    "workload_class": max,  # "service"
 }
 """The labels that protect a container, each with the choice of the safer of two values."""
 _OF_ALL_MEMBERS: Final = frozenset({"enabled", "observe", "from_model"})
@@ -69,4 +71,4 @@ def scope_to_member(members: Mapping[str, OwnPolicy]) -> dict[str, OwnPolicy]:
 
 
 def _label(field: str) -> str:
-    return f"piriscale.{field.replace('_', '-')}"
+    return LABEL_OF.get(field, field)

@@ -8,7 +8,17 @@ from schemas.labels import OwnPolicy
 from schemas.limits import SETTINGS, Limits
 from schemas.performance import USE_METRICS
 
-_POLICY_LABELS: Final = {"factor", "priority", "lend", "reclaim", "observe", "depends_on", "scale_unit"}
+_POLICY_LABELS: Final = {
+    "factor",
+    "priority",
+    "lend",
+    "reclaim",
+    "observe",
+    "depends_on",
+    "scale_unit",
+    "workload_class",
+}
+BACKGROUND_PRIORITY: Final = 0
 
 
 def stable_name(own: OwnPolicy | None) -> str | None:
@@ -19,8 +29,13 @@ def stable_name(own: OwnPolicy | None) -> str | None:
 def policy_for(settings: Settings, workload: str, own: OwnPolicy | None) -> PolicySettings:
     """The policy of a workload with the labels `own`."""
     found = settings.policy_of(workload, stable_name(own))
-    if own is None:
-        return found
+    policy = found if own is None else _with_labels(found, own)
+    if policy.background and "priority" not in policy.model_fields_set:
+        return policy.model_copy(update={"priority": BACKGROUND_PRIORITY})
+    return policy
+
+
+def _with_labels(found: PolicySettings, own: OwnPolicy) -> PolicySettings:
     most = _bounds(own, "max").merged(found.max)
     least = _bounds(own, "min").merged(found.min).at_most(most)
     labels = own.model_dump(include=_POLICY_LABELS, exclude_none=True)
@@ -40,13 +55,14 @@ def thresholds_for(settings: Settings, workload: str, own: OwnPolicy | None) -> 
     """The thresholds of a workload with the labels `own`; None: it is not watched.
 
     A threshold in a label works like one in the configuration: the use of CPU and memory is watched, too.
+    A class alone has the use watched.
     """
     found = settings.thresholds_of(workload, stable_name(own))
     labels = own.model_dump(include={"latency_ms", "fps_min", "throughput_min"}, exclude_none=True) if own else {}
     gaps = {name: value for name, value in labels.items() if getattr(found, name, None) is None}
-    if not gaps:
-        return found
     policy = settings.policy_of(workload, stable_name(own))
+    if not (gaps or policy.workload_class or (own and own.workload_class)):
+        return found
     watched = found or ThresholdSettings(
         workload=workload, cpu_percent=policy.cpu_percent, memory_percent=policy.memory_percent
     )

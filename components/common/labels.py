@@ -10,6 +10,7 @@ from functools import lru_cache, partial
 from typing import Final
 
 from components.common.quantities import minutes_warning
+from schemas.enums import WorkloadClass
 from schemas.labels import OwnPolicy
 from schemas.limits import CPU, KINDS, SETTINGS
 from schemas.message import NAME_LENGTH_MAX, is_name, letters, nearest
@@ -77,7 +78,7 @@ def own_policy(labels: Mapping[str, str]) -> OwnPolicy | None:
     values |= {name: _CAUTIOUS.get(name) for name in unreadable}
     unknown = [repr(key)[1:-1] for key, (name, _) in ours if not name][:LABELS_MAX]  # escaped for terminals
     told = {OURS + name: why[:WHY_MAX] for name, why in unreadable.items()} | dict.fromkeys(unknown, _UNKNOWN)
-    fields = {name.replace("-", "_"): value for name, value in values.items()}
+    fields = {_FIELDS[name]: value for name, value in values.items()}
     return OwnPolicy.model_validate(fields | {"unreadable": told or None, "warnings": warnings or None})
 
 
@@ -109,6 +110,12 @@ def _switch(text: str) -> bool:
     if text.lower() not in _SWITCHES:
         raise ValueError(f'{text!r} is neither "true" nor "false"')
     return _SWITCHES[text.lower()]
+
+
+def _workload_class(text: str) -> WorkloadClass:
+    if text.lower() not in tuple(WorkloadClass):
+        raise ValueError(f'{text!r} is neither "service" nor "background"')
+    return WorkloadClass(text.lower())
 
 
 def _priority(text: str) -> int:
@@ -176,8 +183,12 @@ _READ: Final[Mapping[str, Callable[[str], object]]] = {
     "container": _name,
     "depends-on": _patterns,
     "scale-unit": _switch,
+    "class": _workload_class,
 }
 """Each label without its prefix, with the function that reads its value."""
+_FIELDS: Final = {name: name.replace("-", "_") for name in _READ} | {"class": "workload_class"}
+LABEL_OF: Final = {field: OURS + name for name, field in _FIELDS.items()}
+"""The label behind each field of `OwnPolicy`."""
 _WARNINGS: Final = {label: KINDS[name].warning for label, name in _BOUNDS.items()} | {
     "startup-cpu": CPU.warning,
     "latency-ms": minutes_warning,

@@ -6,6 +6,7 @@ from pydantic import BeforeValidator, Field, model_validator
 
 from components.common.broker_settings import Section
 from components.common.quantities import Cpu, Mode, Pattern, Percent, Seconds, Share, WrittenLimits
+from schemas.enums import WorkloadClass
 from schemas.kinds import Kind
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, SETTINGS, Limits
 from schemas.scaling import PRIORITY_DEFAULT
@@ -66,6 +67,13 @@ class PolicySettings(Section):
     """The workloads on its node that it calls, by name, stable name or glob."""
     scale_unit: bool = False
     """Whether the limits of its systemd unit are its own, and are scaled. Otherwise they are a ceiling."""
+    workload_class: Annotated[WorkloadClass | None, Field(alias="class")] = None
+    """Whether somebody waits for it, or it borrows idle CPU at the lowest weight; None: its thresholds tell."""
+
+    @property
+    def background(self) -> bool:
+        """Whether its owner agrees that it yields to everybody."""
+        return self.workload_class is WorkloadClass.BACKGROUND
 
     @property
     def ceiling(self) -> Limits:

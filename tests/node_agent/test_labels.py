@@ -103,6 +103,7 @@ def test_no_number_in_a_label_stops_the_agent_or_a_policy(labels: dict[str, str]
         ("piriscale.latency-ms", "0.2s", {"latency_ms": 200}),
         ("piriscale.startup-s", "2m", {"startup_s": 120}),
         ("piriscale.depends_on", "tiles, db-[12]*,tiles,", {"depends_on": ("tiles", "db-[12]*")}),
+        ("piriscale.class", "Background", {"workload_class": "background"}),
         ("piriscale.scale-unit", "yes", {"scale_unit": True}),
         ("piriscale.name", "nav", {"name": "nav"}),
         ("piriscale.fps-min", "25", {"fps_min": 25}),

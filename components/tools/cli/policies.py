@@ -61,7 +61,9 @@ def _with_sources(holds: BaseModel | None, configured: BaseModel | None, own: Ow
     sources = dict.fromkeys(own.model_dump(exclude_none=True) if own else (), "label")
     sources |= dict.fromkeys(by_configuration, "configuration")
     values = _values(holds)
-    return ", ".join(f"{key} {values[key]} ({sources[key]})" for key in values if key in sources)
+    return ", ".join(
+        f"{key.removeprefix('workload_')} {values[key]} ({sources[key]})" for key in values if key in sources
+    )
 
 
 def _values(section: BaseModel | None, **options: Any) -> dict[str, str]:
