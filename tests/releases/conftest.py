@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.releases.release import FIRST, SECOND, THIRD, install
+from tests.releases.release import FIRST, FOURTH, SECOND, THIRD, install
 
 
 @pytest.fixture(scope="session")
@@ -20,12 +20,17 @@ def third(tmp_path_factory):
     return install(THIRD, tmp_path_factory.mktemp(THIRD))
 
 
-@pytest.fixture(scope="session", params=["second", "third"])
+@pytest.fixture(scope="session")
+def fourth(tmp_path_factory):
+    return install(FOURTH, tmp_path_factory.mktemp(FOURTH))
+
+
+@pytest.fixture(scope="session", params=["second", "third", "fourth"])
 def mixable(request):
     """A release whose components work beside ours in any mix."""
     return request.getfixturevalue(request.param)
 
 
-@pytest.fixture(scope="session", params=["first", "second", "third"])
+@pytest.fixture(scope="session", params=["first", "second", "third", "fourth"])
 def release(request):
     return request.getfixturevalue(request.param)

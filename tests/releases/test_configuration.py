@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.releases.release import OURS, ROOT, SECOND, THIRD
+from tests.releases.release import FOURTH, OURS, ROOT, SECOND, THIRD
 
 pytestmark = pytest.mark.slow
 
@@ -30,6 +30,7 @@ LABELS_OF_THIRD = {
     "prometheus": ":9100/metrics",
     "metric": "request_seconds",
 }
+LABELS_OF_FOURTH = {"name": "nav", "container": "router", "depends-on": "tiles,db-*", "scale-unit": "true"}
 
 
 def differences(before, now, path=""):
@@ -47,7 +48,7 @@ def test_the_example_with_every_key_means_the_same(mixable, tmp_path):
     optional = r"(?m)^# (?=(mode|data_dir|podman_url|state_dir|node|database|restore_after_s|max_factor|names) = )"
     (file := tmp_path / "piriscale.toml").write_text(re.sub(optional, "", example))
     before = mixable.probe("settings", [str(file)])
-    assert before["policy"][0]["restore_after_s"] == {SECOND: 600, THIRD: 60}[mixable.name]
+    assert before["policy"][0]["restore_after_s"] == (600 if mixable.name == SECOND else 60)
     assert differences(before, OURS.probe("settings", [str(file), before])) == []
 
 
@@ -56,12 +57,12 @@ def test_each_changed_default_is_on_the_upgrade_page(release, tmp_path):
     before = release.probe("settings", [str(file)])
     changed = differences(before, OURS.probe("settings", [str(file), before]))
     page = (ROOT / "components/docs/upgrading.md").read_text()
-    assert release.name == THIRD or ".policy.restore_after_s" in changed
+    assert release.name in (THIRD, FOURTH) or ".policy.restore_after_s" in changed
     assert [key for key in changed if f"{key.rpartition('.')[2]} = " not in page] == []
 
 
 def test_labels_mean_the_same(mixable):
-    known = LABELS if mixable.name == SECOND else LABELS | LABELS_OF_THIRD
+    known = LABELS | {SECOND: {}, THIRD: LABELS_OF_THIRD, FOURTH: LABELS_OF_THIRD | LABELS_OF_FOURTH}[mixable.name]
     labels = {f"piriscale.{name}": value for name, value in known.items()}
     before = mixable.probe("labels", labels)
     before.pop("warnings", None)

@@ -14,7 +14,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from components.action_controller.journal import read_endings
 from components.resource_manager import Ledger
-from tests.releases.release import FIRST, OURS, SECOND
+from tests.releases.release import FIRST, OURS, SECOND, THIRD
 from tests.releases.vehicle import FAST_MS, NODE, WITHIN_S, Vehicle, rows, running_vehicle
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -46,6 +46,9 @@ def outputs(vehicle, release):
     if release.name not in (FIRST, SECOND):
         vehicle.until("observed use", lambda: any(one["observed_s"] for one in vehicle.published(RECOMMENDATIONS)))
         got["recommend"] = vehicle.ask(release, "recommend")
+    if release.name not in (FIRST, SECOND, THIRD):
+        got["episodes"] = vehicle.ask(release, "history", "--episodes")
+        got["why"] = vehicle.ask(release, "why", "sim-2")
     with vehicle.open(vehicle.page, "/api/events") as stream:
         got["/api/events"] = json.loads(next(line for line in stream if line.startswith(b"data:"))[5:])
     with vehicle.open(vehicle.page, f"/api/series?node={NODE}&workload=sim-2") as answer:
@@ -117,6 +120,13 @@ def assert_recommendations_survive(vehicle):
     vehicle.stop()
 
 
+def episodes(vehicle, release):
+    """The episodes in the history's file."""
+    found = vehicle.ask(release, "history", "--episodes")["episodes"]
+    assert len(found) >= 2
+    return [(one["workload_id"], one["episode_id"], one["since"]) for one in found]
+
+
 def test_what_a_release_stored_opens_whole(release, theirs, tmp_path):
     vehicle = theirs.vehicle
     released = vehicle.schemas()
@@ -138,6 +148,8 @@ def test_what_a_release_stored_opens_whole(release, theirs, tmp_path):
     if release.name not in (FIRST, SECOND):
         assert_recommendations_survive(vehicle)
 
+    kept = [] if release.name in (FIRST, SECOND, THIRD) else episodes(vehicle, release)
+
     (final,) = vehicle.published("scaling/status", action_id=BY_HAND, phase="done")
     since = len(vehicle.messages)
     vehicle.start(OURS)
@@ -148,6 +160,7 @@ def test_what_a_release_stored_opens_whole(release, theirs, tmp_path):
     vehicle.degrade("sim-4", reason="PAUSED")
     vehicle.relieve("sim-5")
     vehicle.stop()
+    assert set(kept) <= set(episodes(vehicle, OURS))
     migrated = vehicle.schemas()
     for name, (version, tables) in released.items():
         assert migrated[name] == (version, tables) or migrated[name][0] > version, f"{name} needs a new version"
