@@ -1,5 +1,6 @@
 """What an agent reports about its node as a whole: its use, its size and its capabilities."""
 
+import math
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
@@ -13,6 +14,8 @@ from schemas.metrics import NodeMetrics
 from schemas.node import Capability, NodeInfo
 
 INFO_RETRY_S: Final = 5.0
+INFO_SLOW_S: Final = 10.0
+INFO_SLOW: Final = "Podman is slow: the agent still waits for the answer to `podman info`"
 NEVER_CHANGEABLE: Final = {
     "huge_pages": "given to a container when it is created; re-create it",
     "numa": "memory nodes cannot be moved under a running container; re-create it",
@@ -66,6 +69,7 @@ class Info:
         self._poller = Poller("info")
         self._interval_s = interval_s
         self._again_at = 0.0
+        self._slow_at = math.inf
 
     def want(self, now: Instant) -> list[Output]:
         """Ask the runtime again: its version may have changed."""
@@ -78,22 +82,24 @@ class Info:
 
     def tick(self, now: Instant) -> list[Output]:
         """Begin when due."""
+        if now.monotonic >= self._slow_at:
+            self.problem = INFO_SLOW
         if self.last is not None and now.monotonic >= self._again_at:
             return self._publish(self.last, now)
         if not self._wanted or not self._poller.due(now):
             return []
-        self._wanted = False
+        self._wanted, self._slow_at = False, now.monotonic + INFO_SLOW_S
         return self._poller.poll(self._runtime.info, self._read, self._failed)
 
     def _read(self, found: RuntimeInfo, now: Instant) -> list[Output]:
         """Publish the info if it has changed."""
-        self.problem, info = None, self._message(found)
+        self.problem, self._slow_at, info = None, math.inf, self._message(found)
         return [*(self._publish(info, now) if info != self.last else ()), *self._known(now)]
 
     def _failed(self, error: Exception, now: Instant) -> list[Output]:
         missed = self._wanted  # the runtime may have started while it was asked
         self._poller.due_at = now.monotonic + (0.0 if missed else INFO_RETRY_S)
-        self._wanted, self.problem = True, explain(error)
+        self._wanted, self.problem, self._slow_at = True, explain(error), math.inf
         return self._known(now)
 
     def _publish(self, info: NodeInfo, now: Instant) -> list[Output]:

@@ -7,6 +7,7 @@ in the virtual machine's tests.
 import json
 import socketserver
 import threading
+import time
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from typing import Any, cast
@@ -35,6 +36,10 @@ class NewerPodman:
         self.nonsense = False
         """Answer GETs with something that is no JSON."""
         self.gets = 0
+        self.delays: dict[str, float] = {}
+        """Seconds until the answer, by a part of the path."""
+        self.delayed: list[float] = []
+        """When each such request came."""
         self.streams: list[str] = []
         """The path of every stream of events that was opened; each tells `events`, and then nothing."""
         self.events = [{"Actor": {"ID": ID}, "Action": "start", "timeNano": 1_767_290_645_678_000_000}]
@@ -107,6 +112,10 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         self._podman.gets += 1
+        for part, seconds in self._podman.delays.items():
+            if part in self.path:
+                self._podman.delayed.append(time.monotonic())
+                time.sleep(seconds)
         if self._dropped():
             return
         if self._podman.nonsense:
@@ -115,6 +124,8 @@ class _Handler(BaseHTTPRequestHandler):
             self._answer(200, {})
         elif self.path.endswith("/info"):
             self._answer(200, {"version": {"Version": self._podman.version}})
+        elif "/containers/json" in self.path:
+            self._answer(200, [{"Names": ["app"], "Id": ID, "State": "running", "Pid": PID}])
         elif "/containers/" in self.path:
             state = {"Status": "running", "Pid": PID, "StartedAt": "2026-01-02T03:04:05.678901234+09:00"}
             self._answer(200, {"Name": "app", "Id": ID, "State": state, "HostConfig": self._podman.stored})

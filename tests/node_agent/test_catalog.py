@@ -16,7 +16,7 @@ class Service:
     down = False
     calls = 0
 
-    def containers(self):
+    def containers(self, _patience):
         self.calls += 1
         if self.down:
             raise RuntimeUnavailableError("Podman is down")

@@ -8,7 +8,7 @@ import pytest
 from components.common.component import Call, Instant
 from components.node_agent.runtime import RuntimeUnavailableError
 from components.node_agent.simulated import populated
-from components.node_agent.telemetry import INFO_RETRY_S, Info, MachineUse
+from components.node_agent.telemetry import INFO_RETRY_S, INFO_SLOW_S, Info, MachineUse
 
 NOT_THERE = "not there"
 
@@ -38,6 +38,15 @@ def test_a_runtime_that_cannot_tell_is_asked_again_after_a_while(info: Info) -> 
     assert info.problem == NOT_THERE
     assert not ask(info, INFO_RETRY_S)
     assert ask(info, INFO_RETRY_S + 0.2)
+
+
+def test_a_long_wait_is_told_and_no_second_question_is_asked(info: Info) -> None:
+    first = ask(info, 0)
+    assert not ask(info, INFO_SLOW_S)
+    assert "Podman is slow" in info.problem
+    answer(first, INFO_SLOW_S)
+    ask(info, INFO_SLOW_S + 1)
+    assert info.problem == NOT_THERE
 
 
 def test_one_that_came_while_it_was_asked_is_asked_again_at_once(info: Info) -> None:

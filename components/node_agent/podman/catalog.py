@@ -1,6 +1,7 @@
 """Which containers there are, as Podman last reported, so that hot paths need not ask again."""
 
 import logging
+import math
 import threading
 import time
 from collections.abc import Mapping, Sequence
@@ -19,6 +20,7 @@ from components.node_agent.runtime import (
     Container,
     ContainerRuntimeError,
     ContainerState,
+    RuntimeTimeoutError,
     RuntimeUnavailableError,
     UnknownContainerError,
     workload_name,
@@ -32,6 +34,8 @@ INSPECTIONS_MAX: Final = 200
 """The most containers inspected for their exact start in one listing. Other starts are known to the second."""
 RETRY_S: Final = 5.0
 """After Podman failed to list its containers, only a fresh listing asks it again within this time."""
+PATIENCE_MAX: Final = 4
+"""After each time-out a fresh listing waits twice as long, up to this many time-outs. Else none might ever end."""
 
 _STATES: Final = {
     "running": ContainerState.RUNNING,
@@ -149,6 +153,7 @@ class Catalog:
         self._model_labels = model_labels or {}
         self._rest = rest
         self._failure, self._retry_at = "", 0.0
+        self._patience = 1
         self._changes = 0
         """Grows whenever something happened to a container."""
         self._containers: dict[str, Container] = {}
@@ -180,18 +185,26 @@ class Catalog:
         if not fresh and self._containers and time.monotonic() < self._retry_at:
             raise RuntimeUnavailableError(self._failure)
         changes = self._changes
-        try:
-            rows = self._rest.containers()
-        except ContainerRuntimeError as error:
-            self._failure, self._retry_at = str(error), time.monotonic() + RETRY_S
-            raise
-        self._retry_at = 0.0
+        rows = self._rows(self._patience if fresh else 1)
         containers = self._with_exact_starts([container for container in map(from_list, rows) if container.name])
         with self._lock:
             self._containers = {container.id: container for container in containers}
             self._starts = {key: run for key, run in self._starts.items() if key in self._containers}
             self._complete = changes == self._changes
         return containers
+
+    def _rows(self, patience: int) -> list[dict[str, Any]]:
+        if self._retry_at:  # while one caller tries again, the samples do not add to Podman's load
+            self._retry_at = math.inf
+        try:
+            rows = self._rest.containers(patience)
+        except ContainerRuntimeError as error:
+            self._failure, self._retry_at = str(error), time.monotonic() + RETRY_S
+            if isinstance(error, RuntimeTimeoutError):
+                self._patience = min(2 * self._patience, PATIENCE_MAX)
+            raise
+        self._retry_at, self._patience = 0.0, 1
+        return rows
 
     def _with_exact_starts(self, containers: list[Container]) -> list[Container]:
         """A restart within one second of the last would go unnoticed if starts were known to the second only."""

@@ -4,6 +4,7 @@ Events can come twice or get lost, so they only trigger an observation.
 """
 
 import logging
+import math
 import threading
 import time
 from collections import deque
@@ -91,12 +92,15 @@ class EventWatcher:
     def _run(self) -> None:
         pause_s, logged = BACKOFF_FIRST_S, ""
         while not self._stop.is_set():
-            opened = time.monotonic()
+            opened = math.inf
             try:
+                self._require_events()
+                opened = time.monotonic()
                 self._watch()
             except ContainerRuntimeError as error:
                 if self._stop.is_set():
                     return
+                self._rest.forget_info()
                 if logged != str(error):
                     _log.warning("cannot watch container events: %s", error)
                 logged = str(error)
@@ -108,10 +112,12 @@ class EventWatcher:
             self._stop.wait(pause_s)
             pause_s = min(pause_s * 2, BACKOFF_SLOWEST_S)
 
-    def _watch(self) -> None:
-        """Follow the events until stopped. Raises ContainerRuntimeError when Podman is lost."""
+    def _require_events(self) -> None:
         if not keeps_events(self._rest.info()[1]):
             raise RuntimeUnavailableError(f"{NO_EVENTS}; {NO_EVENTS_REMEDY}")
+
+    def _watch(self) -> None:
+        """Follow the events until stopped. Raises ContainerRuntimeError when Podman is lost."""
         self._catalog.watched(begins=True)
         try:
             self._notify(RuntimeFound())

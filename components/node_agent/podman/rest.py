@@ -8,6 +8,7 @@ import json
 import os
 import re
 import socket
+import threading
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -34,6 +35,8 @@ EVENTS_IDLE_S: Final = 120.0
 """A stream that is silent for this long is reopened."""
 EVENTS_OVERLAP_S: Final = 2.0
 """A stream begins this much earlier than needed, since time stamps of events are not quite in order."""
+INFO_TIMEOUT_S: Final = 300.0
+"""For `info` Podman runs the package manager several times, and goes on with that if its caller gives up."""
 TEXT_MAX: Final = 600
 ROOTFUL_URL: Final = "unix:///run/podman/podman.sock"
 
@@ -157,21 +160,29 @@ class PodmanRest:
         self._timeout_s = timeout_s
         self._client: Any = podman.PodmanClient(base_url=url, timeout=timeout_s)
         self._version: tuple[int, ...] | None = None
+        self._info: tuple[str, dict[str, Any]] | None = None
+        self._asking_info = threading.Lock()
 
-    def containers(self) -> list[dict[str, Any]]:
-        """A row for each container, stopped ones too."""
-        return [one.attrs for one in self._ask(lambda: self._client.containers.list(all=True, sparse=True))]
+    def containers(self, patience: int = 1) -> list[dict[str, Any]]:
+        """A row for each container, stopped ones too. `patience` multiplies the time-out."""
+        return list(self._get("/containers/json", patience * self._timeout_s, all=True))
 
     def inspect(self, workload: str) -> dict[str, Any]:
         """All about the container with this name, or whose id begins so."""
         return dict(self._ask(lambda: self._client.containers.get(workload)).attrs)
 
-    def info(self) -> tuple[str, dict[str, Any]]:
-        """The service's version, such as "4.3.1", and its report of its host."""
-        info = self._ask(self._client.info)
-        text = str((info.get("version") or {}).get("Version", ""))
-        self._version = version_in(text)
-        return text, info.get("host") or {}
+    def info(self, timeout_s: float = INFO_TIMEOUT_S) -> tuple[str, dict[str, Any]]:
+        """The service's version, such as "4.3.1", and its report of its host. All callers share one answer."""
+        self.version()  # only a service that answers at all is worth the long wait
+        with self._asking_info:
+            if (known := self._info) is None:
+                info = self._get("/info", timeout_s)
+                known = self._info = str((info.get("version") or {}).get("Version", "")), info.get("host") or {}
+            return known
+
+    def forget_info(self) -> None:
+        """The service was lost, and may return with another version or configuration."""
+        self._info = None
 
     def version(self) -> str:
         """The service's version, quickly enough for an update that comes before `info`.
@@ -225,28 +236,38 @@ class PodmanRest:
         """Close all connections."""
         self._client.close()
 
-    def _ask(self, question: Callable[[], Any]) -> Any:
+    def _get(self, path: str, timeout_s: float, **params: object) -> Any:
+        """A bare request, since podman-py's own methods take no time-out."""
+
+        def question() -> Any:
+            response = self._client.api.get(path, params=params, timeout=timeout_s)
+            response.raise_for_status()
+            return response.json()
+
+        return self._ask(question, timeout_s)
+
+    def _ask(self, question: Callable[[], Any], timeout_s: float | None = None) -> Any:
         """The answer to a question. It is asked once more if a kept-alive connection turns out to be dead."""
         try:
-            with self._errors():
+            with self._errors(timeout_s):
                 return question()
         except RuntimeTimeoutError as error:
             if not isinstance(error.__cause__, APIError) or timed_out(error.__cause__):
                 raise
-        with self._errors():
+        with self._errors(timeout_s):
             return question()
 
     @contextmanager
-    def _errors(self) -> Iterator[None]:
+    def _errors(self, timeout_s: float | None = None) -> Iterator[None]:
         """Turn podman-py's errors into ours."""
         try:
             yield
         except (APIError, PodmanError) as error:
-            raise self._runtime_error(error) from error
+            raise self._runtime_error(error, timeout_s or self._timeout_s) from error
         except ValueError as error:
             raise QueryFailedError(f"Podman at {self.url} answered with no JSON: {error}") from error
 
-    def _runtime_error(self, error: Exception) -> ContainerRuntimeError:
+    def _runtime_error(self, error: Exception, timeout_s: float) -> ContainerRuntimeError:
         # For a container that is removed during the call, Podman answers 500.
         if isinstance(error, NotFound) or (isinstance(error, APIError) and _GONE in _text_of(error)):
             return UnknownContainerError(f"Podman has no such container: {_text_of(error)}")
@@ -259,7 +280,7 @@ class PodmanRest:
                 f"start it ({start_command(self.url)}), or set node_agent.podman_url"
             )
         if timed_out(error):
-            return RuntimeTimeoutError(f"Podman gave no answer within {self._timeout_s:g} s; outcome unknown")
+            return RuntimeTimeoutError(f"Podman gave no answer within {timeout_s:g} s; outcome unknown")
         return RuntimeTimeoutError(f"the connection to Podman broke: {_innermost(error)}; outcome unknown")
 
 

@@ -66,7 +66,6 @@ port = {port}
 [node_agent]
 node = "{node}"
 metrics_interval_s = 0.5
-call_timeout_s = 60      # the first `podman info` can take 10 s on a slow machine
 {application.agent}
 [monitoring]
 repeat_s = 5

@@ -15,7 +15,7 @@ from components.node_agent.podman.adapter import FIRST_WITH_UPDATE
 from components.node_agent.podman.catalog import from_list
 from components.node_agent.podman.events import NO_EVENTS, NO_EVENTS_REMEDY, keeps_events
 from components.node_agent.podman.rest import PodmanRest, default_url, start_command, version_in
-from components.node_agent.runtime import ContainerRuntimeError
+from components.node_agent.runtime import ContainerRuntimeError, RuntimeTimeoutError
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
 from components.tools.cli.doctor.systemd import check_systemd
 
@@ -59,7 +59,12 @@ def check_podman(settings: NodeAgentSettings, cgroups: Cgroups, policies: Settin
         return [trouble]
     try:
         with closing(PodmanRest(url, ANSWER_WITHIN_S)) as rest:
-            version, host = rest.info()
+            rest.version()
+            try:
+                version, host = rest.info(ANSWER_WITHIN_S)
+            except RuntimeTimeoutError:
+                text = f"not checked: Podman answers, but `podman info` takes more than {ANSWER_WITHIN_S:g} s"
+                return [wrong(text, "the agent waits for it; run doctor again when the machine is less busy")]
             containers = [from_list(row) for row in rest.containers()]
             of_systemd = list(check_systemd(containers, rest, policies or Settings()))
     except (ContainerRuntimeError, ValueError) as error:
