@@ -1,6 +1,6 @@
-"""What `up` costs while it shares a node, beside release 0.2.0: CPU, messages and bytes written.
+"""What `up` costs while it shares a node, beside release 0.3.0: CPU, messages and bytes written.
 
-The load is the scenario `two` of `drive`. The larger node also has 27 probed servers that are in time.
+The load is the scenario `again` of `drive`. The larger node also has 27 probed servers that are in time.
 """
 
 import time
@@ -13,16 +13,10 @@ import psutil
 
 from components.node_agent.podman.private import PrivatePodman
 from tests.bench.baselines import cpu_seconds
-from tests.bench.drive.play import (
-    PRIORITIES,
-    SETTLE_S,
-    Row,
-    node_under,
-    request_costs_s,
-    start_containers,
-    users_of,
-)
+from tests.bench.drive.contenders import Contender
+from tests.bench.drive.play import SETTLE_S, node_under, start_containers, users_of
 from tests.bench.drive.scenarios import SCENARIOS
+from tests.bench.drive.services import page_kb_for
 from tests.bench.report import Report
 from tests.bench.scale import Progress, Scale
 from tests.fixtures import programs
@@ -30,7 +24,8 @@ from tests.fixtures.broker import free_port
 from tests.fixtures.plain import PlainClient
 from tests.system.foreign import read
 
-SCENARIO = SCENARIOS["two"]
+SCENARIO = SCENARIOS["again"]
+REQUEST_MS = 5
 BUSY_WORKLOADS = 3
 
 
@@ -50,8 +45,8 @@ def start_bystander(podman: PrivatePodman, port: int) -> None:
     programs.nginx(podman, f"calm-{port}", port, page_kb=1, cpus=0.01, memory_mib=32, labels=labels)
 
 
-def measure(row: Row, workloads: int, seconds: float, request_s: float) -> Cost:
-    """One play, with the web page and a subscriber to `#`."""
+def measure(contender: Contender, workloads: int, seconds: float, page_kb: int) -> Cost:
+    """One run, with the web page and a subscriber to `#`."""
     messages, scalings = Counter[str](), set()
 
     def count(topic: str, payload: bytes, retained: bool) -> None:
@@ -59,7 +54,7 @@ def measure(row: Row, workloads: int, seconds: float, request_s: float) -> Cost:
         if topic == "scaling/status" and (status := read(payload)).get("outcome") == "COMPLETED":
             scalings.add(status["action_id"])
 
-    with node_under(row, dashboard={"port": free_port()}) as (podman, up), ExitStack() as stack:
+    with node_under(contender, dashboard={"port": free_port()}) as (podman, up), ExitStack() as stack:
         with ThreadPoolExecutor(8) as pool:
             list(
                 pool.map(
@@ -67,11 +62,11 @@ def measure(row: Row, workloads: int, seconds: float, request_s: float) -> Cost:
                     [free_port() for _ in range(BUSY_WORKLOADS, workloads)],
                 )
             )
-        ports = {name: free_port() for name in PRIORITIES}
-        start_containers(podman, SCENARIO, row, ports)
+        ports = {name: free_port() for name in ("first", "second")}
+        start_containers(podman, SCENARIO, contender, ports, page_kb)
         time.sleep(SETTLE_S)
         for port, load in zip(ports.values(), SCENARIO.loads(seed=1), strict=True):
-            stack.enter_context(users_of(port, load, request_s))
+            stack.enter_context(users_of(port, load, REQUEST_MS / 1000))
         process = psutil.Process(up.pid)
         with PlainClient("127.0.0.1", up.port, "counter", count, ("#",)):
             cpu_s, written = cpu_seconds(up.pid), process.io_counters().write_bytes
@@ -81,11 +76,11 @@ def measure(row: Row, workloads: int, seconds: float, request_s: float) -> Cost:
 
 
 def run(scale: Scale, progress: Progress) -> Report:
-    """In turns, since each play needs the whole machine."""
+    """In turns, since each run needs the whole machine."""
     report, seconds = Report("helping"), scale.of(int(SCENARIO.seconds), short=10)
-    request_s, cpus = request_costs_s(["nginx"])["nginx"], {}
+    page_kb, cpus = page_kb_for(REQUEST_MS), {}
     figures = (
-        ("share of a core", "%", lambda cost: cost.cpus * 100, {"most": 0.5}),
+        ("share of a core", "%", lambda cost: cost.cpus * 100, {"most": 0.75}),
         ("messages", "/s", lambda cost: cost.count("") / seconds, {}),
         ("of them under debug/", "/s", lambda cost: cost.count("debug/") / seconds, {}),
         ("scalings", "", lambda cost: cost.scalings, {}),
@@ -98,7 +93,10 @@ def run(scale: Scale, progress: Progress) -> Report:
         ("written in an hour of this load", "MiB", lambda cost: cost.written_kib / 1024 / seconds * 3600, {}),
     )
     for workloads in progress.each((5,) if scale.short else (3, 30), "helping"):
-        theirs, ours = (measure(row, workloads, seconds, request_s) for row in (Row.RELEASE, Row.PIRISCALE))
+        theirs, ours = (
+            measure(contender, workloads, seconds, page_kb)
+            for contender in (Contender.RELEASE, Contender.PIRISCALE)
+        )
         if not (ours.scalings and theirs.scalings):
             report.wrong.append(f"{workloads} workloads: nothing was scaled")
             continue
@@ -111,5 +109,5 @@ def run(scale: Scale, progress: Progress) -> Report:
         report.remarks.append(f"{workloads} workloads, most messages a second: {most}")
     if len(cpus) == 2:
         report.add("share of a core, 30 workloads ÷ 3", cpus[30], "%", baseline=cpus[3], most=10)
-    report.remarks.append("baseline: release 0.2.0; the broker's and Podman's own work is not counted")
+    report.remarks.append("baseline: release 0.3.0; the broker's and Podman's own work is not counted")
     return report

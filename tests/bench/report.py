@@ -22,7 +22,7 @@ class Figure:
     absolute: bool = False
     """The goal is of the value, not of the ratio."""
     worst: float | None = None
-    """Of several plays, whose median is `value`."""
+    """Of several runs, whose median is `value`."""
 
     @property
     def ratio(self) -> float | None:

@@ -1,13 +1,23 @@
 """The contest of `drive` is fair: loads follow from the seed, and goals judge medians."""
 
+import re
+from itertools import chain, pairwise
 from random import Random
 
 import pytest
+from typer.testing import CliRunner
 
-from tests.bench.drive.play import Result, Row
-from tests.bench.drive.run import add_figures
-from tests.bench.drive.scenarios import LEAST_CPUS, SCENARIOS, peaks_with_a_gap, read_trace
-from tests.bench.report import Report
+from tests.bench.drive.__main__ import app
+from tests.bench.drive.figures import report_of
+from tests.bench.drive.results import Run, Slot
+from tests.bench.drive.scenarios import (
+    LEAST_CPUS,
+    SCENARIOS,
+    peaks_in_turns,
+    peaks_together,
+    peaks_with_a_gap,
+    read_trace,
+)
 
 
 def course(seed):
@@ -38,8 +48,50 @@ def test_an_unreadable_trace_is_refused(tmp_path, text):
         read_trace(file)
 
 
-def test_the_median_is_judged_and_the_worst_is_shown():
-    ours = [Result({"first": late_s}, cpus, {}, 0, "") for late_s, cpus in ((1, 0.9), (9, 0.2), (1.5, 0.6))]
-    results = {Row.PIRISCALE: ours, Row.WEIGHTS: [Result({"first": 0}, 1.5, {}, 0, "")]}
-    add_figures(report := Report("drive"), "two", SCENARIOS["two"], results)
-    assert [(one.value, one.worst, one.met) for one in report.figures[:2]] == [(1.5, 9, True), (0.6, 0.2, False)]
+def test_peaks_overlap_in_again_and_never_in_turns():
+    for seed in range(30):
+        assert all(
+            min(a[1], b[1]) - max(a[0], b[0]) >= 2 for a, b in zip(*peaks_together(Random(seed)), strict=True)
+        )
+        turns = sorted(chain(*peaks_in_turns(Random(seed))))
+        assert all(a[0] + 4 <= a[1] <= b[0] for a, b in pairwise([*turns, (54, 54)]))
+
+
+def run_of(contender="piriscale", seed=1, late_at=(), xz=1.5):
+    service = [Slot(0.5, 0.7, False, 1024, 0.5, 400 if number / 4 in late_at else 9) for number in range(216)]
+    return Run(
+        setup=("again", 5, 54),
+        contender=contender,
+        seed=seed,
+        page_kb=50,
+        peaks={"first": [(2, 8), (20.1, 26), (40, 45)]},
+        slots={"first": service, "xz": [Slot(xz, None, False, 2)] * 216},
+        events=[(3.1, "scaling/action first")],
+    )
+
+
+def test_a_queue_counts_for_the_peak_that_left_it():
+    assert run_of(late_at=(3, 9, 19.75, 20, 41, 50)).late_s("first") == [0.75, 0.25, 0.5]
+
+
+def test_the_median_is_judged_against_a_rival_that_is_never_late_and_a_repeated_run_counts_once():
+    ours = [run_of(seed=1, late_at=range(50)), run_of(seed=1, late_at=(3, 4), xz=1)]
+    ours += [run_of(seed=2, late_at=(3, 21), xz=1.125), run_of(seed=3, late_at=(21, 22, 41))]
+    figures = report_of([*ours, run_of("weights")]).figures[:3]
+    assert [(one.value, one.worst, one.met) for one in figures] == [
+        (0.25, 0.5, None),
+        (0.25, 0.75, True),
+        (1.125, 1, False),
+    ]
+
+
+def test_a_stored_run_gives_its_time_line_and_its_chart(tmp_path):
+    (file := tmp_path / "runs").write_text(
+        f"{run_of(late_at=(3, 4)).model_dump_json()}\n{run_of().model_dump_json()}\n"
+    )
+    timeline, chart = (
+        CliRunner().invoke(app, [command, str(file), "1"]).output for command in ("timeline", "chart")
+    )
+    assert re.search(r"3.00 .*400ms LATE\] 0.50/0.70.*\n  3.10 > scaling/action", timeline)
+    assert "first peak: late for 0.5 s" in chart and "second peak: in time" in chart
+    assert "has 2 runs" in CliRunner().invoke(app, ["chart", str(file), "3"]).output

@@ -1,6 +1,5 @@
-"""`python -m tests.bench.drive`: the contest, with a choice of scenarios, rows and loads."""
+"""`python -m tests.bench.drive`: run the contest, and read the runs that it stored."""
 
-import json
 import time
 from pathlib import Path
 from typing import Annotated
@@ -9,54 +8,109 @@ import typer
 from rich.console import Console
 
 from components.node_agent.podman.private import missing
-from tests.bench.__main__ import machine
-from tests.bench.drive.play import PRIORITIES, Row
-from tests.bench.drive.run import ROWS, Contest
+from tests.bench.drive.chart import chart as draw
+from tests.bench.drive.contenders import Contender
+from tests.bench.drive.figures import report_of
+from tests.bench.drive.results import Run, read_runs
+from tests.bench.drive.run import Contest
 from tests.bench.drive.scenarios import SCENARIOS, read_trace
+from tests.bench.drive.services import NODE_JS
+from tests.bench.drive.timeline import render
 from tests.bench.report import show
 from tests.bench.scale import Progress
 
-app = typer.Typer(add_completion=False, rich_markup_mode=None)
+app = typer.Typer(add_completion=False, rich_markup_mode=None, help="Real programs share a node.")
+Results = Annotated[Path, typer.Argument(help="the file of runs, one on each line")]
+Number = Annotated[int | None, typer.Argument(min=1, help="of the run in that file; none: the last")]
 
 
 @app.command()
-def main(
-    scenarios: Annotated[list[str] | None, typer.Argument(help=f"of: {', '.join(SCENARIOS)}; none: two")] = None,
+def run(
+    results: Results,
+    scenarios: Annotated[list[str] | None, typer.Argument(help=f"of: {', '.join(SCENARIOS)}; none: again")] = None,
     *,
-    row: Annotated[list[Row] | None, typer.Option(help="repeat it for several; none: all but release")] = None,
-    seed: Annotated[int, typer.Option(help="of the first play; each further play takes the next")] = 1,
-    plays: Annotated[int, typer.Option(min=1)] = 5,
+    contender: Annotated[
+        list[Contender] | None, typer.Option("--contender", "-c", help="none: piriscale, weights and peak")
+    ] = None,
+    seed: Annotated[list[int] | None, typer.Option("--seed", "-s", help="none: 1 to 5")] = None,
+    request_ms: Annotated[list[int] | None, typer.Option(min=2, max=50, help="its CPU time; none: 5")] = None,
     trace: Annotated[list[Path] | None, typer.Option(help="one rate a line; twice for two services")] = None,
-    seconds: Annotated[float | None, typer.Option(min=1, max=240, help="end each play after this time")] = None,
-    timeline: Annotated[
-        typer.FileTextWrite | None, typer.Option(lazy=False, help="write each play's course")
-    ] = None,
-    output: Annotated[
-        typer.FileTextWrite | None, typer.Option("--json", lazy=False, help="write the figures")
-    ] = None,
+    seconds: Annotated[float | None, typer.Option(min=1, help="end each run after this time")] = None,
 ) -> None:
-    """Real programs share a node. Exit code 1: something went wrong; goals that are missed are only shown."""
-    scenarios = scenarios or ["traces" if trace else "two"]
-    if unknown := set(scenarios) - set(SCENARIOS):
+    """Append runs to the file. Repeat an option for several values."""
+    chosen = scenarios or (["traces"] if trace else Contest.scenarios)
+    if unknown := set(chosen) - set(SCENARIOS):
         raise typer.BadParameter(f"{min(unknown)!r} is none of {', '.join(SCENARIOS)}")
-    if ("traces" in scenarios) != bool(trace) or len(trace or ()) > len(PRIORITIES):
+    if str(results) in SCENARIOS:
+        raise typer.BadParameter(f"name the file first, as in: run runs.jsonl {results}")
+    if ("traces" in chosen) != bool(trace) or len(trace or ()) > len(SCENARIOS["traces"].programs):
         raise typer.BadParameter("the scenario traces, and no other, takes --trace FILE once or twice")
-    try:
-        traces = [read_trace(file) for file in trace or ()]
-    except (ValueError, OSError) as error:
-        raise typer.BadParameter(str(error)) from None
     if lack := missing():
         raise SystemExit(f"drive needs {lack}")
-    screen, began = Console(), time.monotonic()
-    with Progress(screen) as progress:
-        report = Contest(scenarios, row or ROWS, seed, plays, traces, seconds, timeline).run(
-            progress, screen.print
-        )
-    report.took_s = time.monotonic() - began
-    show(report, screen)
-    if output:
-        json.dump({"machine": machine(), "seed": seed, "plays": plays, "benchmarks": [report.document()]}, output)
-    raise typer.Exit(code=1 if report.wrong else 0)
+    if any("node" in SCENARIOS[name].programs for name in chosen) and not NODE_JS.exists():
+        raise SystemExit("drive needs Node.js (apt-get install nodejs)")
+    try:
+        traces = [read_trace(file) for file in trace or ()]
+        results.touch()
+    except (ValueError, OSError) as error:
+        raise typer.BadParameter(str(error)) from None
+    contest = Contest(
+        chosen,
+        contender or Contest.contenders,
+        seed or Contest.seeds,
+        request_ms or Contest.requests_ms,
+        traces,
+        seconds,
+    )
+    earlier, screen, began = _stored(results), Console(soft_wrap=True), time.monotonic()
+    with Progress(screen) as progress, results.open("a", encoding="utf-8") as file:
+        for number, done in enumerate(contest.runs(progress, earlier), start=len(earlier) + 1):
+            print(done.model_dump_json(), file=file, flush=True)
+            screen.print(f"{number}: {done}")
+    screen.print(
+        f"{time.monotonic() - began:.0f} s. For the medians: python -m tests.bench.drive report {results}"
+    )
+
+
+@app.command()
+def report(results: Results) -> None:
+    """List runs, medians and goals. Exit code 1: something went wrong; a missed goal is only shown."""
+    runs = _stored(results)
+    for number, one in enumerate(runs, start=1):
+        print(f"{number}: {one}")
+    found = report_of(runs)
+    found.took_s = sum(one.setup.seconds for one in runs)
+    show(found, Console())
+    raise typer.Exit(code=1 if found.wrong else 0)
+
+
+@app.command()
+def timeline(results: Results, number: Number = None) -> None:
+    """Print the use, limits, latency and decisions of a run."""
+    print(render(_one(results, number)))
+
+
+@app.command()
+def chart(results: Results, number: Number = None, service: str = "first") -> None:
+    """Print an SVG of a service's first two peaks."""
+    one = _one(results, number)
+    if service not in one.peaks:
+        raise typer.BadParameter(f"{service!r} is none of {', '.join(one.peaks)}")
+    print(draw(one, service), end="")
+
+
+def _stored(results: Path) -> list[Run]:
+    try:
+        return read_runs(results)
+    except (ValueError, OSError) as error:
+        raise typer.BadParameter(str(error)) from None
+
+
+def _one(results: Path, number: int | None) -> Run:
+    runs = _stored(results)
+    if len(runs) < (number or 1):
+        raise typer.BadParameter(f"{results} has {len(runs)} runs")
+    return runs[number - 1 if number else -1]
 
 
 if __name__ == "__main__":

@@ -55,9 +55,10 @@ class Users:
         finally:
             self.answers.append((due, took))
 
-    def late_s(self, threshold_s, until_s):
-        """The length of all quarters of a second in which somebody waited longer than the threshold."""
-        return SLOT_S * len({due // SLOT_S for due, took in self.answers if took > threshold_s and due < until_s})
+    def waits_ms(self):
+        """The longest wait by the slot in which a request was due. No answer counts as the time-out."""
+        by_wait = sorted(self.answers, key=lambda answer: answer[1])
+        return {int(due / SLOT_S): round(1000 * min(took, TIMEOUT_S), 1) for due, took in by_wait}
 
     def lately(self, count=10):
         """The median of the last answers, seconds."""

@@ -1,37 +1,38 @@
-"""One play: a scenario's containers under one way of limiting them."""
+"""One run: a scenario's containers under one contender."""
 
+import math
 import os
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
-from enum import StrEnum
 from pathlib import Path
-from typing import Any, NamedTuple
+from random import Random
+from typing import Any
+
+import psutil
 
 from components.node_agent.podman.private import PrivatePodman
 from tests.bench.against_release import Up, up_of
+from tests.bench.baselines import cpu_seconds
 from tests.bench.drive import services
-from tests.bench.drive.counters import Counters, cpu_s, memory_mib, read_counters
-from tests.bench.drive.load import Users
-from tests.bench.drive.scenarios import Load, Scenario
-from tests.bench.drive.timeline import TOPICS, Timeline
+from tests.bench.drive.contenders import CPUS, CREATED_CPUS, PRIORITIES, THRESHOLD_MS, Contender
+from tests.bench.drive.counters import Counters, memory_mib, read_counters
+from tests.bench.drive.load import SLOT_S, Users
+from tests.bench.drive.results import Run, Setup, Slot
+from tests.bench.drive.scenarios import SCENARIOS, Load, Scenario
+from tests.bench.drive.timeline import TOPICS, Messages
 from tests.bench.relief.controllers import LOOKS_A_SECOND, Amount, Look, ThrottleRatio
 from tests.fixtures import programs
 from tests.fixtures.broker import free_port
 from tests.fixtures.plain import PlainClient
 from tests.fixtures.podman import Box
-from tests.releases.release import OURS, THIRD, install
+from tests.releases.release import FOURTH, OURS, install
 
-CPUS = os.cpu_count() or 1
-THRESHOLD_MS = 100
-CREATED_CPUS = 0.2
 PEAK_HEADROOM = 1.4
 CAPACITY_CPUS = 0.9 * CPUS
 """What piriscale shares out by default. Limits that are sized for the peak add up to the same."""
-PRIORITIES = {"first": 100, "second": 50}
-WEIGHTS = {100: 8192, 50: 1024, 0: 128}
 SETTLE_S = 3
 """The load is calm for two more seconds at least. By then xz has taken the free CPU, which is the hard case."""
 LEAK = """
@@ -45,37 +46,17 @@ time.sleep(1000)
 """50 MiB a second. It stops at 1000 MiB, which stands for the whole node."""
 
 
-class Row(StrEnum):
-    """A way of limiting CPU. Every row has the same memory limits."""
-
-    WEIGHTS = "weights"
-    FIXED = "fixed"
-    PEAK = "peak"
-    CAPTAIN = "captain"
-    PIRISCALE = "piriscale"
-    OVERCOMMIT = "overcommit"
-    RELEASE = "release"
-
-
-class Result(NamedTuple):
-    late_s: dict[str, float]
-    xz_cpus: float
-    highest_limit: dict[str, float]
-    leaked_mib: float
-    timeline: str
-
-
 class RequestCost:
-    """The CPU time of a request, measured as the play goes on. The speed of a virtual machine drifts by half."""
+    """The CPU time of a request, measured as the run goes on. The speed of a virtual machine drifts by half."""
 
     ANSWERS = 30
 
     def __init__(self, seconds: float, container: str) -> None:
-        self.seconds, self._container = seconds, container
+        self.seconds, self.container = seconds, container
         self._before: tuple[Counters, int] | None = None
 
     def update(self, sample: dict[str, Counters], answered: int) -> None:
-        now = sample[self._container]
+        now = sample[self.container]
         before, earlier = self._before = self._before or (now, answered)
         if answered - earlier >= self.ANSWERS:
             self.seconds = now.cpus_since(before) * (now.at_s - before.at_s) / (answered - earlier)
@@ -83,36 +64,29 @@ class RequestCost:
 
 
 @contextmanager
-def node_under(row: Row, **sections: Any) -> Iterator[tuple[PrivatePodman, Up | None]]:
-    """A Podman, with piriscale if the row has it."""
+def node_under(contender: Contender, **sections: Any) -> Iterator[tuple[PrivatePodman, Up | None]]:
+    """A Podman, with piriscale if the contender has it."""
     with tempfile.TemporaryDirectory(prefix="ps-bench-", dir="/tmp") as name:
         folder = Path(name)
-        if row not in (Row.PIRISCALE, Row.OVERCOMMIT, Row.RELEASE):
+        if not contender.runs_up:
             with PrivatePodman(folder / "p") as podman:
                 yield podman, None
             return
+        jobs = ("xz", "leak") if contender in (Contender.JOB, Contender.RELEASE) else ("leak",)
         sections = {
-            "monitoring": {"thresholds": [{"workload": "xz"}, {"workload": "leak"}]},
-            "resource_manager": {"overcommit": {"cpu": 2.0 if row is Row.OVERCOMMIT else 1.0}},
+            "monitoring": {"thresholds": [{"workload": job} for job in jobs]},
+            "resource_manager": {"overcommit": {"cpu": 2.0 if contender is Contender.OVERCOMMIT else 1.0}},
             "dashboard": {"port": 0},
             **sections,
         }
-        release = install(THIRD, folder / "release") if row is Row.RELEASE else OURS
+        release = install(FOURTH, folder / "release") if contender is Contender.RELEASE else OURS
         with up_of(release, folder / "up", sections) as up:
             yield up.podman, up
 
 
-def _limits(
-    row: Row, priority: int, mib: int, peak_cpus: float = CREATED_CPUS, **labels: object
-) -> dict[str, Any]:
-    if row is Row.WEIGHTS:
-        return {"memory_mib": mib, "options": [f"--cpu-shares={WEIGHTS[priority]}"]}
-    labels = {f"piriscale.{name.replace('_', '-')}": value for name, value in labels.items()}
-    cpus = round(peak_cpus, 2) if row is Row.PEAK else CREATED_CPUS
-    return {"cpus": cpus, "memory_mib": mib, "labels": {"piriscale.priority": priority, **labels}}
-
-
-def start_containers(podman: PrivatePodman, scenario: Scenario, row: Row, ports: dict[str, int]) -> list[Box]:
+def start_containers(
+    podman: PrivatePodman, scenario: Scenario, contender: Contender, ports: dict[str, int], page_kb: int
+) -> list[Box]:
     """Start a service on each port, and then xz."""
     shared = CAPACITY_CPUS - CREATED_CPUS * (scenario.leak + scenario.programs.count("proxied"))
     sized = min(PEAK_HEADROOM * scenario.peak_cpus, (shared - CREATED_CPUS) / len(ports))
@@ -121,15 +95,19 @@ def start_containers(podman: PrivatePodman, scenario: Scenario, row: Row, ports:
         port, priority, mib = ports[name], PRIORITIES[name], services.MEMORY_MIB[program]
         watched = {"latency_ms": THRESHOLD_MS, "probe": f":{port}/health"}
         if program != "proxied":
-            return [services.SERVERS[program](podman, name, port, **_limits(row, priority, mib, sized, **watched))]
-        upstream, unlabelled = free_port(), _limits(row, priority, mib, sized) | {"labels": {}}
-        server = programs.nginx(podman, "server", upstream, **unlabelled)
-        front = _limits(row, priority, mib, depends_on="server", **watched)
+            return [
+                services.SERVERS[program](
+                    podman, name, port, page_kb=page_kb, **contender.container(priority, mib, sized, **watched)
+                )
+            ]
+        upstream, unlabelled = free_port(), contender.container(priority, mib, sized) | {"labels": {}}
+        server = programs.nginx(podman, "server", upstream, page_kb=page_kb, **unlabelled)
+        front = contender.container(priority, mib, depends_on="server", **watched)
         return [services.proxy(podman, name, port, upstream, **front), server]
 
     with ThreadPoolExecutor() as pool:
         boxes = [box for started in pool.map(start, ports, scenario.programs) for box in started]
-    rest = _limits(row, 0, 64 * CPUS, shared - sized * len(ports))
+    rest = contender.job(64 * CPUS, shared - sized * len(ports))
     return [*boxes, programs.xz(podman, "xz", threads=CPUS, **rest)]
 
 
@@ -153,55 +131,73 @@ def _sample(
         time.sleep((began - time.monotonic()) % (1 / LOOKS_A_SECOND))
 
 
-def play(
-    scenario: Scenario, row: Row, loads: Sequence[Load], costs_s: dict[str, float], *, explained: bool
-) -> Result:
-    """`costs_s`: the CPU time of a request to each program. `explained`: the timeline has piriscale's messages."""
-    timeline, ports = Timeline(), {name: free_port() for name in list(PRIORITIES)[: len(loads)]}
-    with node_under(row) as (podman, up), ExitStack() as stack:
-        if up and explained:
-            stack.enter_context(PlainClient("127.0.0.1", up.port, "timeline", timeline.record, TOPICS))
-        boxes = start_containers(podman, scenario, row, ports)
-        captains = {box.name: ThrottleRatio() for box in boxes if row is Row.CAPTAIN}
+def play(setup: Setup, contender: Contender, seed: int, page_kb: int, traces: Sequence[list[float]] = ()) -> Run:
+    scenario, messages = SCENARIOS[setup.scenario], Messages()
+    loads = dict(zip(PRIORITIES, scenario.loads(seed, traces), strict=False))
+    ports = {name: free_port() for name in loads}
+    with node_under(contender) as (podman, up), ExitStack() as stack:
+        if up:
+            stack.enter_context(PlainClient("127.0.0.1", up.port, "timeline", messages.record, TOPICS))
+        boxes = start_containers(podman, scenario, contender, ports, page_kb)
+        captains = {box.name: ThrottleRatio() for box in boxes if contender is Contender.CAPTAIN}
         list(_sample(boxes, captains, time.monotonic() + (SETTLE_S if up or captains else 0), time.monotonic()))
-        leak = programs.python(podman, "leak", LEAK, **_limits(row, 0, 64)) if scenario.leak else None
+        leak = programs.python(podman, "leak", LEAK, **contender.container(0, 64)) if scenario.leak else None
         samples, leaked_mib = [], memory_mib(leak) if leak else 0
-        began, served, costs = time.monotonic(), {}, {}
-        for name, program, load in zip(ports, scenario.programs, loads, strict=False):
-            costs[name] = cost = RequestCost(costs_s[program], "server" if program == "proxied" else name)
-            users = Users(ports[name], lambda at, load=load, cost=cost: load(at) / cost.seconds)
-            served[name] = load, stack.enter_context(users)
-        for sample in _sample(boxes, captains, began + scenario.seconds, began):
+        began, spent, users, costs = time.monotonic(), _spent_s(up), {}, {}
+        for name, program in zip(loads, scenario.programs, strict=False):
+            costs[name] = RequestCost(setup.request_ms / 1000, "server" if program == "proxied" else name)
+            users[name] = Users(ports[name], lambda at, name=name: loads[name](at) / costs[name].seconds)
+            stack.enter_context(users[name])
+        for sample in _sample(boxes, captains, began + setup.seconds, began):
             samples.append(sample)
-            for name, (_, users) in served.items():
-                costs[name].update(sample, len(users.answers))
+            for name, cost in costs.items():
+                cost.update(sample, len(users[name].answers))
             leaked_mib = max(leaked_mib, memory_mib(leak)) if leak else 0
+        answered = sum(took < math.inf for _, took in users["first"].answers)
+        up_s, rest_s = (now - before for now, before in zip(_spent_s(up), spent, strict=True))
         time.sleep(3 * THRESHOLD_MS / 1000)  # a request that is still open then was late
-    return Result(
-        {name: users.late_s(THRESHOLD_MS / 1000, scenario.seconds) for name, (_, users) in served.items()},
-        samples[-1]["xz"].cpus_since(samples[0]["xz"]),
-        {name: max(sample[name].limit_cpus for sample in samples) for name in samples[0]},
-        leaked_mib,
-        timeline.render(began, samples, served, THRESHOLD_MS / 1000),
+    used_s = {name: samples[-1][name].cpu_s - first.cpu_s for name, first in samples[0].items()}
+    slots = {name: _slots([sample[name] for sample in samples], setup.seconds) for name in used_s}
+    return Run(
+        setup=setup,
+        contender=contender,
+        seed=seed,
+        page_kb=page_kb,
+        peaks=dict(zip(loads, scenario.peaks(Random(seed)) if scenario.peaks else [[]] * len(loads), strict=True)),
+        slots=slots | {name: _served(slots[name], loads[name], users[name]) for name in loads},
+        events=messages.events(began),
+        scalings=messages.scalings(began, began + setup.seconds),
+        up_cpus=up_s / setup.seconds,
+        leaked_mib=leaked_mib,
+        measured_request_ms=1000 * used_s[costs["first"].container] / max(answered, 1),
+        foreign_cpus=max(0, rest_s - sum(used_s.values())) / setup.seconds,
     )
+
+
+def _spent_s(up: Up | None) -> tuple[float, float]:
+    """The CPU time of `up`, and that of the machine without `up` and this process."""
+    up_s, machine = cpu_seconds(up.pid) if up else 0, psutil.cpu_times()
+    return up_s, sum(machine) - machine.idle - machine.iowait - up_s - cpu_seconds(os.getpid())
+
+
+def _slots(samples: list[Counters], seconds: float) -> list[Slot]:
+    slots = []
+    for number in range(int(seconds / SLOT_S)):
+        before = next((one for one in reversed(samples) if one.at_s <= number * SLOT_S), samples[0])
+        after = next((one for one in samples if one.at_s >= (number + 1) * SLOT_S), samples[-1])
+        limit = after.limit_cpus if after.limit_cpus < math.inf else None
+        throttled = after.throttled_periods > before.throttled_periods
+        slots.append(Slot(round(after.cpus_since(before), 3), limit, throttled, after.weight))
+    return slots
+
+
+def _served(slots: list[Slot], load: Load, users: Users) -> list[Slot]:
+    waits_ms = users.waits_ms()
+    return [
+        slot._replace(offered_cpus=load(number * SLOT_S), wait_ms=waits_ms.get(number))
+        for number, slot in enumerate(slots)
+    ]
 
 
 def users_of(port: int, load: Load, cost_s: float) -> Users:
     return Users(port, lambda at: load(at) / cost_s)
-
-
-def request_costs_s(names: Sequence[str]) -> dict[str, float]:
-    """The CPU time of a request to each program, beside a busy neighbour that may share its core."""
-    costs = {}
-    with node_under(Row.WEIGHTS) as (podman, _):
-        programs.xz(podman, "xz", threads=CPUS, **_limits(Row.WEIGHTS, 0, 64 * CPUS))
-        for name in dict.fromkeys(names):
-            port = free_port()
-            box = services.SERVERS[name](podman, name, port, **_limits(Row.WEIGHTS, 100, 512))
-            cpu_s(box)  # finds its cgroup, which takes a while
-            with Users(port, lambda _: 30) as users:
-                time.sleep(0.5)  # the first requests load code
-                before, answered = cpu_s(box), len(users.answers)
-                time.sleep(2)
-                costs[name] = (cpu_s(box) - before) / (len(users.answers) - answered)
-    return costs

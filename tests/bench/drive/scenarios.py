@@ -1,4 +1,4 @@
-"""Who shares the node, under which load, and with which goals."""
+"""Who shares the node, and under which load."""
 
 import math
 from collections.abc import Callable, Sequence
@@ -11,10 +11,31 @@ CALM_CPUS = 0.06
 LEAST_CPUS = 0.02
 """Even in a silent part of a trace, somebody must ask to see whether the service is late."""
 TRACE_STEPS = 240
+ROUND_S = 17
+ROUNDS = range(2, 2 + 3 * ROUND_S, ROUND_S)
+"""The seconds at which they begin. Each service has one peak in a round."""
 
 Load = Callable[[float], float]
-"""The CPUs that the requests need, at a second of the play."""
+"""The CPUs that the requests need, at a second of the run."""
 Peaks = list[tuple[float, float]]
+
+
+def peaks_together(chance: Random) -> list[Peaks]:
+    """Two services with three peaks of 4 to 8 s, which overlap. Either may come first."""
+    begins = [begin + chance.uniform(0, 3) for begin in ROUNDS]
+    starts = [[begin + chance.uniform(0, 2) for begin in begins] for _ in range(2)]
+    return [[(start, start + chance.uniform(4, 8)) for start in own] for own in starts]
+
+
+def peaks_in_turns(chance: Random) -> list[Peaks]:
+    """Three services with three peaks of at least 4 s, one after the other."""
+    turn_s = ROUND_S / 3
+
+    def peak(begin: float) -> tuple[float, float]:
+        start = begin + chance.uniform(0, turn_s - 4)
+        return start, chance.uniform(start + 4, begin + turn_s)
+
+    return [[peak(begin + turn * turn_s) for begin in ROUNDS] for turn in chance.sample(range(3), 3)]
 
 
 def peaks_with_a_gap(chance: Random) -> list[Peaks]:
@@ -31,21 +52,19 @@ def overlapping_peaks(chance: Random) -> list[Peaks]:
 
 
 def one_step(chance: Random) -> list[Peaks]:
-    return [[(chance.uniform(3, 7), math.inf)]]
+    """One peak that outlasts a run of 25 s."""
+    return [[(chance.uniform(3, 7), 30)]]
 
 
 @dataclass(frozen=True)
 class Scenario:
-    """Services beside xz. The first service has priority 100, the second 50."""
+    """Services beside xz. The first has the highest priority."""
 
     programs: tuple[str, ...]
     seconds: float
     peak_cpus: float
     peaks: Callable[[Random], list[Peaks]] | None
     """None: it plays traces."""
-    late_goal_s: float | None = None
-    background_goal: float | None = None
-    """The least CPU of xz, as a share of what it gets under weights."""
     leak: bool = False
 
     def loads(self, seed: int, traces: Sequence[list[float]] = ()) -> list[Load]:
@@ -58,7 +77,7 @@ class Scenario:
         return lambda at: self.peak_cpus if any(start <= at < end for start, end in peaks) else CALM_CPUS
 
     def _traced(self, trace: list[float]) -> Load:
-        """The whole trace within one play, with `peak_cpus` as its highest step."""
+        """The whole trace within one run, with `peak_cpus` as its highest step."""
         width = math.ceil(len(trace) / TRACE_STEPS)
         steps = [fmean(trace[start : start + width]) for start in range(0, len(trace), width)]
         cpus = [max(LEAST_CPUS, self.peak_cpus * step / max(steps)) for step in steps]
@@ -66,12 +85,15 @@ class Scenario:
 
 
 SCENARIOS = {
-    "two": Scenario(("nginx", "nginx"), 40, 0.5, overlapping_peaks, 2, 0.5),
-    "two-heavy": Scenario(("nginx", "nginx"), 40, 0.65, overlapping_peaks, 3, 0.45),
-    "traces": Scenario(("nginx", "nginx"), 60, 0.55, None, 1.5, 0.65),
-    "one": Scenario(("nginx",), 60, 0.6, peaks_with_a_gap, 3),
+    "again": Scenario(("nginx", "nginx"), 54, 0.5, peaks_together),
+    "heavy": Scenario(("nginx", "nginx"), 54, 0.65, peaks_together),
+    "turns": Scenario(("nginx", "nginx", "nginx"), 54, 0.7, peaks_in_turns),
+    "two": Scenario(("nginx", "nginx"), 40, 0.5, overlapping_peaks),
+    "two-heavy": Scenario(("nginx", "nginx"), 40, 0.65, overlapping_peaks),
+    "traces": Scenario(("nginx", "nginx"), 60, 0.55, None),
+    "one": Scenario(("nginx",), 60, 0.6, peaks_with_a_gap),
     "leak": Scenario(("nginx", "nginx"), 40, 0.5, overlapping_peaks, leak=True),
-    "chain": Scenario(("proxied",), 25, 0.5, one_step, 4),
+    "chain": Scenario(("proxied",), 25, 0.5, one_step),
     "uvicorn": Scenario(("uvicorn",), 25, 0.5, one_step),
     "node": Scenario(("node",), 25, 1.1, one_step),
     "mixed": Scenario(("node", "uvicorn"), 40, 0.5, overlapping_peaks),

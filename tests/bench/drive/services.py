@@ -1,6 +1,11 @@
 """Real servers that compress `/page` for each request. `/health` costs little, but waits behind that work."""
 
+import time
+import timeit
+import zlib
+from functools import partial
 from pathlib import Path
+from statistics import median
 from typing import Any
 
 from components.node_agent.podman.private import PrivatePodman
@@ -8,7 +13,6 @@ from tests.fixtures import programs
 from tests.fixtures.podman import Box
 
 NODE_JS = Path("/usr/bin/node")
-PAGE_KB = 200
 _UVICORN = """
 import gzip, uvicorn
 page = open("/srv/page", "rb").read()
@@ -36,15 +40,25 @@ http {
 """
 
 
-def uvicorn(podman: PrivatePodman, name: str, port: int, **how: Any) -> Box:
+def page_kb_for(request_ms: float) -> int:
+    """The size of a page that takes this machine so long to compress."""
+    kb = 100
+    for _ in range(4):  # the time is not quite proportional
+        compress = partial(zlib.compress, programs.text(kb), 9)
+        took_s = median(timeit.repeat(compress, timer=time.thread_time, repeat=9, number=1))
+        kb = round(kb * request_ms / 1000 / took_s)
+    return kb
+
+
+def uvicorn(podman: PrivatePodman, name: str, port: int, page_kb: int, **how: Any) -> Box:
     """Python's uvicorn, which works in one thread."""
     script = _UVICORN.replace("PORT", str(port))
-    return programs.python(podman, name, script, port=port, files={"page": programs.text(PAGE_KB)}, **how)
+    return programs.python(podman, name, script, port=port, files={"page": programs.text(page_kb)}, **how)
 
 
-def node(podman: PrivatePodman, name: str, port: int, **how: Any) -> Box:
+def node(podman: PrivatePodman, name: str, port: int, page_kb: int, **how: Any) -> Box:
     """Node.js, which compresses in a pool of four threads."""
-    files = {"page": programs.text(PAGE_KB), "main.js": _NODE.replace("PORT", str(port))}
+    files = {"page": programs.text(page_kb), "main.js": _NODE.replace("PORT", str(port))}
     box = programs.program(podman, name, str(NODE_JS), "/srv/main.js", files=files, **how)
     programs.await_listening(box, port)
     return box

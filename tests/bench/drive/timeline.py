@@ -1,12 +1,10 @@
-"""One play as text: waits, use and limits for each quarter of a second, with piriscale's decisions in between."""
+"""One run as text: waits, use and limits for each quarter of a second, with piriscale's decisions in between."""
 
 import json
 import time
-from itertools import pairwise
 
-from tests.bench.drive.counters import Counters
-from tests.bench.drive.load import SLOT_S, Users
-from tests.bench.drive.scenarios import Load
+from tests.bench.drive.load import SLOT_S
+from tests.bench.drive.results import Run, Slot
 from tests.system.foreign import read
 
 TOPICS = (
@@ -17,42 +15,56 @@ TOPICS = (
     "scaling/status",
     "scaling/demand/#",
 )
-_FIELDS = ("target", "outcome", "reason", "effect", "verdict", "helped", "need", "demand", "given", "message")
+_FIELDS = {
+    "perf/degraded": (),
+    "perf/recovered": ("reason", "message"),
+    "perf/effect": ("helped", "verdict", "message"),
+    "scaling/action": ("target", "cause"),
+    "scaling/status": ("outcome", "target", "reason"),
+    "scaling/demand": ("phase", "need", "peak_need", "demand", "given", "borrowed", "not_borrowing", "message"),
+}
 _LEGEND = "second | NAME [offered CPUs, longest wait] used/limit, T if throttled, weight"
 
 
-class Timeline:
+class Messages:
+    """What piriscale says during a run. It is decoded afterwards, so that listening costs little."""
+
     def __init__(self) -> None:
-        self._messages: list[tuple[float, str, bytes]] = []
+        self._heard: list[tuple[float, str, bytes]] = []
 
     def record(self, topic: str, payload: bytes, _retained: bool) -> None:
         if payload:
-            self._messages.append((time.monotonic(), topic, payload))
+            self._heard.append((time.monotonic(), "/".join(topic.split("/")[:2]), payload))
 
-    def render(
-        self,
-        began: float,
-        samples: list[dict[str, Counters]],
-        services: dict[str, tuple[Load, Users]],
-        threshold_s: float,
-    ) -> str:
-        lines = []
-        by_slot = {int(sample["xz"].at_s / SLOT_S): sample for sample in reversed(samples)}
-        for (slot, before), (_, after) in pairwise(sorted(by_slot.items())):
-            cells = ""
-            for name, now in after.items():
-                cells += f"| {name} "
-                if name in services:
-                    load, users = services[name]
-                    wait_s = max((took for due, took in users.answers if due // SLOT_S == slot), default=0)
-                    late = "LATE" if wait_s > threshold_s else ""
-                    cells += f"[{load(slot * SLOT_S):.2f} {wait_s * 1000:4.0f}ms {late:4}] "
-                throttled = "T" if now.throttled_periods > before[name].throttled_periods else " "
-                cells += f"{now.cpus_since(before[name]):.2f}/{now.limit_cpus:.2f} {throttled} w{now.weight} "
-            lines.append((slot * SLOT_S, cells.rstrip()))
-        for at, topic, payload in self._messages:
+    def scalings(self, began: float, ended: float) -> int:
+        statuses = (
+            read(body) for at, topic, body in self._heard if topic == "scaling/status" and began <= at < ended
+        )
+        return len({one["action_id"] for one in statuses if one.get("outcome") == "COMPLETED"})
+
+    def events(self, began: float) -> list[tuple[float, str]]:
+        events = []
+        for at, topic, payload in self._heard:
             body = read(payload)
             if topic != "scaling/status" or "outcome" in body:
-                told = json.dumps({key: body[key] for key in _FIELDS if key in body}, ensure_ascii=False)
-                lines.append((at - began, f"> {'/'.join(topic.split('/')[:2])} {body['workload_id']} {told}"))
-        return "\n".join([_LEGEND, *(f"{at:6.2f} {text}" for at, text in sorted(lines)), ""])
+                told = json.dumps({key: body[key] for key in _FIELDS[topic] if key in body}, ensure_ascii=False)
+                events.append(
+                    (round(at - began, 3), f"{topic} {body['workload_id']} {told[1:-1]}".replace('"', ""))
+                )
+        return events
+
+
+def render(run: Run) -> str:
+    lines = [(at, f"> {text}") for at, text in run.events]
+    for number, slots in enumerate(zip(*run.slots.values(), strict=True)):
+        lines.append((number * SLOT_S, " ".join(map(_cell, run.slots, slots))))
+    lines.sort(key=lambda line: line[0])
+    return "\n".join([f"# {run}", _LEGEND, *(f"{at:6.2f} {text}" for at, text in lines)])
+
+
+def _cell(name: str, slot: Slot) -> str:
+    if slot.offered_cpus is not None:
+        wait = "" if slot.wait_ms is None else f"{slot.wait_ms:.0f}ms"
+        name += f" [{slot.offered_cpus:.2f} {wait:>6} {'LATE' if slot.late else '':4}]"
+    limit = f"{slot.limit_cpus:.2f}" if slot.limit_cpus else "none"
+    return f"| {name} {slot.used_cpus:.2f}/{limit} {'T' if slot.throttled else ' '} w{slot.weight}"

@@ -1,0 +1,104 @@
+"""Medians of stored runs, and their goals."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from statistics import median
+from typing import NamedTuple
+
+from tests.bench.drive.contenders import Contender
+from tests.bench.drive.results import Run, Setup
+from tests.bench.drive.scenarios import SCENARIOS
+from tests.bench.report import Figure, Report
+
+LATE, FIRST, LATER = "late", "late in its first peak", "late in later peaks"
+XZ, SCALINGS, UP = "xz used", "scalings", "up used"
+LONG_REQUEST_MS = 20
+
+
+class Measure(NamedTuple):
+    what: str
+    unit: str
+    service: str = ""
+
+
+class Goal(NamedTuple):
+    """The bound is `times` × the rival's median + `plus`."""
+
+    rival: Contender
+    times: float = 1
+    plus: float = 0
+
+
+def goal_of(setup: Setup, contender: Contender, what: str) -> Goal | None:
+    as_weights = Goal(Contender.WEIGHTS, plus=1 if setup.request_ms >= LONG_REQUEST_MS else 0.25)
+    everywhere = {
+        FIRST: Goal(Contender.RELEASE),
+        XZ: Goal(Contender.WEIGHTS, 0.8),
+        UP: Goal(Contender.RELEASE, 0.75),
+    }
+    goals = {
+        ("again", Contender.PIRISCALE): everywhere | {LATER: as_weights, SCALINGS: Goal(Contender.RELEASE, 0.4)},
+        ("again", Contender.JOB): {LATER: as_weights},
+        ("heavy", Contender.PIRISCALE): everywhere | {LATER: as_weights},
+        ("turns", Contender.PIRISCALE): everywhere | {LATER: Goal(Contender.RELEASE, 0.5)},
+        ("turns", Contender.OVERCOMMIT): {LATER: as_weights},
+        ("two-heavy", Contender.PIRISCALE): everywhere | {LATE: Goal(Contender.RELEASE)},
+        ("traces", Contender.PIRISCALE): everywhere | {LATE: Goal(Contender.RELEASE)},
+    }
+    return goals.get((setup.scenario, contender), {}).get(what)
+
+
+def measures(run: Run) -> dict[Measure, float]:
+    found, scenario = {}, SCENARIOS[run.setup.scenario]
+    for service in run.peaks:
+        first, *later = run.late_s(service)
+        found[Measure(FIRST if later else LATE, "s", service)] = first
+        if later:
+            found[Measure(LATER, "s", service)] = sum(later)
+    found[Measure(XZ, "CPU")] = run.used_cpus("xz")
+    if run.contender.runs_up:
+        found |= {Measure(SCALINGS, ""): run.scalings, Measure(UP, "%"): 100 * run.up_cpus}
+    if scenario.leak:
+        found[Measure("the leak took", "MiB")] = run.leaked_mib
+    if "proxied" in scenario.programs and run.contender is not Contender.WEIGHTS:
+        found[Measure("the proxy's highest limit", "CPU")] = run.highest_limit("first")
+    return found
+
+
+def report_of(runs: Iterable[Run]) -> Report:
+    """The median and the worst over the seeds. A run that was repeated counts as it went the last time."""
+    report = Report("drive")
+    groups: dict[tuple[Setup, Contender], dict[int, Run]] = defaultdict(dict)
+    for run in runs:
+        groups[run.setup, run.contender][run.seed] = run
+    values = {group: _by_measure(seeds.values()) for group, seeds in groups.items()}
+    for (setup, contender), seeds in sorted(groups.items()):
+        name = f"{setup}, {contender}"
+        for measure, own in values[setup, contender].items():
+            what = f"{measure.service} {measure.what}".strip()
+            figure = Figure(f"{name}: {what}", median(own), measure.unit, worst=(min if what == XZ else max)(own))
+            goal = goal_of(setup, contender, measure.what)
+            if goal and (rivals := values.get((setup, goal.rival), {}).get(measure)):
+                figure = _judged(figure, goal, rivals, more_is_better=what == XZ)
+            report.figures.append(figure)
+        foreign = max(run.foreign_cpus for run in seeds.values())
+        report.remarks.append(f"{name}: seeds {sorted(seeds)}; other processes took at most {foreign:.2f} CPU")
+        if not all(run.used_cpus("xz") for run in seeds.values()):
+            report.wrong.append(f"{name}: xz did not run")
+    return report
+
+
+def _by_measure(runs: Iterable[Run]) -> dict[Measure, list[float]]:
+    values = defaultdict(list)
+    for run in runs:
+        for measure, value in measures(run).items():
+            values[measure].append(value)
+    return values
+
+
+def _judged(figure: Figure, goal: Goal, rivals: Sequence[float], *, more_is_better: bool) -> Figure:
+    """The bound is absolute, since a rival that is never late allows no ratio."""
+    bound = round(goal.times * median(rivals) + goal.plus, 3)
+    figure = replace(figure, baseline=median(rivals), absolute=True)
+    return replace(figure, least=bound) if more_is_better else replace(figure, most=bound)
