@@ -10,6 +10,7 @@ from functools import lru_cache, partial
 from typing import Final
 
 from components.common.quantities import minutes_warning
+from components.common.source_settings import DEFAULT_PORTS
 from schemas.enums import WorkloadClass
 from schemas.labels import OwnPolicy
 from schemas.limits import CPU, KINDS, SETTINGS
@@ -22,7 +23,7 @@ LABELS_MAX: Final = 16
 LENGTH_MAX: Final = 256
 WHY_MAX: Final = 200
 KEYS_REMEMBERED: Final = 1024
-HTTP_PORT: Final = 80
+HTTP_PORT: Final = DEFAULT_PORTS["http"]
 PORT_MAX: Final = 65_535
 
 _SWITCHES: Final = {
@@ -44,8 +45,8 @@ _KEY: Final = re.compile(
 _CAMEL: Final = re.compile(r"(?<=[a-z])(?=[A-Z])")
 _PATTERN: Final = re.compile(rf"(?:[\w.*?-]|\[!?[\w.-]+\]){{1,{NAME_LENGTH_MAX}}}", re.ASCII)
 _ENDPOINT: Final = re.compile(
-    r"(?:http://)?(?P<host>localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1?\])?(?:(?::|^)(?P<port>[0-9]{1,5}))?"
-    r"(?P<path>/[!-~]*)?",
+    r"(?:(?P<scheme>https?|grpc)://)?(?P<host>localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1?\])?"
+    r"(?:(?::|^)(?P<port>[0-9]{1,5}))?(?P<path>/[!-~]*)?",
     re.IGNORECASE | re.ASCII,
 )
 
@@ -136,12 +137,14 @@ def _number(text: str, above: float, most: float, unit: str = "") -> float:
 
 
 def _endpoint(text: str) -> str:
-    """`:PORT/PATH`. A label names no host: an image must not make its node call others."""
+    """`[SCHEME://]:PORT/PATH`. A label names no host: an image must not make its node call others."""
     match = _ENDPOINT.fullmatch(text)
-    port = int(match["port"] or (HTTP_PORT if match["host"] else 0)) if match else 0
+    scheme = (match["scheme"] or "http").lower() if match else ""
+    port = int(match["port"] or (DEFAULT_PORTS.get(scheme, 0) if match["host"] else 0)) if match else 0
     if match is None or not 0 < port <= PORT_MAX:
-        raise ValueError(f"{text!r} is not :PORT/PATH of the container, such as :8080/health")
-    return f":{port}{match['path'] or ''}"
+        examples = ":8080/health, https://:8443/ or grpc://:50051"
+        raise ValueError(f"{text!r} is not :PORT/PATH of the container, such as {examples}")
+    return f"{scheme}://:{port}{match['path'] or ''}".removeprefix("http://")
 
 
 def _metric(text: str) -> str:

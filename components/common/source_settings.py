@@ -14,6 +14,8 @@ from schemas.topics import lookup
 
 METRIC_PATTERN: Final = r"[A-Za-z_:][A-Za-z0-9_:]*"
 """The name of a Prometheus metric that needs no quotes."""
+DEFAULT_PORTS: Final = {"http": 80, "https": 443}
+_GRPC: Final = re.compile(r"grpc://[^/?#]+:[0-9]+(/[\w.-]{0,127})?", re.ASCII | re.IGNORECASE)
 _FILTER: Final = re.compile(r"(([^+#/\0]*|\+)/)*([^+#/\0]*|\+|#)")
 
 
@@ -28,7 +30,7 @@ class SourceKind(StrEnum):
 
 _KEYS: Final = {
     SourceKind.PROMETHEUS: {"metric", "labels", "exclude", "quantile", "per"},
-    SourceKind.PROBE: set(),
+    SourceKind.PROBE: {"accept"},
     SourceKind.TOPIC: {"path", "labels", "exclude"},
     SourceKind.PULLPIRI: {"process"},
 }
@@ -50,6 +52,20 @@ def check_url(url: str) -> str:
         )
     if not re.fullmatch(r"[!-~]+", url):
         raise ValueError("write spaces and special characters of a URL with %, such as %20")
+    return url
+
+
+def is_grpc(url: str) -> bool:
+    """Whether a probe's URL means the gRPC health check."""
+    return url.lower().startswith("grpc://")
+
+
+def _check_probe(url: str) -> str:
+    check_url(f"http://{url.partition('://')[2]}" if is_grpc(url) else url)
+    if is_grpc(url) and not _GRPC.fullmatch(url):
+        raise ValueError(
+            "a gRPC probe has a port and at most a service's name, as grpc://127.0.0.1:50051/nav.Routes"
+        )
     return url
 
 
@@ -84,9 +100,8 @@ def _check_quantile(share: float) -> float:
 Word = Annotated[str, Field(min_length=1, max_length=512)]
 Url = Annotated[Word, AfterValidator(check_url)]
 MetricName = Annotated[Word, AfterValidator(_check_metric)]
-OneOrMore = Annotated[
-    tuple[str, ...], BeforeValidator(lambda one: one if isinstance(one, list | tuple) else [one])
-]
+_LISTED: Final = BeforeValidator(lambda one: one if isinstance(one, list | tuple) else [one])
+OneOrMore = Annotated[tuple[str, ...], _LISTED]
 
 
 class SourceSettings(Section):
@@ -105,6 +120,8 @@ class SourceSettings(Section):
     interval_s: Annotated[float, Field(ge=0.1, le=86_400)] = 1.0
     ca_file: Path | None = None
     """The certificates that an https URL is checked against. None: those of the system."""
+    verify: bool = True
+    """False: any certificate is taken."""
     prometheus: Url | None = None
     metric: MetricName | None = None
     """None: the endpoint's well-known request metric."""
@@ -115,7 +132,9 @@ class SourceSettings(Section):
     quantile: Annotated[float, AfterValidator(_check_quantile)] = 0.95
     per: MetricName | None = None
     """A second counter. The increase of `metric` is divided by its increase."""
-    probe: Url | None = None
+    probe: Annotated[Word, AfterValidator(_check_probe)] | None = None
+    accept: Annotated[tuple[Annotated[int, Field(ge=200, le=599)], ...], _LISTED] = ()
+    """Further HTTP statuses that count as an answer. A redirect among them is not followed."""
     topic: Annotated[Word, AfterValidator(_check_filter)] | None = None
     path: Word | None = None
     """Dotted, into JSON; or the field of a line. None: the payload's only number."""
@@ -144,12 +163,22 @@ class SourceSettings(Section):
         for key in sorted(self.model_fields_set - _KEYS[self.kind]):
             if kinds := [kind for kind, keys in _KEYS.items() if key in keys]:
                 raise ValueError(f"{key} belongs to {' or '.join(kinds)}, not to {self.kind}")
-        if self.ca_file and not self.address.lower().startswith("https://"):
-            raise ValueError("ca_file belongs to a URL that begins with https://")
         if self.per and not self.metric:
             raise ValueError("per needs metric, the counter that is divided by it")
         if self.pullpiri and not self.process:
             raise ValueError("pullpiri needs process, the process_name of the stress metric")
         if self.pullpiri and self.as_ not in ("latency_ms", "fps") and (self.as_ or self.scale):
             raise ValueError('Pullpiri has as = "latency_ms" and as = "fps"; without as and scale, both are read')
+        return self
+
+    @model_validator(mode="after")
+    def _fits_its_protocol(self) -> Self:
+        if (self.ca_file or not self.verify) and not self.address.lower().startswith("https://"):
+            raise ValueError(
+                f"{'ca_file' if self.ca_file else 'verify'} belongs to a URL that begins with https://"
+            )
+        if self.ca_file and not self.verify:
+            raise ValueError("with verify = false nothing is checked against ca_file; remove one of them")
+        if self.accept and is_grpc(self.address):
+            raise ValueError("accept names statuses of HTTP, which a gRPC probe does not have")
         return self

@@ -3,18 +3,26 @@
 `adapter` is the component. `discovery` says which sources the node has, and `source` what all have in common.
 Each kind has a module: `probe`, `prometheus`, `topic` (with `payloads` and `worst`) and `pullpiri`.
 For `prometheus`, `scrape` parses, `selection` chooses by the `catalog`, and `histogram` computes.
-`offers` tells people what an endpoint has. Only `http` does I/O.
+`offers` tells people what an endpoint has. A probe follows `redirects`. Only `http` and `grpc_health` do I/O.
 """
 
 from collections.abc import Callable
+from pathlib import Path
 
 from components.common.component import Component
 from components.common.settings import Settings
+from components.common.source_settings import is_grpc
 from components.metrics_adapter.adapter import MetricsAdapter
+from components.metrics_adapter.grpc_health import check
 from components.metrics_adapter.http import get
+from components.metrics_adapter.source import Answer
 
 
 def build(settings: Settings, post: Callable[[object], None]) -> Component:
     """Make the adapter of this node. It has no threads of its own."""
     del post
-    return MetricsAdapter(settings, get)
+    return MetricsAdapter(settings, _ask)
+
+
+def _ask(url: str, timeout_s: float, ca_file: Path | None = None, *, verify: bool = True) -> Answer:
+    return check(url, timeout_s) if is_grpc(url) else get(url, timeout_s, ca_file, verify=verify)

@@ -180,7 +180,9 @@ class MetricsAdapter(Component):
         return outputs
 
     def _request(self, source: Polled | Probe, now: Instant) -> list[Output]:
-        if (ask := source.request(partial(self._get, ca_file=source.settings.ca_file), now)) is None:
+        entry = source.settings
+        get = partial(self._get, ca_file=entry.ca_file) if entry.verify else partial(self._get, verify=False)
+        if (ask := source.request(get, now)) is None:
             return []
 
         def run() -> Returned:

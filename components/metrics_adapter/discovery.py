@@ -18,7 +18,7 @@ from schemas.labels import OwnPolicy
 from schemas.node import ContainerReport
 from schemas.sources import SourceStatus
 
-_PORT_AND_PATH: Final = re.compile(r":\d{1,5}(/[!-~]*)?", re.ASCII)
+_PORT_AND_PATH: Final = re.compile(r"(?:(https|grpc)://)?(:\d{1,5})(/[!-~]*)?", re.ASCII)
 _DEFAULT_PATHS: Final = {SourceKind.PROBE: "/", SourceKind.PROMETHEUS: "/metrics"}
 
 
@@ -83,7 +83,8 @@ def _labelled(
         entry = {"workload": container.workload_id, "as": metric, kind: _url(container, place, kind)}
         if kind is SourceKind.PROMETHEUS:
             entry["metric"] = labels.metric  # type: ignore[assignment]
-        return Spec(SourceSettings.model_validate(entry), thresholds, container.started_at, labelled=True)
+        trust = {"verify": not place.startswith("https:")}  # no certificate names a container's address
+        return Spec(SourceSettings.model_validate(entry | trust), thresholds, container.started_at, labelled=True)
     except ValueError as error:
         why = (
             error.errors()[0]["msg"].removeprefix("Value error, ") if isinstance(error, ValidationError) else error
@@ -103,7 +104,10 @@ def _url(container: ContainerReport, place: str, kind: SourceKind) -> str:
         )
     address = ipaddress.ip_address(container.address)
     host = f"[{address}]" if address.version == 6 else str(address)
-    return f"http://{host}{place}{'' if parts[1] else _DEFAULT_PATHS[kind]}"
+    scheme, port, path = parts.groups()
+    if scheme == "grpc" and kind is not SourceKind.PROBE:
+        raise ValueError("grpc:// belongs to piriscale.probe")
+    return f"{scheme or 'http'}://{host}{port}{path or _DEFAULT_PATHS[kind]}"
 
 
 def _purpose(labels: OwnPolicy, thresholds: Mapping[str, Threshold]) -> str:

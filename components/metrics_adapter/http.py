@@ -12,16 +12,28 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlsplit
 
-from components.metrics_adapter.source import ANSWER_MAX, TOO_LARGE, Answer, NoAnswerError, SourceError
+from components.metrics_adapter.source import (
+    ANSWER_MAX,
+    TOO_LARGE,
+    Answer,
+    NoAnswerError,
+    NoHandshakeError,
+    OtherProtocolError,
+    SourceError,
+    refused,
+)
 
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
 
 _MAKING_CONTEXT: Final = threading.Lock()
 _HEADERS: Final = {"User-Agent": "piriscale", "Accept": "*/*", "Connection": "close"}
+_FIRST_BYTES: Final = b"HTTP/"
+_OTHER_PROTOCOLS: Final = {"\x00\x00": "/1, but perhaps gRPC (grpc://)", "\x15\x03": ", but TLS (https://)"}
+"""By their first bytes: a short frame of HTTP/2, and an alert of TLS."""
 
 
-def get(url: str, timeout_s: float, ca_file: Path | None = None) -> Answer:
+def get(url: str, timeout_s: float, ca_file: Path | None = None, *, verify: bool = True) -> Answer:
     """Ask `url` on a new connection. Raises NoAnswerError after `timeout_s` in all, else SourceError.
 
     A kept connection would block a server that has one thread, and hide the wait of a new client.
@@ -29,42 +41,65 @@ def get(url: str, timeout_s: float, ca_file: Path | None = None) -> Answer:
     parts = urlsplit(url)
     path = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
     try:
-        with closing(_connection(parts.scheme, parts.netloc, timeout_s, ca_file)) as connection:
+        with closing(_connection(parts.scheme, parts.netloc, timeout_s, ca_file, verify)) as connection:
             began = time.monotonic()
             connection.request("GET", path, headers=_HEADERS)
             timed: Any = _Timed(connection.sock, began + timeout_s)
             with http.client.HTTPResponse(timed, method="GET") as response:
+                first = response.fp.peek().lstrip()[: len(_FIRST_BYTES)]
+                if not _FIRST_BYTES.startswith(first):  # a binary protocol may never end its "line"
+                    raise http.client.BadStatusLine(first.decode("latin-1"))
                 response.begin()
                 encoding = response.getheader("Content-Encoding", "").strip().lower()
-                return Answer(response.status, _body(response), time.monotonic() - began, encoding)
-    except TimeoutError as error:
-        raise NoAnswerError(f"no whole answer within {timeout_s:g} s") from error
-    except ConnectionRefusedError as error:
-        raise SourceError(f"connection refused; does the application listen on {parts.netloc}?") from error
-    except ssl.SSLCertVerificationError as error:
-        remedy = "name its CA with ca_file, and a host that the certificate names"
-        raise SourceError(f"the certificate is refused: {error.verify_message.rstrip('.')}; {remedy}") from error
-    except (OSError, UnicodeError) as error:
-        raise SourceError(f"{parts.netloc} cannot be read: {error}") from error
-    except http.client.HTTPException as error:
-        raise SourceError(f"the answer is no whole HTTP: {repr(error)[:80]}; check the port") from error
+                location = response.getheader("Location", "").strip()
+                return Answer(response.status, _body(response), time.monotonic() - began, encoding, location)
+    except (OSError, UnicodeError, http.client.HTTPException) as error:
+        raise _in_words(error, parts.netloc, timeout_s) from error
 
 
-def _connection(scheme: str, host: str, timeout_s: float, ca_file: Path | None) -> http.client.HTTPConnection:
+def _in_words(error: Exception, address: str, timeout_s: float) -> SourceError:
+    match error:
+        case TimeoutError():
+            kind = NoHandshakeError if "handshake" in str(error) else NoAnswerError
+            return kind(f"no whole answer within {timeout_s:g} s")
+        case ConnectionRefusedError():
+            return refused(address)
+        case ssl.SSLCertVerificationError():
+            remedy = "name its CA with ca_file, and a host that the certificate names; or set verify = false"
+            return SourceError(f"the certificate is refused: {error.verify_message.rstrip('.')}; {remedy}")
+        case ssl.SSLError() if "ALERT" not in str(error):
+            return OtherProtocolError("the port does not speak HTTPS")
+        case ConnectionResetError() | BrokenPipeError():
+            return OtherProtocolError("the port hangs up without an answer, as one that does not speak HTTP does")
+        case http.client.BadStatusLine() | http.client.UnknownProtocol():
+            known = (hint for start, hint in _OTHER_PROTOCOLS.items() if error.args[0].startswith(start))
+            return OtherProtocolError(f"the port does not speak HTTP{next(known, '')}")
+        case http.client.HTTPException():
+            return SourceError("the answer is no whole HTTP: it is cut short or damaged; see the server's log")
+    return SourceError(f"{address} cannot be read: {error}")
+
+
+def _connection(
+    scheme: str, host: str, timeout_s: float, ca_file: Path | None, verify: bool
+) -> http.client.HTTPConnection:
     if scheme != "https":
         return http.client.HTTPConnection(host, timeout=timeout_s)
     try:
         with _MAKING_CONTEXT:
-            context = _tls_context(ca_file, ca_file.stat().st_ctime_ns if ca_file else 0)
+            context = _tls_context(ca_file, ca_file.stat().st_ctime_ns if ca_file else 0, verify)
     except (OSError, ValueError) as error:
         raise SourceError(f"ca_file {ca_file} cannot be read: {error}; name a file of PEM certificates") from error
     return http.client.HTTPSConnection(host, timeout=timeout_s, context=context)
 
 
 @lru_cache(maxsize=256)
-def _tls_context(ca_file: Path | None, _changed_ns: int) -> ssl.SSLContext:
+def _tls_context(ca_file: Path | None, _changed_ns: int, verify: bool) -> ssl.SSLContext:
     """Loading certificates costs far more than a request. Only a renewed `ca_file` is loaded again."""
-    return ssl.create_default_context(cafile=ca_file)
+    if verify:
+        return ssl.create_default_context(cafile=ca_file)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context
 
 
 def _body(response: http.client.HTTPResponse) -> bytes:

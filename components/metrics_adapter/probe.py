@@ -1,4 +1,4 @@
-"""The HTTP probe: the response time is the latency.
+"""The probe: the response time is the latency.
 
 MonitoringServer judges by a window of samples. So a probe hurries for one window when something changes: a sample
 crosses the threshold, or the container reaches its CPU limit, or gets another one while it is slow. It also
@@ -13,11 +13,14 @@ from typing import Final
 from components.common.component import Instant
 from components.common.monitoring_settings import MonitoringSettings
 from components.common.signs import DEFAULT_SIGNS
+from components.metrics_adapter.redirects import follow
 from components.metrics_adapter.source import (
     TIMEOUT_S,
     Answer,
     Get,
     NoAnswerError,
+    NoHandshakeError,
+    OtherProtocolError,
     Reading,
     Source,
     SourceError,
@@ -42,6 +45,14 @@ OVERDUE_S: Final = 0.02
 """An open request is a bad sample when it is this much beyond the threshold. Its answer may be on its way here."""
 OVERDUE_MAX: Final = 3
 """So many bad samples in a row begin an episode. Further ones must be whole times: raises are judged by them."""
+REST_FIRST_S: Final = 4.0
+REST_MAX_S: Final = 60.0
+"""A port of another protocol rests twice as long each time. A forwarded one hangs up until its server runs."""
+_OTHER_PORT: Final = "check the port, or use the label piriscale.class=service in place of the probe"
+_REMEDIES: Final = {
+    400: "if the port speaks TLS, begin with https://",
+    **{code: f"probe a path without a login, or set accept = [{code}] in a [[source]]" for code in (401, 403)},
+}
 
 
 class Probe(Source):
@@ -69,10 +80,15 @@ class Probe(Source):
         self._fastest_s: float | None = None
         """Its fastest good answer, which bounds what a request costs; None: there was none."""
         self._use: tuple[int | None, bool] | None = None
+        self._has_answered = False
+        """Until then a request that takes long may still turn out to have reached another protocol."""
+        self._rest_s, self._rests_until = 0.0, -math.inf
 
     def request(self, get: Get, now: Instant) -> Callable[[], Answer] | None:
         """The request that is due now. Its result goes to `take`."""
         began = now.monotonic
+        if began < self._rests_until or (self._rest_s and self._open):
+            return None
         if not self._bad and any(began - earlier > self._bad_s for earlier in self._open):
             self._hurry(now)
         pause_s = max(HURRIED_INTERVAL_S, (self._fastest_s or 0) / LOAD_MAX)
@@ -86,7 +102,7 @@ class Probe(Source):
             return None
         self._asked_at, self._open[began] = began, False
         self._hurried_left = max(0, self._hurried_left - 1)
-        return lambda: get(self.settings.address, self._timeout_s)
+        return lambda: follow(get, self.settings.address, self._timeout_s, self.settings.accept)
 
     def next_sample(self, now: Instant) -> Reading | None:
         """The oldest unpublished time. A request that is already too slow counts with its time so far.
@@ -96,7 +112,7 @@ class Probe(Source):
         """
         for began, sampled in self._open.items():
             overdue = now.monotonic - began > self._bad_s + OVERDUE_S
-            if overdue and not sampled and self._bad_samples < OVERDUE_MAX:
+            if overdue and self._has_answered and not sampled and self._bad_samples < OVERDUE_MAX:
                 self._open[began] = True
                 self._note(now.monotonic - began)
         if not self._times_s or now.monotonic < self._sampled_at + HURRIED_INTERVAL_S:
@@ -107,24 +123,37 @@ class Probe(Source):
     def take(self, began: float, outcome: Answer | SourceError, now: Instant) -> Reading | None:
         """The sample of a request that ended. A time-out is a bad sample; a failed connection is none."""
         sampled = self._open.pop(began)
-        if isinstance(outcome, NoAnswerError):
-            took_s, self.error = self._timeout_s, f"{outcome}; this counts as a bad sample"
-        elif isinstance(outcome, SourceError):
-            raise outcome
+        if isinstance(outcome, Answer):
+            self._has_answered, self._rest_s, self._rests_until = True, 0.0, -math.inf
+            took_s, counts = outcome.took_s, outcome.status < 400 or outcome.status in self.settings.accept
+            self.error = outcome.fault or (None if counts else _of_status(outcome.status))
+        elif not self._has_answered and (other := self._other_protocol(outcome)):
+            self._rest_s = min(2 * self._rest_s or REST_FIRST_S, REST_MAX_S)
+            self._rests_until = now.monotonic + self._rest_s
+            raise SourceError(other)
+        elif isinstance(outcome, NoAnswerError):
+            never = "" if self._has_answered else ". It has never answered: does the port speak this protocol?"
+            took_s, counts, self.error = self._timeout_s, True, f"{outcome}; this counts as a bad sample{never}"
         else:
-            took_s, self.error = outcome.took_s, None
-            if outcome.status >= 400:
-                self.error = f"HTTP {outcome.status}: a quick error is no good sample; probe a path that works"
+            raise outcome
         bad = took_s > self._bad_s
-        if not bad and not self.error:
+        if not bad and counts and isinstance(outcome, Answer):
             self._fastest_s = min(took_s, self._fastest_s or took_s)
         if bad != self._bad:
             self._bad = bad
             self._hurry(now)
         sampled = sampled and self._bad_samples < OVERDUE_MAX  # an episode has begun, and needs whole times
-        if not sampled and (bad or not self.error or isinstance(outcome, NoAnswerError)):
+        if not sampled and (bad or counts):
             self._note(took_s)
         return self.next_sample(now)
+
+    def _other_protocol(self, error: SourceError) -> str | None:
+        """Why a port that has never answered is taken for one of another protocol; None: it is not."""
+        if isinstance(error, OtherProtocolError):
+            return f"{error}; {_OTHER_PORT}"
+        if isinstance(error, NoHandshakeError):
+            return f"the port stays silent, and may not speak HTTPS; {_OTHER_PORT}"
+        return self.error if self._rest_s and isinstance(error, NoAnswerError) else None
 
     def _note(self, took_s: float) -> None:
         self._times_s.append(took_s)
@@ -148,3 +177,7 @@ class Probe(Source):
     def _hurry(self, now: Instant, requests: int | None = None) -> None:
         self._hurry_until = now.monotonic + HURRY_S
         self._hurried_left = max(self._hurried_left, requests or self._window + 1)
+
+
+def _of_status(status: int) -> str:
+    return f"HTTP {status}: a quick error is no good sample; {_REMEDIES.get(status, 'probe a path that works')}"

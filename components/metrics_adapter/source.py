@@ -48,6 +48,19 @@ class NoAnswerError(SourceError):
     """An endpoint did not answer in time."""
 
 
+class NoHandshakeError(NoAnswerError):
+    """A port did not answer the beginning of TLS in time. It is slow, or waits for another protocol."""
+
+
+class OtherProtocolError(SourceError):
+    """A port took the connection, and did not answer in the protocol that was spoken."""
+
+
+def refused(address: str) -> SourceError:
+    """The error for a port on which nobody listens."""
+    return SourceError(f"connection refused; does the application listen on {address}?")
+
+
 class Answer(NamedTuple):
     """What an endpoint answered, and how long that took."""
 
@@ -55,6 +68,9 @@ class Answer(NamedTuple):
     body: bytes
     took_s: float
     encoding: str = ""
+    location: str = ""
+    fault: str = ""
+    """What is wrong with it and the remedy, where the status does not tell."""
 
     def content(self) -> bytes:
         """The body. Raises SourceError if the answer is not what was asked for."""
@@ -85,8 +101,8 @@ def _unzipped(body: bytes) -> bytes:
 class Get(Protocol):
     """How sources reach their endpoints."""
 
-    def __call__(self, url: str, timeout_s: float, ca_file: Path | None = None) -> Answer:
-        """Make one GET request, and block for at most `timeout_s`. Raises SourceError."""
+    def __call__(self, url: str, timeout_s: float, ca_file: Path | None = None, *, verify: bool = True) -> Answer:
+        """Make one request, and block for at most `timeout_s`. Raises SourceError."""
 
 
 class Threshold(NamedTuple):

@@ -4,6 +4,7 @@ import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
+from urllib.parse import urlsplit
 
 from components.common.label_scope import scope_to_member, with_warning, without
 from components.node_agent.identity import group_of, labelled_policy
@@ -59,7 +60,7 @@ class Members:
         ports = {key: listened.get(key, frozenset()) for key in policies}
         waits = False
         for (source, endpoint), peers in _shared_sources(members, policies).items():
-            port = int(endpoint[1:].partition("/")[0])
+            port = urlsplit(endpoint if endpoint[0].isalpha() else f"//{endpoint}").port or 0
             seen = {one.id: self._listening_ports(one) for one in peers if one.alive}
             ports |= {key: ports[key] | {port} for key, found in seen.items() if found and port in found}
             owners = [one.id for one in peers if port in ports[one.id]]

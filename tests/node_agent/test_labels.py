@@ -52,7 +52,7 @@ def test_without_a_label_of_ours_nothing_is_said() -> None:
         ("piriscale.probe", ":80/" + "x" * 300, "longer than 256"),
         *(
             ("piriscale.probe", text, "not :PORT/PATH")
-            for text in ("", "/health", "127.0.0.180/", "https://localhost/")
+            for text in ("", "/health", "127.0.0.180/", "grpc://localhost/", "https://example.org:443/")
         ),
         ("piriscale.metric", "", "not the name of a metric"),
         ("piriscale.latency-ms", "soon", "not a number above 0"),
@@ -111,6 +111,7 @@ def test_no_number_in_a_label_stops_the_agent_or_a_policy(labels: dict[str, str]
         ("piriscale.reclaim", "False", {"reclaim": False}),
         ("piriscale.observe", "True", {"observe": True}),
         ("piriscale.probe", ":8080/health?deep=1", {"probe": ":8080/health?deep=1"}),
+        ("piriscale.probe", "https://localhost/", {"probe": "https://:443/"}),
         ("piriscale.probe", "http://localhost:8080/health", {"probe": ":8080/health"}),
         *(
             ("piriscale.probe", f"{host}/health", {"probe": ":80/health"})

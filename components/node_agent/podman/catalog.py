@@ -245,6 +245,17 @@ class Catalog:
             self._starts[container.id] = container
         return container
 
+    def renew_addresses(self, container_id: str) -> None:
+        """A container has joined or left a network. Those with the same address may share its network."""
+        with self._lock:
+            known = self._starts.get(container_id)
+            sharing = [
+                one.id for one in self._starts.values() if known and one.alive and one.address == known.address
+            ]
+        for key in sharing[:INSPECTIONS_MAX]:
+            with suppress(UnknownContainerError):
+                self.inspect(key)
+
     def _pod_labels(self, body: Mapping[str, Any]) -> OwnPolicy | None:
         """`podman pod create` gives its labels only to the infra container, on which the members depend."""
         for key in (body.get("Dependencies") or ()) if body.get("Pod") else ():

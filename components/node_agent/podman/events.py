@@ -39,6 +39,8 @@ LIMITS_CHANGED: Final = "update"
 """The action of an event that reports changed limits, ours or others' (since Podman 5.1)."""
 SIGNALS: Final = ("kill", "stop")
 """They change nothing by themselves, but explain a death that follows. Podman 4.3 omits half of the stops."""
+NETWORK_CHANGES: Final = ("connect", "disconnect")
+"""These events of a network are about a container. Its others are not."""
 RELEVANT: Final = ("create", "start", "died", "remove", "rename", "pause", "unpause", LIMITS_CHANGED, *SIGNALS)
 NO_EVENTS: Final = 'Podman keeps no events (events_logger = "none"): starts are seen late, short jobs not at all'
 NO_EVENTS_REMEDY: Final = 'set events_logger = "file" under [engine] of containers.conf, and restart its service'
@@ -122,8 +124,9 @@ class EventWatcher:
         try:
             self._notify(RuntimeFound())
             while not self._stop.is_set():  # a silent stream may be broken, so it is opened again
-                for event in self._rest.events(RELEVANT, self._since, self._opened):
-                    self._take(event)
+                for event in self._rest.events(RELEVANT + NETWORK_CHANGES, self._since, self._opened):
+                    if event.get("Type") != "network" or event["Action"] in NETWORK_CHANGES:
+                        self._take(event)
         finally:
             self._catalog.watched(begins=False)
 
@@ -141,6 +144,9 @@ class EventWatcher:
         if action in SIGNALS:
             self._deaths.signalled(container, nanos / 1e9)
             return
+        if action in NETWORK_CHANGES:
+            with suppress(ContainerRuntimeError):
+                self._catalog.renew_addresses(container.id)
         if action != LIMITS_CHANGED:
             self._catalog.changed(container.id)
         if action in ("create", "start"):  # a job may be gone before any observation
@@ -149,4 +155,8 @@ class EventWatcher:
         if action == "died":
             self._deaths.died(container, nanos / 1e9)
         if action != "create":
-            self._notify(ContainersChanged(limits_only=action == LIMITS_CHANGED, urgent=action == "start"))
+            self._notify(
+                ContainersChanged(
+                    limits_only=action == LIMITS_CHANGED, urgent=action in ("start", *NETWORK_CHANGES)
+                )
+            )

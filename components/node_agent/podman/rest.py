@@ -216,7 +216,7 @@ class PodmanRest:
         Podman 5.1.2 to 5.2.5 send even the headers only with the first event, so that silence is no fault either.
         `opened` gets a function that breaks the stream from another thread.
         """
-        filters = ["type=container", *(f"event={action}" for action in actions)]
+        filters = ["type=container", "type=network", *(f"event={action}" for action in actions)]
         client: Any = podman.PodmanClient(base_url=self.url, timeout=EVENTS_IDLE_S)
         with client, self._errors():
             client.api.hooks["response"].append(lambda response, **_: opened(partial(_shut_down, response)))
