@@ -1,6 +1,7 @@
 """The entries `[[source]]` of the configuration: where an application already offers a metric."""
 
 import re
+from collections.abc import Mapping
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated, Final, Self
@@ -97,6 +98,12 @@ def _check_quantile(share: float) -> float:
     return share
 
 
+def _check_table(written: object) -> object:
+    if not isinstance(written, Mapping):
+        raise ValueError('a label is needed with its value, such as { route = "/health" }')
+    return written
+
+
 Word = Annotated[str, Field(min_length=1, max_length=512)]
 Url = Annotated[Word, AfterValidator(check_url)]
 MetricName = Annotated[Word, AfterValidator(_check_metric)]
@@ -125,10 +132,10 @@ class SourceSettings(Section):
     prometheus: Url | None = None
     metric: MetricName | None = None
     """None: the endpoint's well-known request metric."""
-    labels: dict[str, str] = Field(default_factory=dict)
+    labels: Annotated[dict[str, str], BeforeValidator(_check_table)] = Field(default_factory=dict)
     """Only series with these labels count; for a topic, only lines with these tags."""
-    exclude: dict[str, OneOrMore] = Field(default_factory=dict)
-    """A series with any of these labels or tags is left out."""
+    exclude: Annotated[dict[str, OneOrMore], BeforeValidator(_check_table)] = Field(default_factory=dict)
+    """A series with any of these labels or tags is left out. A value may be a pattern."""
     quantile: Annotated[float, AfterValidator(_check_quantile)] = 0.95
     per: MetricName | None = None
     """A second counter. The increase of `metric` is divided by its increase."""

@@ -1,4 +1,4 @@
-"""The well-known metrics of a server's requests. Outside this table no request metric is chosen. Pure."""
+"""The well-known metrics of a server's requests, and what is guessed outside this table. Pure."""
 
 import re
 from collections.abc import Mapping
@@ -94,6 +94,13 @@ REQUESTS_TOTAL: Final = "http_requests_total"
 _BY_NAME: Final = {name: one for one in CATALOG for name in (one.name, one.counter or f"{one.name}_count")}
 _OF_THE_RUNTIME: Final = re.compile(r"(go|jvm|nodejs|process|promhttp|python|scrape)_")
 _NOT_SERVED: Final = re.compile(r"_(active|client|gc|bytes)(_|$)")
+_NO_REQUEST: Final = re.compile(
+    r"^(envoy|consul)_|^django_http_ajax_|_active_(milli)?seconds|(^|_)(gc|(http|g?rpc)_client)_|http[23]_.*frames"
+)
+"""Known wrong guesses: connections, long polls, running requests, garbage collection, calls to others."""
+_DURATION: Final = re.compile(r"_(seconds|milliseconds|ms|microseconds|us)(_total|_sum)?$")
+_PREFERRED: Final = ("request|http|rpc", "server|^http_request")
+"""Each pattern narrows a guess among several metrics, if any name has it."""
 
 
 def look_up(name: str) -> RequestMetric | None:
@@ -110,14 +117,43 @@ def known_unit(name: str) -> str | None:
 def well_known(metrics: Mapping[str, str], purpose: str) -> list[str]:
     """The metrics known to serve as `purpose`, such as `latency_ms`. If there is only one, it is taken."""
     if purpose == FPS:
-        found = [name for name in metrics if re.search(r"(^|_)fps($|_)|frames_(\w+_)?total$", name)]
-        return [name for name in found if not re.search("drop|skip|lost|err|fail|http", name)]
+        return [name for name in metrics if _counts_frames(name) and "http" not in name]
     written = {name.replace(".", "_"): name for name in metrics}
     first = {one.protocol: one for one in reversed(CATALOG) if one.name in written}.values()
     if purpose == THROUGHPUT:
         counters = sorted(one.counter or f"{written[one.name]}_count" for one in first)
         return counters or [name for name in metrics if name == REQUESTS_TOTAL]
     return sorted(written[one.name] for one in first) if purpose == LATENCY else []
+
+
+def guessed(metrics: Mapping[str, str], purpose: str) -> str | None:
+    """The only metric whose name and type suit `purpose`.
+
+    Labels rely on this choice. A wider pattern would break them too, by finding a second metric.
+    """
+    own = {name: kind for name, kind in metrics.items() if not _OF_THE_RUNTIME.match(name)}
+    timed = [name for name in own if _DURATION.search(name)]
+    distributions = [name for name in timed if own[name] in ("histogram", "summary")]
+    counters = [name for name in own if name.endswith("requests_total")]
+    found = {
+        LATENCY: distributions or [name for name in timed if own[name] == "gauge" and "latency" in name],
+        THROUGHPUT: counters or [f"{name}_count" for name in distributions],
+        FPS: list(filter(_counts_frames, own)),
+    }.get(purpose, [])
+    for pattern in _PREFERRED:
+        found = [name for name in found if re.search(pattern, name)] or found
+    return found[0] if len(found) == 1 and not is_no_request(found[0]) else None
+
+
+def is_no_request(name: str) -> bool:
+    """Whether a metric outside the table is known to measure something else than the application's work."""
+    return bool(_NO_REQUEST.search(name))
+
+
+def _counts_frames(name: str) -> bool:
+    return bool(re.search(r"(^|_)fps($|_)|frames_(\w+_)?total$", name)) and not re.search(
+        "drop|skip|lost|err|fail", name
+    )
 
 
 def candidates(metrics: Mapping[str, str], purpose: str) -> list[str]:

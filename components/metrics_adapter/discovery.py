@@ -3,6 +3,7 @@
 import ipaddress
 import re
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Final
 
 from pydantic import ValidationError
@@ -13,12 +14,14 @@ from components.common.settings import Settings
 from components.common.settings_lookup import names_workload
 from components.common.source_settings import SourceKind, SourceSettings
 from components.metrics_adapter.catalog import known_unit
-from components.metrics_adapter.source import FPS, LATENCY, THROUGHPUT, Spec, Threshold, published_as
+from components.metrics_adapter.precedence import Certainty, certainty_of, value_name
+from components.metrics_adapter.source import FPS, LATENCY, THROUGHPUT, Spec, Threshold, own_name, published_as
 from schemas.labels import OwnPolicy
 from schemas.node import ContainerReport
 from schemas.sources import SourceStatus
 
 _PORT_AND_PATH: Final = re.compile(r"(?:(https|grpc)://)?(:\d{1,5})(/[!-~]*)?", re.ASCII)
+_NO_LABELS: Final = OwnPolicy()
 _DEFAULT_PATHS: Final = {SourceKind.PROBE: "/", SourceKind.PROMETHEUS: "/metrics"}
 
 
@@ -29,26 +32,54 @@ def discover(
 
     Exact names come first: a pattern or a label adds no second source of a metric. A paused container has none.
     """
-    taken = set()
+    entries: dict[str, list[SourceSettings]] = {}
     for entry in sorted(settings.source, key=lambda entry: entry.is_pattern):
         for name in workloads_of(entry, settings.node_agent.node, containers, aliases):
-            container = containers.get(name)
-            if container is not None and container.paused:
-                continue
-            thresholds = _thresholds(settings, name, container.policy if container else None)
-            started_at = container.started_at if container else 0
-            spec = Spec(entry.model_copy(update={"workload": name}), thresholds, started_at)
-            given = (name, _metric_of(spec))
-            if not (entry.is_pattern and given in taken):
-                yield spec
-            taken.add(given)
-    for name, container in containers.items():
-        for kind in _DEFAULT_PATHS:
-            if (labels := container.policy) and getattr(labels, kind) and not container.paused:
-                thresholds = _thresholds(settings, name, labels)
-                metric = LATENCY if kind is SourceKind.PROBE else _purpose(labels, thresholds)
-                if (name, metric) not in taken:
-                    yield _labelled(container, labels, kind, metric, thresholds)
+            entries.setdefault(name, []).append(entry)
+    found: list[Spec | SourceStatus] = []
+    for name in dict.fromkeys((*entries, *containers)):
+        container = containers.get(name) or ContainerReport(workload_id=name, running=True, started_at=0)
+        found += _sources_of(container, entries.get(name, []), settings)
+    yield from sorted(found, key=lambda one: not isinstance(one, Spec) or one.labelled)
+
+
+def _sources_of(
+    container: ContainerReport, entries: list[SourceSettings], settings: Settings
+) -> Iterator[Spec | SourceStatus]:
+    name, labels = container.workload_id, container.policy or _NO_LABELS
+    kinds = [kind for kind in _DEFAULT_PATHS if getattr(labels, kind)]
+    if container.paused or not (kinds or entries):
+        return
+    thresholds = _thresholds(settings, name, labels)
+    configured = [Spec(entry, thresholds, container.started_at) for entry in entries]
+    purposes = {kind: LATENCY if kind is SourceKind.PROBE else _purpose(labels, thresholds) for kind in kinds}
+    labelled = {kind: _labelled(container, labels, kind, purposes[kind], thresholds) for kind in kinds}
+    rivals = [one for one in (*configured, *labelled.values()) if isinstance(one, Spec)]
+    taken = set()
+    for spec in (_beside(one, rivals, labels) for one in configured):
+        metric = _metric_of(spec)
+        if not (spec.settings.is_pattern and metric in taken):
+            replaces = tuple(f"piriscale.{kind}" for kind in kinds if purposes[kind] == metric)
+            yield replace(spec, settings=spec.settings.model_copy(update={"workload": name}), replaces=replaces)
+        taken.add(metric)
+    left = (one for kind, one in labelled.items() if purposes[kind] not in taken)
+    yield from (_beside(one, rivals, labels) if isinstance(one, Spec) else one for one in left)
+
+
+def _beside(spec: Spec, rivals: list[Spec], labels: OwnPolicy) -> Spec:
+    """The source, which knows whether another one of its workload is more surely the latency."""
+    own = _certainty(spec, labels)
+    taken = any(_certainty(one, labels) > own for one in rivals if one is not spec and _metric_of(one) == LATENCY)
+    return replace(spec, latency_taken=taken)
+
+
+def _certainty(spec: Spec, labels: OwnPolicy) -> Certainty:
+    entry = spec.settings
+    if spec.labelled and entry.prometheus and not entry.metric:
+        return Certainty.CHOSEN
+    if spec.names_its_purpose or (value_name(entry) == labels.metric and not labels.probe):
+        return Certainty.STATED
+    return certainty_of(value_name(entry))
 
 
 def workloads_of(
@@ -66,7 +97,7 @@ def workloads_of(
 def _metric_of(spec: Spec) -> str:
     """The metric that a source will publish, as far as its keys tell."""
     entry = spec.settings
-    name = entry.metric or (entry.path or entry.topic or LATENCY).rpartition("/")[2].rpartition(".")[2]
+    name = value_name(entry)
     is_rate = entry.metric and name.endswith(("_total", "_sum")) and not entry.per
     return published_as(spec, name, None if is_rate else known_unit(name))
 
@@ -119,7 +150,7 @@ def _purpose(labels: OwnPolicy, thresholds: Mapping[str, Threshold]) -> str:
     if name in thresholds:
         return name
     if known_unit(name):
-        return LATENCY
+        return own_name(name) if labels.probe and certainty_of(name) is Certainty.DURATION else LATENCY
     if FPS in wanted and re.search("fps|frame", name):
         return FPS
     if THROUGHPUT in wanted and name.endswith(("_total", "_count")):

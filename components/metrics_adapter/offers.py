@@ -3,7 +3,7 @@
 import contextlib
 from typing import Final, NamedTuple
 
-from components.metrics_adapter.catalog import candidates, look_up, own_first, well_known
+from components.metrics_adapter.catalog import candidates, guessed, look_up, own_first, well_known
 from components.metrics_adapter.pullpiri import entries_in
 from components.metrics_adapter.scrape import Scrape
 from components.metrics_adapter.selection import DISTRIBUTIONS, unit_of
@@ -50,9 +50,12 @@ def offers_of(url: str, body: bytes) -> Offers:
 
 
 def _suggest(scrape: Scrape, metrics: dict[str, str]) -> tuple[Entry, str]:
-    purpose = next((one for one in (LATENCY, FPS, THROUGHPUT) if well_known(metrics, one)), LATENCY)
-    known = well_known(metrics, purpose)
-    found = known or candidates(metrics, purpose)
+    purposes = (LATENCY, FPS, THROUGHPUT)
+    purpose = next((one for one in purposes if well_known(metrics, one)), LATENCY)
+    if not well_known(metrics, purpose) and not candidates(metrics, purpose):
+        purpose = next((one for one in purposes if guessed(metrics, one)), LATENCY)
+    known, guess = well_known(metrics, purpose), guessed(metrics, purpose)
+    found = known or ([guess] if guess else candidates(metrics, purpose))
     if len(found) != 1:
         return {"metric": UNCHOSEN}, f"replace {UNCHOSEN} with one of: {some(found or own_first(metrics))}"
     offer = _offer(scrape, found[0], metrics.get(found[0], "counter"))
@@ -62,7 +65,7 @@ def _suggest(scrape: Scrape, metrics: dict[str, str]) -> tuple[Entry, str]:
         remark += "; add scale: 1000 for seconds, 1 for milliseconds"
     elif purpose == LATENCY and MS_PER_UNIT[offer.unit] < 1:
         entry["scale"] = MS_PER_UNIT[offer.unit]
-    return entry, remark + ("" if known else "; it is the only candidate, so check that it times the requests")
+    return entry, remark + ("" if known else "; it is a guess, so check that it measures the requests")
 
 
 def _offer(scrape: Scrape, name: str, kind: str) -> Offer:

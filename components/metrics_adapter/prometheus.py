@@ -20,6 +20,7 @@ from components.metrics_adapter.source import (
     Reading,
     SourceError,
     Spec,
+    own_name,
     published_as,
     some,
     unit_in,
@@ -42,18 +43,21 @@ class Prometheus(Polled):
 
     def parse(self, body: bytes) -> Scraped:
         """Pick the wanted series out of an answer."""
-        name = self._name or choose_metric(body, self.spec)
-        return select(
-            body, name, self.settings, as_latency=published_as(self.spec, name, unit_in(name)) == LATENCY
-        )
+        name, is_guess = (self._name, False) if self._name else choose_metric(body, self.spec, self.reads)
+        as_latency = published_as(self.spec, name, unit_in(name)) == LATENCY
+        return select(body, name, self.settings, as_latency=as_latency)._replace(is_guess=is_guess)
 
     def read(self, parsed: Scraped, now: Instant) -> Reading | None:
         """The value of a gauge, or of the time since the last scrape. No requests is no sample."""
-        self._name = self._name or parsed.name
+        if parsed.name != self.reads:
+            self._before = None
+        if not parsed.is_guess:
+            self._name = self._name or parsed.name
         self.name_after(parsed.name, None if parsed.kind == "counter" else parsed.unit)
+        if parsed.is_guess and self.spec.latency_taken and self.metric == LATENCY:
+            self.metric = own_name(parsed.name)
         self.statistic = _STATISTICS.get(parsed.kind, f"p{100 * self.settings.quantile:g}")
-        if self.metric == LATENCY:
-            self._check_duration(parsed)
+        doubt = self._check_duration(parsed) if self.metric == LATENCY else None
         before, self._before = self._before, (now.monotonic, parsed)
         value = None
         if parsed.kind == "gauge":
@@ -63,21 +67,25 @@ class Prometheus(Polled):
             value = self._since(before[1], parsed, span_s)
         if value is None:
             self.note = self.note or ("nothing new since the last scrape" if parsed.values else "no series yet")
+        if parsed.is_guess:
+            self.add_note(f"a guess; confirm or correct it with {self.spec.metric_key}")
+        if doubt:
+            self.add_note(doubt)
         if parsed.left_out:
             self.add_note(f"without {some(parsed.left_out, 3)}")
         return None if value is None else self.reading(value * self.factor(), now)
 
-    def _check_duration(self, parsed: Scraped) -> None:
-        """Raises SourceError unless the metric can be read as milliseconds."""
+    def _check_duration(self, parsed: Scraped) -> str | None:
+        """The note for a guessed unit. Raises SourceError unless the metric can be read as milliseconds."""
         remedy = "write a [[source]] with" if self.spec.labelled else "set"
         if parsed.kind == "counter":
             raise SourceError(f"{parsed.name} is a counter; {remedy} per, the counter of requests that divides it")
         if parsed.unit in MS_PER_UNIT or self.settings.scale is not None:
-            return
+            return None
         ask = f"{parsed.name} has no known unit of time; {remedy} scale: 1000 for seconds, 1 for milliseconds"
-        if parsed.kind != "gauge" or parsed.unit or self.spec.labelled:
+        if parsed.unit or not self.settings.metric:
             raise SourceError(ask)
-        self.add_note(f"read as ms, but {ask}")  # as for a topic: `as` named the unit of one plain number
+        return f"read as ms, which is a guess: {ask}"
 
     def _since(self, before: Scraped, after: Scraped, span_s: float) -> float | None:
         pairs = ((before.values, after.values), (before.counts, after.counts), (before.buckets, after.buckets))

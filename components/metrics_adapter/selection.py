@@ -7,7 +7,8 @@ from typing import Final, NamedTuple, NoReturn
 from urllib.parse import urlsplit
 
 from components.common.source_settings import SourceSettings
-from components.metrics_adapter.catalog import candidates, known_unit, look_up, own_first, well_known
+from components.metrics_adapter.catalog import candidates, guessed, known_unit, look_up, own_first, well_known
+from components.metrics_adapter.exclusion import excluded
 from components.metrics_adapter.scrape import Labels, Scrape, Series, lines_about
 from components.metrics_adapter.source import LATENCY, SourceError, Spec, some, unit_named
 
@@ -29,21 +30,26 @@ class Scraped(NamedTuple):
     buckets: Series
     left_out: list[str]
     """The labels by which series were left out."""
+    is_guess: bool = False
 
 
-def choose_metric(body: bytes, spec: Spec) -> str:
-    """The metric of a source that names none. Raises SourceError, which lists the candidates."""
-    metrics, purpose = Scrape(body).metrics(), spec.settings.as_ or LATENCY
-    found = well_known(metrics, purpose)
-    if len(found) == 1:
-        return found[0]
+def choose_metric(body: bytes, spec: Spec, earlier_guess: str | None = None) -> tuple[str, bool]:
+    """The metric of a source that names none, and whether it is a guess. Raises SourceError with the candidates.
+
+    A guess stays until a well-known metric appears, which many do only with the first request.
+    """
+    scrape = Scrape(body)
+    metrics, purpose = scrape.metrics(), spec.settings.as_ or LATENCY
+    found, guess = well_known(metrics, purpose), earlier_guess or guessed(metrics, purpose)
+    if len(found) == 1 and (not guess or purpose != LATENCY or spec.settings.scale or unit_of(found[0], scrape)):
+        return found[0], False
+    if guess:
+        return guess, True
     if not metrics:
         raise SourceError(_NO_METRICS)
-    key = "the label piriscale.metric" if spec.labelled else "metric"
     why = f"several metrics could be {purpose}" if found else f"no well-known metric for {purpose} is there yet"
-    raise SourceError(
-        f"{why}; name one with {key}: {some(found or candidates(metrics, purpose) or own_first(metrics))}"
-    )
+    listed = some(found or candidates(metrics, purpose) or own_first(metrics))
+    raise SourceError(f"{why}; name one with {spec.metric_key}: {listed}")
 
 
 def unit_of(name: str, scrape: Scrape) -> str | None:
@@ -86,10 +92,12 @@ def _unwanted(series: list[Labels], name: str, settings: SourceSettings) -> Iter
     """The labels of `exclude`, and those of scrapes and streams unless `labels` asks for them."""
     known = look_up(name)
     own_path = urlsplit(settings.address).path.strip("/")  # empty: a port of its own, and / is the application's
-    for key, value in {label for labels in series for label in labels}:
+    every = {label for labels in series for label in labels}
+    yield from excluded(every, settings.exclude)
+    for key, value in every:
         scraped = own_path and value.removeprefix("GET ").strip("/") == own_path and _ROUTE_LABEL.search(key)
         no_request = scraped or (known and value in known.exclude.get(key, ()))
-        if value in settings.exclude.get(key, ()) or (no_request and key not in settings.labels):
+        if no_request and key not in settings.labels:
             yield key, value
 
 

@@ -124,6 +124,20 @@ class Spec:
     """When its container started."""
     labelled: bool = False
     """Whether labels made it. They cannot say a `scale`."""
+    latency_taken: bool = False
+    """Whether another source is more surely the workload's latency."""
+    replaces: tuple[str, ...] = ()
+    """The labels that are not read because of it."""
+
+    @property
+    def names_its_purpose(self) -> bool:
+        """Whether its keys say what it gives. An endpoint without `as` and `metric` gives the latency."""
+        return bool(self.settings.as_ or not (self.settings.metric or self.settings.topic))
+
+    @property
+    def metric_key(self) -> str:
+        """Where its owner names a Prometheus metric."""
+        return "the label piriscale.metric" if self.labelled else "metric"
 
 
 class Reading(NamedTuple):
@@ -145,12 +159,22 @@ def unit_in(name: str) -> str | None:
     return _UNITS[word[1]] if word else None
 
 
+def is_in_seconds(name: str) -> bool:
+    """Whether a name ends as Prometheus' conventions ask of a duration."""
+    return bool(re.search(r"_seconds(_total|_sum|_bucket)?$", name))
+
+
+def own_name(name: str) -> str:
+    """An application's name of a value, as a sample can carry it."""
+    return re.sub(r"[^A-Za-z0-9._-]", "_", name)[:NAME_LENGTH_MAX] or "value"
+
+
 def published_as(spec: Spec, name: str, unit: str | None) -> str:
-    """The metric that a value becomes. Without `as` a duration is the latency, unless a threshold has its name."""
-    own = re.sub(r"[^A-Za-z0-9._-]", "_", name)[:NAME_LENGTH_MAX] or "value"
-    chosen_as_latency = spec.settings.prometheus and not spec.settings.metric
-    latency = chosen_as_latency or (unit in MS_PER_UNIT and own not in spec.thresholds)
-    return spec.settings.as_ or (LATENCY if latency else own)
+    """The metric that a value becomes. A duration is the latency, unless that is taken or a threshold names it."""
+    if spec.names_its_purpose:
+        return spec.settings.as_ or LATENCY
+    own = own_name(name)
+    return LATENCY if unit in MS_PER_UNIT and own not in spec.thresholds and not spec.latency_taken else own
 
 
 def some(names: list[str], most: int = 6) -> str:
@@ -194,6 +218,9 @@ class Source:
 
     def status(self) -> SourceStatus:
         """What people see of it."""
+        notes = [self.note, *(f"it replaces the label {label}" for label in self.spec.replaces)]
+        if self.spec.latency_taken and self.unit in MS_PER_UNIT and self.metric != LATENCY and not self.threshold:
+            notes.append("another source gives the latency")
         return SourceStatus(
             workload_id=self.settings.workload,
             kind=self.settings.kind,
@@ -205,7 +232,7 @@ class Source:
             value=self._last[0],
             at=self._last[1],
             error=self.error and self.error[:TEXT_MAX],
-            note=self.note and self.note[:TEXT_MAX],
+            note="; ".join(filter(None, notes))[:TEXT_MAX] or None,
         )
 
     def name_after(self, name: str, unit: str | None) -> None:
@@ -237,7 +264,13 @@ class Source:
         if not math.isfinite(value) or (value < 0 and self.metric in MEASURES):
             raise SourceError(f"{value:g} cannot be a value of {self.metric}; choose another number")
         self._last = (value, now.epoch_ms)
-        return Reading({self.metric: value}, stamp_ms)
+        return Reading(self._under_own_name(value) | {self.metric: value}, stamp_ms)
+
+    def _under_own_name(self, value: float) -> dict[str, float]:
+        """A latency that only a unit suggests keeps its name too: subscribers and other modes may rely on that."""
+        if self.metric != LATENCY or self.spec.names_its_purpose or not self.reads or is_in_seconds(self.reads):
+            return {}
+        return {own_name(self.reads): value if self.settings.scale else value / self.factor()}
 
 
 class Schedule:

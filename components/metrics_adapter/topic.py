@@ -6,6 +6,7 @@ from typing import Final
 
 from broker.bus import Delivery
 from components.common.component import Instant
+from components.metrics_adapter.exclusion import excluded
 from components.metrics_adapter.payloads import PayloadRecord, plain_paths, records_in
 from components.metrics_adapter.source import Reading, Source, SourceError, Spec, some, unit_in
 from components.metrics_adapter.worst import SILENCE_S, WorstSeries
@@ -72,8 +73,10 @@ class Topic(Source):
         if not chosen:
             there = some(sorted({f"{key}={value}" for one in records for key, value in one.tags.items()}))
             raise SourceError(f"no line has these labels; there are {there or 'no tags'}")
-        unwanted = self.settings.exclude
-        chosen = [one for one in chosen if not any(str(one.tags.get(key)) in unwanted[key] for key in unwanted)]
+        if exclude := self.settings.exclude:
+            tags = [{(key, str(one.tags[key])) for key in exclude if key in one.tags} for one in chosen]
+            unwanted = excluded(set().union(*tags), exclude)
+            chosen = [one for one, own in zip(chosen, tags, strict=True) if unwanted.isdisjoint(own)]
         if not chosen:
             return "", {}
         path = self.settings.path or _only_path(chosen)

@@ -72,5 +72,6 @@ def test_the_status_says_what_was_chosen_and_naming_it_changes_nothing(name, cho
         AdapterDriver(container(latency_ms=300, prometheus=recorded["metrics"], metric=chosen[0])),
         AdapterDriver(prometheus=f"http://127.0.0.1{recorded['metrics']}", metric=chosen[0]),
     ):
-        assert replay(adapter, recorded) == delays(recorded)
+        read = [[{"latency_ms": one["latency_ms"]} for one in samples] for samples in replay(adapter, recorded)]
+        assert read == delays(recorded)
         assert (adapter.status.reads, adapter.status.unit, adapter.status.statistic) == chosen

@@ -74,7 +74,7 @@ def test_fast_requests_hide_no_slow_tail_and_one_outlier_is_none():
     ("total", "expected"), [("m_ms_sum 0", 10), ("m_ms_sum 1e300", 30), ("m_ms_sum 200", 30), ("", 20)]
 )
 def test_a_wrong_or_missing_sum_leaves_the_sample_in_its_bucket(total, expected):
-    adapter = AdapterDriver(prometheus=URL, metric="m_ms")
+    adapter = AdapterDriver(prometheus=URL, metric="m_ms", as_="latency_ms")
     adapter.poll("# TYPE m_ms histogram")
     body = f'm_ms_bucket{{le="10"}} 0\nm_ms_bucket{{le="30"}} 4\nm_ms_bucket{{le="+Inf"}} 4\n{total}'
     assert adapter.poll(body) == [{"latency_ms": approx(expected)}]

@@ -35,13 +35,13 @@ def labelled(**more):
 )
 def test_the_unit_is_declared_or_ends_the_name(name, unit, took):
     body = f"# UNIT {name} {unit}\n" + summary(name, ("", took))
-    for adapter in (AdapterDriver(prometheus=URL, metric=name), labelled(metric=name)):
-        assert first_sample(adapter, body) == [{"latency_ms": 500}]
+    assert first_sample(labelled(metric=name), body) == [{"latency_ms": 500}]
+    assert first_sample(AdapterDriver(prometheus=URL, metric=name), body) == [{"latency_ms": 500, name: took}]
 
 
 @pytest.mark.parametrize(
     ("body", "said"),
-    [(summary("a", ("", 1)), "scale: 1000"), ("# UNIT a bytes\na 1", "scale: 1000"), ("a_total 1", " per, ")],
+    [("# UNIT a bytes\na 1", "scale: 1000"), ("a_total 1", " per, ")],
 )
 def test_what_is_no_known_duration_gives_no_latency(body, said):
     for adapter in (AdapterDriver(prometheus=URL, metric="a", as_="latency_ms"), labelled(metric="a")):
@@ -54,10 +54,27 @@ def test_scale_stands_for_the_unit():
     assert first_sample(adapter, summary("a", ("", 4))) == [{"latency_ms": 40}]
 
 
-def test_only_a_source_can_say_that_a_plain_gauge_is_in_ms():
-    adapter = AdapterDriver(prometheus=URL, metric="lag", as_="latency_ms")
-    assert adapter.poll("lag 7") == [{"latency_ms": 7}] and "set scale" in adapter.status.note
-    assert labelled(metric="lag").poll("lag 7") == []
+@pytest.mark.parametrize("body", ["lag 7", summary("lag", ("", 7))])
+def test_a_named_latency_without_a_unit_is_guessed_to_be_in_ms(body):
+    for adapter in (AdapterDriver(prometheus=URL, metric="lag", as_="latency_ms"), labelled(metric="lag")):
+        assert first_sample(adapter, body) == [{"latency_ms": 7}]
+        assert "a guess" in adapter.status.note and "scale: 1000" in adapter.status.note
+
+
+def test_a_guess_is_marked_and_stays_until_a_well_known_metric_appears():
+    adapter, own = labelled(), "frame_latency_ms 7\n"
+    assert adapter.poll(own) == adapter.poll(own + "disk_latency_ms 1") == [{"latency_ms": 7}]
+    assert adapter.status.note == "a guess; confirm or correct it with the label piriscale.metric"
+    known = summary("http_server_requests_seconds", ('uri="/a"', 90))
+    assert adapter.poll(own + known) == []
+    known += summary("http_server_requests_seconds", ('uri="/b"', 0.25))
+    assert adapter.poll(own + known) == [{"latency_ms": 250}]
+    assert adapter.status.note is None
+
+
+def test_a_guess_is_offered_as_one():
+    _, entry, remark = offers_of(URL, b"nav_requests_total 1\nqueue 2")
+    assert (entry["metric"], entry["as"]) == ("nav_requests_total", "throughput") and "a guess" in remark
 
 
 def test_a_duration_keeps_the_name_and_unit_that_its_threshold_has():
@@ -74,9 +91,9 @@ def test_spring_boots_running_requests_are_never_its_latency():
 
 
 @pytest.mark.parametrize(
-    "names", [["db_seconds"], ["grpc_server_handling_seconds", "http_request_duration_seconds"]]
+    "names", [["db_seconds", "disk_seconds"], ["grpc_server_handling_seconds", "http_request_duration_seconds"]]
 )
-def test_neither_an_unknown_metric_nor_one_of_two_protocols_is_guessed(names):
+def test_nothing_is_guessed_among_equals(names):
     adapter = labelled()
     assert first_sample(adapter, "".join(summary(name, ("", 1)) for name in names)) == []
     assert adapter.status.error.endswith(", ".join(names))
@@ -92,6 +109,8 @@ def test_a_stream_is_no_request():
     [
         ({}, 50, "without path=/metrics"),
         ({"exclude": {"path": "/poll", "code": [404, 101]}}, 10, "without path=/metrics, path=/poll"),
+        ({"exclude": {"path": "/po*"}}, 10, "without path=/metrics, path=/poll"),
+        ({"exclude": {"path": ["/*", "/[p]oll"], "job": "/po*"}}, 50, "without path=/metrics"),
         ({"labels": {"path": "/metrics"}}, 2, None),
         ({"prometheus": "http://127.0.0.1:9100/"}, 34, None),
     ],
@@ -99,8 +118,35 @@ def test_a_stream_is_no_request():
 def test_scrapes_and_excluded_series_are_left_out(keys, mean, note):
     adapter = AdapterDriver(**{"prometheus": URL, "metric": "a_ms"} | keys)
     body = summary("a_ms", ('path="/",job="metrics"', 10), ('path="/poll"', 90), ('path="/metrics"', 2))
-    assert first_sample(adapter, body) == [{"latency_ms": mean}]
+    assert first_sample(adapter, body) == [{"latency_ms": mean, "a_ms": mean}]
     assert adapter.status.note == note
+
+
+def test_a_route_that_has_a_star_itself_is_no_pattern():
+    adapter = AdapterDriver(prometheus=URL, metric="a_seconds", exclude={"path": "/api/*"})
+    body = summary("a_seconds", ('path="/api/*"', 9), ('path="/api/route"', 1))
+    assert first_sample(adapter, body) == [{"latency_ms": 1000}]
+
+
+def test_a_pattern_leaves_out_lines_of_a_topic():
+    adapter = AdapterDriver(topic="t", exclude={"route": ["/health*", "N*"]})
+    assert adapter.receive("t", "m,route=/healthz queue=9\nm queue=2") == [{"queue": 2}]
+
+
+@pytest.mark.parametrize("key", ["exclude", "labels"])
+@pytest.mark.parametrize("written", ["/health", ["/health"]])
+def test_a_value_without_its_label_gets_an_example(key, written):
+    with pytest.raises(ValueError, match=r'such as . route = "/health" .'):
+        AdapterDriver(prometheus=URL, **{key: written})
+
+
+@pytest.mark.parametrize(
+    ("keys", "note"),
+    [({}, "another source gives the latency"), ({"as_": "latency_ms"}, "it replaces the label piriscale.probe")],
+)
+def test_the_status_says_which_of_two_durations_counts(keys, note):
+    adapter = AdapterDriver(container(latency_ms=60, probe=":80"), prometheus=URL, metric="gc_pause_ms", **keys)
+    assert adapter.report.sources[0].note == note
 
 
 def test_quoted_names_are_read():

@@ -168,4 +168,4 @@ def test_exclude_leaves_out_lines():
 
 
 def test_the_name_of_a_field_gives_its_unit():
-    assert AdapterDriver(topic="t").receive("t", '{"took_us": 4000}') == [{"latency_ms": 4}]
+    assert AdapterDriver(topic="t").receive("t", '{"took_us": 4000}') == [{"latency_ms": 4, "took_us": 4000}]

@@ -9,6 +9,7 @@ import importlib
 import inspect
 import json
 import pkgutil
+import runpy
 import sys
 from functools import cache
 from pathlib import Path
@@ -162,6 +163,7 @@ def main():
         "topics": topics,
         "settings": lambda: settings(*argument),
         "labels": lambda: labels(argument),
+        "readings": lambda: runpy.run_path(str(Path(__file__).with_name("reading.py")))["readings"](argument),
     }
     json.dump(questions[sys.argv[1]](), sys.stdout)
 
