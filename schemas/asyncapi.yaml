@@ -3780,6 +3780,10 @@ components:
             $ref: '#/components/schemas/Parent'
           type: array
           description: 'slices and pod whose limits it shares, the outermost first; absent: none'
+        cpu_place:
+          description: 'where its CPU weight counts; absent: not known'
+          allOf:
+          - $ref: '#/components/schemas/CpuPlace'
       required:
       - workload_id
       type: object
@@ -3882,6 +3886,28 @@ components:
       required:
       - workload_id
       - usage
+      type: object
+    CpuPlace:
+      description: 'Where a container''s CPU weight counts: among the children of one cgroup.'
+      properties:
+        path:
+          default: ''
+          description: 'that cgroup; empty: the top'
+          maxLength: 1024
+          type: string
+        shares:
+          default: []
+          description: the weight of each cgroup in the path, the outermost first
+          items:
+            maximum: 9007199254740992
+            minimum: 0
+            type: integer
+          type: array
+        quota:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the lowest CPU limit above the container, millicores
       type: object
     DeadLetter:
       description: 'Reports an unusable message: its topic, the reason, and its first bytes.'
@@ -4400,6 +4426,12 @@ components:
             $ref: '#/components/schemas/Loan'
           maxItems: 256
           type: array
+        background:
+          items:
+            pattern: ^[A-Za-z0-9._-]{1,128}$
+            type: string
+          type: array
+          description: 'the jobs that borrow idle CPU; absent: none'
       type: object
       required:
       - loans
@@ -5364,6 +5396,15 @@ components:
         oom_killed:
           type: boolean
           description: whether it ended for lack of memory; if so, it can be scaled for its next start
+        cpu_baseline:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'set while a background job may borrow: no more CPU is allocated to it, millicores'
+        not_borrowing:
+          maxLength: 4096
+          type: string
+          description: why a background job may not borrow
       type: object
       required:
       - sync_state

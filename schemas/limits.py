@@ -349,3 +349,8 @@ def _holds(name: str, wanted: Value, desired: Limits, actual: Limits) -> bool:
 def read_limits(written: Mapping[str, str]) -> Limits:
     """Parse limits as people write them, keyed by name. Raises ValueError."""
     return Limits(**{name: KINDS[name].parse(text) for name, text in written.items()})
+
+
+def is_lowest_weight(shares: int | None) -> bool:
+    """Whether these CPU shares are the least, as far as kernels and systemd can tell them apart."""
+    return shares is not None and CPU_SHARES.same(CPU_SHARES_MIN, shares)

@@ -11,6 +11,7 @@ from schemas.limits import Amount, Limits, MiB, RepeatedLimits
 from schemas.message import Count, Frozen, Id, Message, Name, Order, Reply, Request, Text
 from schemas.resources import Attempt, Fence
 
+CGROUP_PATH_MAX: Final = 1024
 MODEL_LABEL: Final = "io.pullpiri.annotations.model"
 """Pullpiri's label with the name of the model that a container belongs to."""
 
@@ -100,6 +101,14 @@ class Parent(Frozen):
     limits: Limits
 
 
+class CpuPlace(Frozen):
+    """Where a container's CPU weight counts: among the children of one cgroup."""
+
+    path: str = Field("", max_length=CGROUP_PATH_MAX, description="that cgroup; empty: the top")
+    shares: tuple[Count, ...] = Field((), description="the weight of each cgroup in the path, the outermost first")
+    quota: Count | None = Field(None, description="the lowest CPU limit above the container, millicores")
+
+
 class ContainerReport(Frozen):
     """One container as its NodeAgent sees it. If `actual` is absent, its limits are not known."""
 
@@ -133,6 +142,7 @@ class ContainerReport(Frozen):
     parents: tuple[Parent, ...] | None = Field(
         None, description="slices and pod whose limits it shares, the outermost first; absent: none"
     )
+    cpu_place: CpuPlace | None = Field(None, description="where its CPU weight counts; absent: not known")
 
     @property
     def model(self) -> str:

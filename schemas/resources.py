@@ -179,6 +179,10 @@ class ResourceState(Message):
     oom_killed: bool | None = Field(
         None, description="whether it ended for lack of memory; if so, it can be scaled for its next start"
     )
+    cpu_baseline: Count | None = Field(
+        None, description="set while a background job may borrow: no more CPU is allocated to it, millicores"
+    )
+    not_borrowing: Text | None = Field(None, description="why a background job may not borrow")
 
 
 class NodeCapacity(Message):

@@ -16,6 +16,8 @@ DECIDER: Final = "policy_manager/main"
 """The only identity whose actions may have internal causes, such as a performance event or a baseline restore."""
 OURS: Final = ("act-", "reconcile:")
 """Id prefixes of PolicyManager's actions and of reconciles. These ids are predictable, so they are reserved."""
+LOAN: Final = "act-lend-"
+"""Id prefix of PolicyManager's actions with the cause LEND. Only these can give CPU that is not allocated."""
 AGEING_S: Final = 5.0
 """Each time this long passes, a waiting action gains one priority level. So none waits for ever."""
 LOANS_MAX: Final = 256
@@ -155,6 +157,7 @@ class NodeLoans(Message):
 
     node: Name
     loans: Annotated[tuple[Loan, ...], Field(max_length=LOANS_MAX, description="the oldest first")]
+    background: tuple[Name, ...] | None = Field(None, description="the jobs that borrow idle CPU; absent: none")
 
 
 class VehicleMode(Message):

@@ -77,6 +77,8 @@ def test_a_class_has_a_workload_watched_and_background_comes_last_unless_a_prior
     for settings, own in (configured, OwnPolicy()), (Settings(), OwnPolicy(workload_class="background")):
         assert thresholds_for(settings, "xz", own).cpu_percent == 80
         assert policy_for(settings, "xz", own).priority == 0
+        assert policy_for(settings, "xz", own).scale_unit
+        assert not policy_for(settings, "xz", own.model_copy(update={"scale_unit": False})).scale_unit
         assert policy_for(settings, "xz", own.model_copy(update={"priority": 50})).priority == 50
     assert policy_for(configured, "xz", None).priority == 0
     assert policy_for(configured, "map", OwnPolicy(workload_class="service")).priority == 50

@@ -18,7 +18,8 @@ _POLICY_LABELS: Final = {
     "scale_unit",
     "workload_class",
 }
-BACKGROUND_PRIORITY: Final = 0
+_OF_BACKGROUND: Final = {"priority": 0, "scale_unit": True}
+"""What the class implies, unless it is set. Under its unit's CPU limit a job could borrow nothing."""
 
 
 def stable_name(own: OwnPolicy | None) -> str | None:
@@ -30,8 +31,9 @@ def policy_for(settings: Settings, workload: str, own: OwnPolicy | None) -> Poli
     """The policy of a workload with the labels `own`."""
     found = settings.policy_of(workload, stable_name(own))
     policy = found if own is None else _with_labels(found, own)
-    if policy.background and "priority" not in policy.model_fields_set:
-        return policy.model_copy(update={"priority": BACKGROUND_PRIORITY})
+    if policy.background:
+        unset = _OF_BACKGROUND.keys() - policy.model_fields_set
+        return policy.model_copy(update={key: _OF_BACKGROUND[key] for key in unset})
     return policy
 
 

@@ -15,7 +15,7 @@ from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits, ranges, rooms
 from schemas.message import is_name
 from schemas.metrics import OomCause
-from schemas.node import Parent
+from schemas.node import CpuPlace, Parent
 from schemas.units import BYTES_PER_MIB
 
 DEFAULT_PERIOD_US: Final = 100_000
@@ -151,6 +151,8 @@ class Enforced:
     """That unit's limits of CPU and memory, unless they are scaled. They are part of `parents`."""
     working_set_bytes: int = 0
     """`memory_bytes` plus the page cache that is read again; 0: not known."""
+    cpu_place: CpuPlace | None = None
+    """Where its CPU weight counts; None: not known."""
 
     @property
     def memory_needed(self) -> int:

@@ -4,7 +4,7 @@ import hashlib
 import threading
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from components.node_agent.runtime import (
@@ -25,6 +25,7 @@ from components.node_agent.runtime import (
 )
 from schemas.limits import Amount, Limits, amount_of, rooms
 from schemas.metrics import NodeMetrics
+from schemas.node import CpuPlace
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
 TOTAL_MIN: Final = Amount(cpu=8000, memory=16_384)
@@ -45,6 +46,7 @@ class Simulated:
     cpu_time_us: float = 0.0
     periods: float = 0.0
     throttled: float = 0.0
+    cpu_place: CpuPlace | None = field(default_factory=CpuPlace)
 
 
 class SimulatedRuntime(ContainerRuntime):
@@ -125,6 +127,7 @@ class SimulatedRuntime(ContainerRuntime):
                 limits=Limits(cpu_shares=1024, cpuset_cpus=every_cpu).merged(one.limits),
                 memory_bytes=one.usage.memory * BYTES_PER_MIB,
                 cpu_time_us=round(one.cpu_time_us),
+                cpu_place=one.cpu_place,
                 counters=Counters(cpu_periods=round(one.periods), cpu_throttled=round(one.throttled)),
             )
 

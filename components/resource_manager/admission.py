@@ -178,7 +178,7 @@ def _refuse_limits(
     if unknown := unmeasured_workloads(work, record.node):
         text = f"the agent of {record.node} has not reported yet what its unlimited containers use ({unknown[0]})"
         return Refusal(Reason.OVERLOADED, f"{text}; try again in a moment")
-    refusal = why_no_capacity(work, record, wanted)
+    refusal = why_no_capacity(work, record, wanted, request.action_id or "")
     return refusal and _explain_shortage(work, record, wanted, refusal)
 
 
@@ -205,7 +205,9 @@ def unmeasured_workloads(work: UnitOfWork, node: str) -> tuple[str, ...]:
     return () if work.agent(node).has_reported else work.ledger.taken(node)[1]
 
 
-def why_no_capacity(work: UnitOfWork, record: WorkloadRecord, wanted: Limits) -> Refusal | None:
+def why_no_capacity(
+    work: UnitOfWork, record: WorkloadRecord, wanted: Limits, action_id: str = ""
+) -> Refusal | None:
     """Why there is no capacity for `wanted` on top of what the workload has; None: there is."""
     node = work.node(record.node)
     if node.total is None:
@@ -213,7 +215,7 @@ def why_no_capacity(work: UnitOfWork, record: WorkloadRecord, wanted: Limits) ->
     if text := why_unsupported(record.node, node.unsupported, wanted):
         return Refusal(Reason.UNSUPPORTED, text)
     counted = replace(record, withheld=False, desired=record.desired_limits.merged(wanted))
-    trial = ActionRow("trial", record.node, record.name, Stage.RESERVED, target=wanted)
+    trial = ActionRow(action_id, record.node, record.name, Stage.RESERVED, target=wanted)
     rows = [*work.ledger.active_rows(record.key), trial]
     maximum = work.policy(record).max
     kept, room = _kept_for_others(work, record), work.capacity(node)

@@ -227,6 +227,7 @@ def _merge_report(
         usage=container.usage if read else record.usage,
         actual=container.actual if in_force else record.actual,
         actual_known=read if container.running else record.actual_known,
+        cpu_place=container.cpu_place if in_force else record.cpu_place,
         parents=(container.parents or ()) if in_force else record.parents,
         dormant=record.dormant and not container.running,
         message=WAITS_FOR_A_START if waits else message,

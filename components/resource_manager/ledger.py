@@ -39,6 +39,8 @@ _MIGRATIONS: Final = (
     "CREATE TABLE notice (at_ms INTEGER NOT NULL, node TEXT, workload TEXT, message TEXT NOT NULL)",
     # Labels have more keys, such as the stable name. All have defaults. `meta` may have a `generation_floor`.
     "SELECT 1",
+    # Workloads have a class, a place of their weight and a baseline. All have defaults.
+    "SELECT 1",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
 """How long a closed row goes on answering."""
@@ -169,6 +171,7 @@ class Ledger:
         self.by_node: defaultdict[str, dict[str, Share]] = defaultdict(dict)
         """The capacity that each workload takes, by node and name. Entries in `_uncounted` are out of date."""
         self._uncounted = set(self.workloads)
+        self.borrowers = {key for key, one in self.workloads.items() if one.cpu_baseline is not None}
         self.active: defaultdict[Key, set[str]] = defaultdict(set)
         """Ids of actions that are open or held, by workload."""
         for node, name in self.workloads:
@@ -254,6 +257,7 @@ class Ledger:
         self.workloads[record.key] = record
         self.by_node[record.node].setdefault(record.name, Share())
         self._uncounted.add(record.key)
+        (self.borrowers.discard if record.cpu_baseline is None else self.borrowers.add)(record.key)
         if record.generation > self.last_generation(record.key):
             self.generations[record.key] = record.generation
 
@@ -262,6 +266,7 @@ class Ledger:
         node, name = key
         del self.workloads[key], self.by_node[node][name]
         self._uncounted.discard(key)
+        self.borrowers.discard(key)
         if not self.by_node[node]:
             del self.by_node[node]
 

@@ -15,6 +15,7 @@ from components.resource_manager.records import (
     Key,
     Stamp,
 )
+from schemas.allocation import WorkloadDemand
 from schemas.enums import ReconcileCause
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
@@ -168,6 +169,8 @@ class Live:
     """Until when an absent or stopped workload is held."""
     late: Table[Key, Amount] = field(default_factory=Table)
     """The demand of each workload that is late."""
+    borrowers: Table[Key, WorkloadDemand] = field(default_factory=Table)
+    """The plan of each job that PolicyManager wants to borrow."""
     missing: Tally[Key] = field(default_factory=Tally)
     """Complete snapshots in a row without the workload."""
     retry_at: Table[Key, float] = field(default_factory=Table)

@@ -16,6 +16,7 @@ from components.common.settings import Settings
 from components.common.storage import StorageError
 from components.resource_manager import (
     admission,
+    borrowing,
     containers,
     drift,
     ending,
@@ -60,7 +61,7 @@ POSTPONED_MAX: Final = 10_000
 _WORKLOAD: Final = ("node", "workload")
 _Item = TypeVar("_Item")
 
-Retained = ResourceState | ComponentStatus | Cleared
+Retained = ResourceState | ComponentStatus | WorkloadDemand | Cleared
 """Messages that their senders do not repeat."""
 
 
@@ -91,7 +92,7 @@ class ResourceManager(Durable):
         self._register_step(StatusReply, containers.on_status_reply)
         self._register_step(ComponentStatus, presence.on_agent_status)
         self._register_step(ResourceState, retained.on_state)
-        self._register_step(WorkloadDemand, holds.note_demand)
+        self._register_step(WorkloadDemand, _on_demand)
         self._register_step(VehicleMode, self._on_mode)
         self._register_step(Cleared, self._on_cleared)
         self._register_step(BadRequest, _refuse)
@@ -108,7 +109,7 @@ class ResourceManager(Durable):
         self.handlers[kind] = handle
 
     def subscriptions(self) -> list[Subscription]:
-        """The demand is optional: the access rules of 0.2.0 deny it, and only the yielding of holds needs it."""
+        """The demand is optional: the access rules of 0.2.0 deny it, and only holds and borrowing need it."""
         demand = topic_of(WorkloadDemand).filter()
         return [
             Subscription(one.filter, one.qos, optional=one.filter == demand) for one in super().subscriptions()
@@ -181,6 +182,7 @@ class ResourceManager(Durable):
         try:
             step(work)
             containers.judge_ended(work)
+            borrowing.review(work)
             out = work.finish()
             self.ledger.commit(work.notices)
         except BaseException as error:
@@ -219,7 +221,13 @@ class ResourceManager(Durable):
             self._settings = self._configured
         elif cleared.message is WorkloadDemand:
             work.live.late.pop((cleared.values["node"], cleared.values["workload_id"]), None)
+            borrowing.drop_plan(work, cleared.values["node"], cleared.values["workload_id"])
         retained.on_cleared(work, cleared)
+
+
+def _on_demand(work: UnitOfWork, plan: WorkloadDemand) -> None:
+    holds.note_demand(work, plan)
+    borrowing.note_plan(work, plan)
 
 
 def _publish_all(work: UnitOfWork) -> None:

@@ -19,9 +19,10 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.unit_of_work import UnitOfWork
 from schemas.enums import DesiredOperation, Reason, SyncState
-from schemas.limits import KINDS, ROOMS, Amount, Limits
+from schemas.limits import KINDS, ROOMS, Amount, Limits, is_lowest_weight
 from schemas.node import why_unsupported
 from schemas.resources import DesiredReply, DesiredRequest
+from schemas.scaling import LOAN
 
 _RESERVATION_ENDED: Final = Refusal(Reason.EXPIRED, "the reservation has ended; validate again")
 _EARLY_RECORD_REFUSED: Final = Refusal(Reason.EXPIRED, "this RECORD did not wait for a grant, and does not hold")
@@ -93,7 +94,7 @@ def _why_not_recorded(
     if asked != row.target:
         text = f"target ({asked}) is not what was reserved, ({row.target})"
         return failed(Reason.INVALID_TARGET, text)
-    late = why_no_capacity(work, record, row.target) if record.withheld else None
+    late = why_no_capacity(work, record, row.target, row.action_id) if record.withheld else None
     if late is not None:
         # Recording would count the withheld limits again. They were not reserved, and others took their capacity.
         return Refusal(Reason.EXPIRED, late.message)
@@ -101,9 +102,27 @@ def _why_not_recorded(
         return failed(
             Reason.QUERY_FAILED, f"the limits of {row.workload} are not known, so nothing could be undone"
         )
+    own = _own_cpu(record, request)
+    if (
+        own != record.cpu_baseline
+        and asked.cpu_limit is None
+        and (short := why_no_capacity(work, record, Limits(cpu_limit=own)))
+    ):
+        text = f"{record.name} may borrow only at the lowest weight; lower its CPU limit in the same action"
+        return failed(short.reason, f"{text}. Else it {short.message}")
     unsupported = work.node(row.node).unsupported
     text = why_unsupported(row.node, unsupported, request.target) or why_bound_unreadable(record, request.target)
     return failed(Reason.UNSUPPORTED, text) if text else None
+
+
+def _own_cpu(record: WorkloadRecord, request: DesiredRequest) -> int | None:
+    """A background job's baseline once this is recorded. Only a loan at the lowest weight is not its own."""
+    target = request.target
+    heavier = target.cpu_shares is not None and not is_lowest_weight(target.cpu_shares)
+    granted = target.cpu_limit is not None and not request.action_id.startswith(LOAN)
+    if record.cpu_baseline is None or not (heavier or granted):
+        return record.cpu_baseline
+    return max(record.cpu_baseline, record.in_force.merged(record.desired_limits).merged(target).cpu_limit or 0)
 
 
 def _record_granted(
@@ -121,6 +140,7 @@ def _record_granted(
         restoring=record.restoring - names,
         attempt=0,
         withheld=False,
+        cpu_baseline=_own_cpu(record, request),
     )
     work.save(desired, SyncEvent.RECORDED)
     start_lease(work, row.action_id)

@@ -12,7 +12,7 @@ from schemas.enums import Reason, ReconcileCause, SyncState, Verdict
 from schemas.labels import OwnPolicy
 from schemas.limits import ROOMS, Amount, Limits, mismatches
 from schemas.message import LARGEST_INTEGER
-from schemas.node import Parent
+from schemas.node import CpuPlace, Parent
 from schemas.resources import ATTEMPT_MAX, Fence, LastFailure, ResourceState
 
 if TYPE_CHECKING:
@@ -178,6 +178,11 @@ class WorkloadRecord:
     usage: Amount = _NOTHING
     parents: tuple[Parent, ...] = ()
     """The pods or slices that limit this container together with others, as last seen."""
+    cpu_place: CpuPlace | None = None
+    cpu_baseline: int | None = None
+    """The millicores that are a background job's own; None: PolicyManager does not want it to borrow."""
+    not_borrowing: str | None = None
+    """Why its whole limit is allocated all the same."""
     fence: Fence | None = None
     attempt: int = 0
     """Highest attempt known for the present generation."""
@@ -233,6 +238,11 @@ class WorkloadRecord:
         return self.desired is not None
 
     @property
+    def borrows_above(self) -> int | None:
+        """The CPU limit above which nothing is allocated; None: the workload may not borrow."""
+        return None if self.not_borrowing else self.cpu_baseline
+
+    @property
     def awaits_start(self) -> bool:
         """Whether the container was lately OOM-killed. It may be given limits for its next start."""
         return bool(self.oom_killed) and not (self.running or self.dormant)
@@ -265,6 +275,8 @@ class WorkloadRecord:
             "policy": self.policy,
             "exit_code": self.exit_code,
             "oom_killed": self.oom_killed,
+            "cpu_baseline": self.borrows_above,
+            "not_borrowing": self.not_borrowing,
         }
 
     def view(self) -> ResourceState:

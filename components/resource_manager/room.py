@@ -16,6 +16,7 @@ from schemas.limits import CPU, ROOMS, Amount, Limits, amount_of
 from schemas.message import LARGEST_INTEGER
 from schemas.node import Parent
 from schemas.resources import NodeCapacity
+from schemas.scaling import LOAN
 
 _NOTHING: Final = (0,) * len(ROOMS)
 Numbers = Sequence[int]
@@ -38,7 +39,7 @@ def allocated(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Amount:
     """The capacity one workload takes: the largest of the limits that it has, may have, or may return to.
 
     That is desired, actual (last known; measured use where unlimited), and target and rollback of every action
-    open or held.
+    open or held. What a background job borrows does not count.
     """
     return _amount(share(record, rows).taken)
 
@@ -60,6 +61,10 @@ def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
     for row in active:
         sources.append(_counted_amounts(row.target, record, frozenset()))
         sources.append(_counted_amounts(row.rollback, record, row.rollback_unlimited))
+    if (baseline := record.borrows_above) is not None:
+        granted = (row.target.cpu_limit or 0 for row in active if not row.action_id.startswith(LOAN))
+        most = max((baseline, *granted))
+        sources = [_with_cpu_at_most(one, most) for one in sources]
     taken = tuple(map(max, zip(*sources, strict=True)))
     unlimited = record.running and record.actual is not None and bool(unset or record.unlimited)
     asked = (record.in_force, record.desired or Limits(), *(row.target for row in active))
@@ -77,13 +82,15 @@ def without_outranked_use(shares: Mapping[str, Share], priority_of: Callable[[st
     limited = (name for name, one in shares.items() if any(one.taken) and not one.cpu_by_use)
     highest = max(map(priority_of, limited), default=0)
     return (
-        one._replace(
-            taken=[0 if kind is CPU else part for kind, part in zip(ROOMS.values(), one.taken, strict=True)]
-        )
+        one._replace(taken=_with_cpu_at_most(one.taken, 0))
         if one.cpu_by_use and priority_of(name) < highest
         else one
         for name, one in shares.items()
     )
+
+
+def _with_cpu_at_most(numbers: Numbers, most: int) -> Numbers:
+    return [min(part, most) if kind is CPU else part for kind, part in zip(ROOMS.values(), numbers, strict=True)]
 
 
 def _counted_amounts(limits: Limits, record: WorkloadRecord, by_use: frozenset[str]) -> list[int]:

@@ -54,6 +54,22 @@ def test_the_weight_is_read_from_the_unit_and_written_there(tmp_path):
     assert kernel.read(CONTAINER).limits.cpu_shares == 8192
 
 
+@pytest.mark.parametrize(
+    ("parent", "scaled", "millicores", "place"),
+    [
+        (UNIT, True, 500, ("/system.slice", 1, None)),
+        (UNIT, False, 500, ("/system.slice", 1, 500)),
+        (UNIT, False, 9_000_000, ("/system.slice", 1, None)),
+        ("machine.slice/pod.slice", True, 500, ("/machine.slice/pod.slice", 2, 500)),
+    ],
+)
+def test_a_quadlets_weight_counts_in_its_slice_and_a_members_in_its_pod(
+    tmp_path, parent, scaled, millicores, place
+):
+    found = quadlet(tmp_path, quota(millicores), scaled=scaled, parent=parent).read(CONTAINER).cpu_place
+    assert (found.path, len(found.shares), found.quota) == place
+
+
 def test_an_idle_unit_gets_no_weight(tmp_path):
     assert "CPUWeight=idle" in quadlet(tmp_path, {"cpu__idle": "1"}).refuse_weight(CONTAINER, list).message
 

@@ -20,9 +20,9 @@ from components.node_agent.podman.runqueue import RunQueue
 from components.node_agent.podman.units import UNIT_LIMITS, WEIGHT, UnitCounters, unit_of
 from components.node_agent.podman.watches import Watches
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Enforced, QuickReading
-from schemas.limits import ROOMS, Limits
-from schemas.node import Parent
-from schemas.units import BYTES_PER_MIB
+from schemas.limits import ROOMS, Limits, parse_cpuset
+from schemas.node import CGROUP_PATH_MAX, CpuPlace, Parent
+from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
 PARENT_ID_MAX: Final = 256
 CACHE_LEFT: Final = 0.1
@@ -191,9 +191,20 @@ def _limits(form: Format, placement: Placement, around: Surroundings) -> Enforce
         memory_high=None if high is None else high // BYTES_PER_MIB,
         unchangeable=_unchangeable(placement),
         groups=_groups(shared),
+        cpu_place=_cpu_place(form, placement.levels["cpu"].above[1 if unit else 0 :], Limits(**parents)),
         unit=unit.name if unit else None,
         unit_ceiling=Limits(**ceiling),
     )
+
+
+def _cpu_place(form: Format, above: tuple[str, ...], parents: Limits) -> CpuPlace | None:
+    """Where a weight counts. `above`: the cgroups over the one that has it, the innermost first."""
+    if len(path := above[0].removeprefix(above[-1])) > CGROUP_PATH_MAX:
+        return None
+    processors = len(parse_cpuset(parents.cpuset_cpus)) if parents.cpuset_cpus else os.cpu_count() or 1
+    binds = parents.cpu_limit is not None and parents.cpu_limit < processors * MILLICORES_PER_CPU
+    shares = tuple(CGROUP_KINDS[WEIGHT].read(form, level) or 0 for level in reversed(above[:-1]))
+    return CpuPlace(path=path, shares=shares, quota=parents.cpu_limit if binds else None)
 
 
 def _groups(shared: Mapping[str, Mapping[str, int]]) -> tuple[Parent, ...]:
