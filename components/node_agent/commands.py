@@ -26,6 +26,7 @@ NAMES_MAX: Final = 65_536
 """Fences are never forgotten, so their number is bounded: a sender may invent names."""
 RECONCILE_PREFIX: Final = "reconcile:"
 """How the action id of a reconcile begins. `schemas.scaling.OURS` reserves it."""
+_EARLIER_ATTEMPT: Final = "an earlier attempt was begun, and its effect is unknown"
 
 _ManualKey = tuple[str, str, str]
 
@@ -199,7 +200,7 @@ class Commands:
         settled = self.turns.settled(now.monotonic)
         outputs: list[Output] = []
         for write in self.turns.expired(now.monotonic):
-            text = f"{write.name} was busy until the deadline; nothing was begun"
+            text = f"{write.name} was busy until the deadline"
             outputs.append(self._answer(write, _refused(Reason.RUNTIME_TIMEOUT, text)))
         outputs += [*self._start_writes(), *self._settling.poll(now, self.tick)]
         return [*outputs, *self._settled(now)] if settled else outputs
@@ -239,6 +240,9 @@ class Commands:
             return reply  # it is no longer known whether anything was written
         if fenced.written or not self.turns.is_writing(write.name, generation):
             reply = reply.model_copy(update={"written": fenced.written})
+        if result.reason is Reason.RUNTIME_TIMEOUT and not result.wrote:
+            told = "nothing was begun" if reply.written is False else _EARLIER_ATTEMPT
+            reply = reply.model_copy(update={"message": f"{reply.message}; {told}"[:4096]})
         if fenced.fence == _fence(write.request):
             fenced.answer = reply
         return reply

@@ -311,7 +311,7 @@ def _limits_unknown(why: Refusal, error: ContainerRuntimeError | None) -> Refusa
 
 
 def _deadline_passed(order: UpdateOrder) -> Refusal:
-    text = f"the deadline passed before {order.workload} could be written to; nothing was begun"
+    text = f"the deadline passed before {order.workload} could be written to"
     return Refusal(Reason.RUNTIME_TIMEOUT, text)
 
 

@@ -220,6 +220,18 @@ def test_what_waits_past_its_deadline_is_answered_and_never_begins(driver: Agent
     assert driver.limits().cpu_limit == 2000
 
 
+def test_a_second_attempt_that_times_out_does_not_deny_the_first(driver: AgentDriver) -> None:
+    driver.handle(driver.command(5, cpu_limit=2000))
+    driver.handle(driver.command(5, cpu_limit=2000, attempt=2, deadline_ms=1000))
+    (waited,) = of_type(driver.advance(1.1), UpdateReply)
+    driver.run_updates()
+    driver.handle(driver.command(5, cpu_limit=2000, attempt=3, deadline_ms=1000))
+    driver.clock.seconds += 1.1
+    (too_late,) = of_type(driver.run_updates(), UpdateReply)
+    assert driver.limits().cpu_limit == 2000
+    assert all(one.message.endswith("its effect is unknown") for one in (waited, too_late))
+
+
 def test_a_command_that_reaches_the_pool_too_late_never_begins(driver: AgentDriver) -> None:
     driver.handle(driver.command(5, cpu_limit=2000, deadline_ms=1000))
     driver.clock.seconds += 1.1
