@@ -4125,6 +4125,16 @@ components:
       required:
       - bottleneck
       type: object
+    Ending:
+      description: How an episode ended.
+      enum:
+      - RECOVERED
+      - LOAD_ENDED
+      - SAMPLES_STOPPED
+      - CONTAINER_ENDED
+      - PIRISCALE_STOPPED
+      - RULES_CHANGED
+      type: string
     EventOutcome:
       description: How a performance event ended.
       enum:
@@ -5047,6 +5057,10 @@ components:
           minimum: 0
           type: integer
           description: time from the first sign to the next good sample
+        ending:
+          description: 'how the episode ended; absent: not known'
+          allOf:
+          - $ref: '#/components/schemas/Ending'
       type: object
       required:
       - event_id
@@ -5106,6 +5120,10 @@ components:
           maxLength: 4096
           type: string
           description: an explanation for people, with numbers and units
+        ending:
+          description: only just before the deletion, if no event tells the end
+          allOf:
+          - $ref: '#/components/schemas/Ending'
       type: object
       required:
       - episode_id

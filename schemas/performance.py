@@ -1,5 +1,6 @@
 """Performance events and their outcomes."""
 
+from enum import StrEnum
 from typing import Annotated, ClassVar, Final, Literal
 
 from pydantic import Field
@@ -15,6 +16,40 @@ LOWER_IS_WORSE: Final = frozenset({"throughput"})
 USE_METRICS: Final = frozenset({"cpu_percent", "throttled_percent", "memory_percent"})
 NEEDLESS: Final = "; the raise was needless"
 """Ends the message of an effect whose metric became better by itself."""
+
+
+class Ending(StrEnum):
+    """How an episode ended."""
+
+    RECOVERED = "RECOVERED"
+    LOAD_ENDED = "LOAD_ENDED"
+    """Its metric is good again, but it does far less work than while it was late."""
+    SAMPLES_STOPPED = "SAMPLES_STOPPED"
+    CONTAINER_ENDED = "CONTAINER_ENDED"
+    PIRISCALE_STOPPED = "PIRISCALE_STOPPED"
+    """MonitoringServer or the node's agent stopped, so the end was not seen."""
+    RULES_CHANGED = "RULES_CHANGED"
+    """Other thresholds apply, as in another mode, or none, as to a frozen container."""
+
+    @property
+    def words(self) -> str:
+        """The ending for people."""
+        return _ENDINGS[self]
+
+    @property
+    def in_time(self) -> bool:
+        """Whether samples showed the workload within its thresholds again."""
+        return self in (Ending.RECOVERED, Ending.LOAD_ENDED)
+
+
+_ENDINGS: Final = {
+    Ending.RECOVERED: "recovered",
+    Ending.LOAD_ENDED: "the load ended",
+    Ending.SAMPLES_STOPPED: "the samples stopped",
+    Ending.CONTAINER_ENDED: "the container ended",
+    Ending.PIRISCALE_STOPPED: "piriscale stopped",
+    Ending.RULES_CHANGED: "its thresholds changed",
+}
 
 
 class Indicator(Frozen):
@@ -74,6 +109,7 @@ class PerfRecovered(PerfEvent):
     status: Literal[PerfStatus.RECOVERED] = PerfStatus.RECOVERED
     lasted_ms: Count | None = Field(None, description="time from the first sign to this recovery")
     relief_ms: Count | None = Field(None, description="time from the first sign to the next good sample")
+    ending: Ending | None = Field(None, description="how the episode ended; absent: not known")
 
 
 class PerfState(Message):
@@ -85,6 +121,7 @@ class PerfState(Message):
     since: Count = Field(description="when the first sign came, UTC epoch ms")
     indicators: Annotated[tuple[Indicator, ...], Field(max_length=64)] = ()
     message: Text = ""
+    ending: Ending | None = Field(None, description="only just before the deletion, if no event tells the end")
 
     @staticmethod
     def message_of(indicators: tuple[Indicator, ...], outcome: "PerfOutcome | None") -> str:

@@ -4,10 +4,12 @@ from collections.abc import Iterable
 from typing import Final
 
 from components.common.component import Instant, Output
+from components.monitoring_server.ending import after_restart, when_silent
+from components.monitoring_server.episode import Episode
 from components.monitoring_server.fleet import WORKLOADS_MAX, Fleet
-from components.monitoring_server.workload import Episode, Workload
+from components.monitoring_server.workload import Workload
 from schemas.codec import Cleared
-from schemas.performance import PerfState
+from schemas.performance import Ending, PerfState
 
 TAKE_OVER_S: Final = 60.0
 """An episode from an earlier process run ends if it is not seen again within this time."""
@@ -20,8 +22,8 @@ class OpenEpisodes:
 
     def __init__(self) -> None:
         self._published: dict[Key, PerfState] = {}
-        self._earlier: dict[Key, tuple[str, int, float]] = {}
-        """Episodes of an earlier process run: id, first sign (UTC epoch ms), expiry (monotonic s)."""
+        self._earlier: dict[Key, tuple[PerfState, float]] = {}
+        """Episodes of an earlier process run, each with its expiry (monotonic s)."""
 
     def all(self) -> Iterable[PerfState]:
         """The retained states, to be published again: the broker may have lost them."""
@@ -30,10 +32,22 @@ class OpenEpisodes:
     def inherited(self, workload: Workload, now: Instant) -> Episode | None:
         """Take over the workload's episode from an earlier process run, if there is one."""
         found = self._earlier.pop((workload.node, workload.name), None)
-        if found is None:
+        if found is None or found[0].ending is not None:
             return None
-        episode_id, since, _ = found
-        return Episode(episode_id, now.monotonic - max(0, now.epoch_ms - since) / 1000)
+        return Episode(found[0].episode_id, now.monotonic - max(0, now.epoch_ms - found[0].since) / 1000)
+
+    def ended_unseen(self, workload: Workload) -> tuple[str, Ending] | None:
+        """Id and ending of an episode that silence or a restart cut off, once the workload is in time again."""
+        last = workload.last_episode
+        if last is not None:  # a retained state is only the broker's echo then
+            return (
+                (last.episode_id, last.untold) if last.untold and all(one.clear for one in last.windows) else None
+            )
+        found = self._earlier.get((workload.node, workload.name)) if self._earlier else None
+        if found is None or found[0].ending is not None:
+            return None
+        ending = after_restart(workload, found[0])
+        return (found[0].episode_id, ending) if ending else None
 
     def update(self, workload: Workload, episode: Episode, now: Instant) -> PerfState:
         """The state to publish for an open episode."""
@@ -53,21 +67,36 @@ class OpenEpisodes:
         """Remember a retained state that this process run did not publish."""
         key = (state.node, state.workload_id)
         if key not in self._published and len(self._earlier) < WORKLOADS_MAX:
-            self._earlier[key] = (state.episode_id, state.since, now.monotonic + TAKE_OVER_S)
+            self._earlier[key] = (state, now.monotonic + TAKE_OVER_S)
         return []
 
     def forget(self, key: Key) -> None:
         """Forget an earlier run's episode whose topic was cleared."""
         self._earlier.pop(key, None)
 
-    def ended(self, key: Key) -> list[Cleared]:
-        """Clear the topic of an episode."""
-        known = self._published.pop(key, None) or self._earlier.pop(key, None)
-        return [] if known is None else [Cleared(PerfState, {"node": key[0], "workload_id": key[1]})]
+    def ended(self, key: Key, untold: Ending | None = None) -> list[Output]:
+        """Clear the topic of an episode. An ending that no event has told is its last state."""
+        known = self._published.pop(key, None) or self._earlier.pop(key, (None,))[0]
+        if known is None:
+            return []
+        cleared = Cleared(PerfState, {"node": key[0], "workload_id": key[1]})
+        if untold is None or known.ending is not None:
+            return [cleared]
+        same = known.model_dump(include={"node", "workload_id", "episode_id", "since"})
+        return [PerfState(**same, ending=untold, message=untold.words), cleared]
 
-    def sweep(self, fleet: Fleet, now: float) -> list[Cleared]:
-        """Clear the topics of workloads that went away, and of episodes that were not continued."""
-        found = {key: fleet.find(*key) for key in self._published}
-        gone = [key for key, workload in found.items() if workload is None or workload.episode is None]
-        gone += [key for key, (_, _, until) in self._earlier.items() if now >= until]
-        return [cleared for key in gone for cleared in self.ended(key)]
+    def end_all(self, node: str, ending: Ending) -> list[Output]:
+        """End the episodes of a node."""
+        return [out for key in list(self._published) if key[0] == node for out in self.ended(key, ending)]
+
+    def sweep(self, fleet: Fleet, now: float) -> list[Output]:
+        """End the episodes of workloads that went away or fell silent, and those that were not continued."""
+        out: list[Output] = []
+        for key in list(self._published):
+            if ending := when_silent(workload := fleet.find(*key), now):
+                out += self.ended(key, ending)
+                if workload is not None:
+                    workload.end_episode(ending)
+        for key in [key for key, (_, until) in self._earlier.items() if now >= until]:
+            out += self.ended(key, Ending.PIRISCALE_STOPPED)
+        return out

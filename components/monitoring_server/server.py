@@ -12,6 +12,8 @@ from components.common.component import Component, Instant, Output
 from components.common.presence import away, supersedes
 from components.common.repeater import Repeater
 from components.common.settings import Settings
+from components.monitoring_server.ending import late_until, when_calm
+from components.monitoring_server.episode import Episode
 from components.monitoring_server.episodes import OpenEpisodes
 from components.monitoring_server.evidence import Grade
 from components.monitoring_server.exposition import EventCounters, families
@@ -19,13 +21,21 @@ from components.monitoring_server.fleet import NODES_MAX, Changes, Fleet, Node
 from components.monitoring_server.health import Health
 from components.monitoring_server.partition import Partition
 from components.monitoring_server.unmatched import Unmatched
-from components.monitoring_server.workload import Episode, Workload
+from components.monitoring_server.workload import Workload
 from schemas.codec import Cleared, Malformed
 from schemas.enums import EventOutcome, PerfStatus, Reason
 from schemas.metrics import AppMetrics, AppValue, ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus
-from schemas.performance import PerfDegraded, PerfEvent, PerfOutcome, PerfRecovered, PerfState, WorkloadHealth
+from schemas.performance import (
+    Ending,
+    PerfDegraded,
+    PerfEvent,
+    PerfOutcome,
+    PerfRecovered,
+    PerfState,
+    WorkloadHealth,
+)
 from schemas.scaling import NodeLoans, VehicleMode
 from schemas.topics import Role
 
@@ -121,8 +131,8 @@ class MonitoringServer(Component):
                 out += self._follow_up_episode(workload, episode, now)
         if at >= self._sweep_at:
             self._sweep_at = at + SWEEP_S
-            self.fleet.forget_silent(at)
             out += self._open.sweep(self.fleet, at)
+            self.fleet.forget_silent(at)
         return out + self._health.tick(at)
 
     def samples(self) -> Iterable[Metric]:
@@ -154,7 +164,7 @@ class MonitoringServer(Component):
                 workload.add_kills(use, at, proof=False)
             elif workload.runtime_id != use.runtime_id:
                 out += self._other_container(node, workload, use, now)
-            elif workload.add_use(use, at):
+            elif workload.add_use(use, at) or self._open.ended_unseen(workload):
                 out += self._judge(workload, now)
         return out
 
@@ -166,9 +176,9 @@ class MonitoringServer(Component):
         out: list[Output] = []
         if workload.runtime_id:
             workload.start_new_container(now.monotonic)  # no recovery is told: it would end the new one's boost
-            out += self._open.ended((workload.node, workload.name))
+            out += self._open.ended((workload.node, workload.name), Ending.CONTAINER_ENDED)
         if stray := self.fleet.identify(node, workload, use.runtime_id):
-            out += self._end(stray, now)
+            out += self._end(stray, Ending.RULES_CHANGED, now)
         return out + self._judge(workload, now) if workload.add_use(use, now.monotonic) else out
 
     def _on_app(self, message: AppMetrics, now: Instant, below: str = "") -> list[Output]:
@@ -184,8 +194,9 @@ class MonitoringServer(Component):
         for sample in message.samples:
             workload.add_app(sample, now.monotonic)
         if workload.just_became_ready(now.monotonic):
+            out = [] if workload.episode else self._open.ended((node.name, name), Ending.PIRISCALE_STOPPED)
             workload.episode = workload.episode or Episode(self._new_id(), now.monotonic)
-            out = self._end(workload, now)  # the recovery ends its start-up boost
+            out += self._end(workload, Ending.RECOVERED, now)  # the recovery ends its start-up boost
             workload.reset(now.monotonic)  # the slow samples of its start must not begin another episode
             return out
         return self._judge(workload, now)
@@ -206,8 +217,12 @@ class MonitoringServer(Component):
         change, episode = workload.new_status(now.monotonic), workload.episode
         if change is PerfStatus.DEGRADED:
             return self._begin(workload, now)
-        if change is PerfStatus.RECOVERED:
-            return self._end(workload, now)
+        if episode and change is PerfStatus.RECOVERED:
+            ending = when_calm(workload, episode, now.monotonic)
+            return self._end(workload, ending, now) if ending else []
+        if episode is None and (unseen := self._open.ended_unseen(workload)):
+            workload.episode = Episode(unseen[0], now.monotonic)
+            return self._end(workload, unseen[1], now, seen=False)
         if episode and episode.event_id not in self._events and workload.persists(episode, now.monotonic):
             return self._follow_up_episode(workload, episode, now)
         return []
@@ -231,20 +246,20 @@ class MonitoringServer(Component):
         )
         episode.raised_at = workload.acted_at = now.monotonic
         episode.grade = workload.grade(episode, now.monotonic)
+        if event.usage and event.limits and any(one.is_app_metric and one.over for one in event.indicators):
+            episode.note_load(event.usage.cpu, event.limits.memory_limit)
         killed = event.strain and event.strain.oom_kills and event.limits and event.limits.memory_limit
         episode.killed_at_limit_mib, workload.pending_kills = killed or 0, None
         return [event, self._open.update(workload, episode, now)]
 
-    def _end(self, workload: Workload, now: Instant) -> list[Output]:
+    def _end(self, workload: Workload, ending: Ending, now: Instant, *, seen: bool = True) -> list[Output]:
         episode = workload.episode
         if episode is None:
             return []
-        lasted_ms = round((now.monotonic - episode.first_bad_at) * 1000)
-        relief_ms = round(max(0, workload.good_at(episode, now.monotonic) - episode.first_bad_at) * 1000)
-        event = self._publish_event(
-            PerfRecovered, workload, episode, now, lasted_ms=lasted_ms, relief_ms=relief_ms
-        )
-        workload.episode = None
+        ends = {"lasted_ms": now.monotonic, "relief_ms": late_until(workload, episode, now.monotonic)}
+        times = {name: round((at - episode.first_bad_at) * 1000) for name, at in ends.items() if seen}
+        event = self._publish_event(PerfRecovered, workload, episode, now, ending=ending, **times)
+        workload.end_episode()
         return [event, *self._open.ended((workload.node, workload.name))]
 
     def _follow_up_episode(self, workload: Workload, episode: Episode, now: Instant) -> list[Output]:
@@ -263,7 +278,7 @@ class MonitoringServer(Component):
         heapq.heappush(self._follow_ups, (due, next(self._order), workload, episode))
 
     def _publish_event(
-        self, kind: type[PerfEvent], workload: Workload, episode: Episode, now: Instant, **more: int
+        self, kind: type[PerfEvent], workload: Workload, episode: Episode, now: Instant, **more: object
     ) -> PerfEvent:
         """A new event. It is repeated until its outcome comes."""
         at, event_id, stale_s = now.monotonic, self._new_id(), self._settings.stale_s
@@ -333,24 +348,24 @@ class MonitoringServer(Component):
         """Other rules end an episode. A kill that was waiting for its threshold is judged by them."""
         out: list[Output] = []
         for workload, rules in changes:
-            out += self._end(workload, now)
+            out += self._end(workload, Ending.RULES_CHANGED, now)
             workload.apply_rules(rules)
             out += self._judge(workload, now)
         return out
 
-    def _on_agent(self, message: ComponentStatus, now: Instant) -> list[Output]:
+    def _on_agent(self, message: ComponentStatus, _now: Instant) -> list[Output]:
         known = self._agents.get(message.instance)
         if message.component != Role.NODE_AGENT or (known is None and len(self._agents) >= NODES_MAX):
             return []
         if not supersedes(known, message):
             return []
         self._agents[message.instance] = message
-        return self._forget_node(message.instance, now) if away(message) else []
+        return self._forget_node(message.instance) if away(message) else []
 
-    def _forget_node(self, node: str, now: Instant) -> list[Output]:
+    def _forget_node(self, node: str) -> list[Output]:
         self.fleet.drop(node)
         self._unmatched.forget(node)
-        return list(self._open.sweep(self.fleet, now.monotonic))
+        return self._open.end_all(node, Ending.PIRISCALE_STOPPED)
 
     def _on_cleared(self, item: Cleared, now: Instant) -> list[Output]:
         if item.message is VehicleMode:
@@ -363,8 +378,8 @@ class MonitoringServer(Component):
             return self._apply(self.fleet.lend(item.values["node"], set()), now)
         elif item.message is NodeInfo:
             self._health.forget_node(item.values["node"])
-            return self._forget_node(item.values["node"], now)
+            return self._forget_node(item.values["node"])
         elif item.message is ComponentStatus and item.values["component"] == Role.NODE_AGENT:
             self._agents.pop(item.values["instance"], None)
-            return self._forget_node(item.values["instance"], now)
+            return self._forget_node(item.values["instance"])
         return []

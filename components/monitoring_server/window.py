@@ -3,6 +3,7 @@
 This code runs for every sample of the fleet. So it judges by bit masks, not by the samples themselves.
 """
 
+import math
 from collections import deque
 from statistics import median_high, median_low
 from typing import Final
@@ -14,6 +15,8 @@ from schemas.performance import LOWER_IS_WORSE, Indicator
 
 WORSE_BY: Final = 0.25
 """A value is clearly worse by this share. Less may be noise."""
+WITHIN_S: Final = 10.0
+"""So long within the threshold is a recovery, however narrowly. A capped frame rate never gets further."""
 
 
 class Window:
@@ -33,8 +36,10 @@ class Window:
         """Whether none of them is."""
         self.first_bad_at = NEVER
         """When the first bad sample of the latest series arrived."""
-        self.good_at = NEVER
-        """When the latest series of good samples began."""
+        self.within_since = math.inf
+        """Since when all samples are within the threshold, also across changes of limits."""
+        self._within = 0
+        """How many samples those are."""
         margin = settings.hysteresis_percent / 100
         self._sign = -1.0 if threshold.lower_is_worse else 1.0
         self._bad = threshold.value * self._sign
@@ -63,14 +68,17 @@ class Window:
         if self._pace is not None:
             self._stale_s = self._pace.stale_s(self._least_s)
         if now - self.at > self._stale_s:
+            self._within = self._within if self.at == NEVER else 0
             self.reset()
         signed = value * self._sign
         unclear = signed > self._good and not count_as_good
         bad = unclear and signed > self._bad and not already_reported
         if bad and not self._over_bits:
             self.first_bad_at = now
-        if not unclear and (self._unclear_bits & 1 or not self._taken):
-            self.good_at = now
+        if unclear and signed > self._bad:
+            self._within, self.within_since = 0, math.inf
+        else:
+            self._within, self.within_since = self._within + 1, self.within_since if self._within else now
         self._taken += 1
         self._unreported = 0 if already_reported else self._unreported + 1
         self.at = now
@@ -145,8 +153,14 @@ class Window:
 
     @property
     def clear(self) -> bool:
-        """Whether there are enough samples, and all of them are under the threshold by the hysteresis."""
-        return self.enough and not self._unclear_bits
+        """Whether enough samples are all under the threshold by the hysteresis, or within it for long."""
+        lasts = self.within and self.at - self.within_since >= WITHIN_S
+        return lasts or (self.enough and not self._unclear_bits)
+
+    @property
+    def within(self) -> bool:
+        """Whether a whole window of samples is within the threshold."""
+        return self._within >= self._full.bit_length()
 
     @property
     def indicator(self) -> Indicator:

@@ -1,11 +1,11 @@
 """One workload as MonitoringServer sees it: what was last measured, and whether it is in an episode."""
 
-from dataclasses import dataclass, field
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 from components.common.signs import cache_is_short
 from components.monitoring_server.confirmation import Confirmation
+from components.monitoring_server.episode import Episode
 from components.monitoring_server.evidence import Grade, Recent
 from components.monitoring_server.memory import Growth, fills
 from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER, Pace
@@ -15,7 +15,7 @@ from schemas.enums import PerfStatus
 from schemas.limits import SCALED, Amount
 from schemas.metrics import AppMetrics, ContainerUse, Strain
 from schemas.node import ContainerReport
-from schemas.performance import USE_METRICS, Indicator, PerfOutcome
+from schemas.performance import USE_METRICS, Ending, Indicator
 
 EPISODES_SOON: Final = 10
 """This many episodes may begin in a burst; after that, one per second."""
@@ -26,33 +26,6 @@ NAMES_KEPT: Final = 8
 _is_calm: Final = attrgetter("calm")
 _scaled: Final = attrgetter(*SCALED)
 """The values of the limits that a policy scales."""
-
-
-@dataclass
-class Episode:
-    """The time from the first sign of degradation to the recovery."""
-
-    episode_id: str
-    first_bad_at: float
-    """When the first sign came, monotonic seconds."""
-    since_ms: int = 0
-    """The same moment in UTC epoch ms, as it was first published."""
-    windows: set[Window] = field(default_factory=set)
-    """The metrics that crossed their threshold during the episode."""
-    event_id: str = ""
-    """The id of the newest event."""
-    reported_values: dict[str, float] = field(default_factory=dict)
-    """The metrics as that event told them."""
-    outcome: PerfOutcome | None = None
-    """The newest outcome of its events."""
-    raised_at: float = NEVER
-    """When the newest event was raised."""
-    due_at: float = NEVER
-    """When the next event is due, if nothing changes."""
-    grade: Grade = Grade.CONCLUSIVE
-    """The evidence of the newest event. If PolicyManager finds no cause in it, a better one is worth another."""
-    killed_at_limit_mib: int = 0
-    """The memory limit of a kill that the newest event reported. More kills under it wait for a regular event."""
 
 
 class Kills(NamedTuple):
@@ -108,6 +81,7 @@ class Workload:
         self.awaits_first_good_sample = rules.startup and (self.awaits_first_good_sample or not self.rules.startup)
         self.rules = rules
         self.episode: Episode | None = None
+        self.last_episode: Episode | None = None
         self.changed_at = self.acted_at = NEVER
         """When the workload's limits last changed; when they did, or an event was raised. Monotonic seconds."""
         of_app = [one for one in rules.thresholds if one.metric not in USE_METRICS]
@@ -165,9 +139,14 @@ class Workload:
         if self.episode is None and self.pending_kills is None and all(map(_is_calm, self.windows)):
             self._recent = None
             return False
-        self._recent = self._recent or Recent()
-        self._recent.add(use, now, span)
+        self._add_evidence(use, now, span)
         return True
+
+    def _add_evidence(self, use: ContainerUse, now: float, span_s: float) -> None:
+        self._recent = self._recent or Recent()
+        self._recent.add(use, now, span_s)
+        if self.episode is not None and self.episode.load is not None:
+            self.episode.load.add(use, now - span_s)
 
     def _add_memory(
         self, window: Window, before: ContainerUse | None, use: ContainerUse, span_s: float, now: float
@@ -309,8 +288,14 @@ class Workload:
         if not self.awaits_first_good_sample:
             return False
         fresh = [window for window in self.app_windows if window.fresh(now)]
-        self.awaits_first_good_sample = not fresh or not all(window.good for window in fresh)
+        self.awaits_first_good_sample = not fresh or not all(window.good or window.clear for window in fresh)
         return not self.awaits_first_good_sample
+
+    def end_episode(self, untold: Ending | None = None) -> None:
+        """Close the open episode, if there is one. `untold` is its ending if no event has told that."""
+        if self.episode is not None:
+            self.episode.untold = untold
+            self.episode, self.last_episode = None, self.episode
 
     def may_begin_episode(self, now: float) -> bool:
         """Whether an episode may begin now. Episodes are logged and stored, so a flapping workload must wait."""
@@ -368,11 +353,6 @@ class Workload:
     def first_bad_at(self, now: float) -> float:
         """The earliest first sign among the metrics now over their threshold, monotonic seconds."""
         return min((window.first_bad_at for window in self._breached_windows(now)), default=now)
-
-    def good_at(self, episode: Episode, now: float) -> float:
-        """When the last of the episode's metrics became good again; the own ones, if it has any."""
-        good = [window for window in episode.windows if window.good]
-        return max((one.good_at for one in [one for one in good if one in self.app_windows] or good), default=now)
 
     def indicators(self, now: float) -> tuple[Indicator, ...]:
         """The metrics that the episode is about, own ones first. Then the other fresh own metrics."""

@@ -127,10 +127,10 @@ def test_the_end_of_an_episode_is_told_once_when_all_samples_are_well_under() ->
     assert monitor.latency(*[100] * 100) == []
 
 
-def test_a_latency_that_hovers_below_the_threshold_neither_ends_nor_flaps() -> None:
+def test_a_latency_that_hovers_around_the_threshold_neither_ends_nor_flaps() -> None:
     monitor = MonitorDriver()
     degraded(monitor)
-    events = monitor.latency(*[290, 299, 280, 271] * 5)
+    events = monitor.latency(*[290, 299, 301, 271] * 5)
     assert [event for event in events if isinstance(event, PerfRecovered)] == []
 
 
@@ -183,13 +183,13 @@ def test_silence_is_neither_degradation_nor_recovery() -> None:
     assert [type(event) for event in monitor.latency(100)] == [PerfRecovered]
 
 
-def test_an_episode_goes_on_when_its_samples_return() -> None:
+def test_bad_samples_after_a_long_silence_begin_a_new_episode() -> None:
     monitor = MonitorDriver()
     first = degraded(monitor)
     monitor.wait(60)
     assert monitor.latency(450, 450) == []
-    (event,) = monitor.latency(450, 450)
-    assert event.episode_id == first.episode_id
+    (event,) = monitor.latency(450)
+    assert event.episode_id != first.episode_id
 
 
 def test_a_stale_use_is_not_told() -> None:

@@ -21,6 +21,7 @@ from components.tools.cli.past import (
     Decision,
     Since,
     Until,
+    incomplete,
     merged,
     no_history,
     read_episodes,
@@ -181,9 +182,11 @@ def history(
     )
     settings = as_kept(settings, data)
     path = settings.history_file
+    if lack := incomplete(path):
+        remark(lack)
     parts: dict[str, Any] = {} if episodes else _read_journals(settings, selection)
     if episodes or since is not None or until is not None:
-        found = read_episodes(path, selection)
+        found = read_episodes(path, selection, is_copy=data is not None)
         if found is None and episodes:
             raise CliError(no_history(path))
         parts["episodes"] = found

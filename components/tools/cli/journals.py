@@ -96,5 +96,17 @@ def _add_endings(overview: Overview, path: Path) -> None:
 
 
 def _add_pauses(overview: Overview, path: Path) -> None:
+    overview.pauses_are(_read_pauses(path))
+
+
+def kept_pauses(settings: Settings) -> tuple[Pause, ...] | None:
+    """The pauses in PolicyManager's journal; None: it cannot be read here."""
+    with suppress(StorageError, PermissionError):
+        if (path := database_of(Role.POLICY_MANAGER, settings)).exists():
+            return _read_pauses(path)
+    return None
+
+
+def _read_pauses(path: Path) -> tuple[Pause, ...]:
     rows: Sequence[Any] = read_rows(path, _PAUSES)
-    overview.pauses_are(tuple(Pause(bool(paused), node, workload) for paused, node, workload in rows))
+    return tuple(Pause(bool(paused), node, workload) for paused, node, workload in rows)

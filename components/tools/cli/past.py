@@ -4,6 +4,7 @@ import heapq
 import sys
 import time
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, NamedTuple, TypeVar
@@ -17,12 +18,12 @@ from components.common.history_settings import read_period
 from components.common.storage import StorageError
 from components.tools.cli.errors import CliError
 from components.tools.cli.screen import console, show_table
-from components.tools.episodes.episode import Episode
+from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.explanation import cause_of, how_long, raises_of, sparkline, utc, verdict_of
-from components.tools.episodes.store import Filter, Kind, read_bodies, read_entries
+from components.tools.episodes.store import Filter, Kind, missing_log, read_bodies, read_entries
 from components.tools.overview.words import describe_indicators
 from schemas.limits import Limits
-from schemas.performance import PerfEffect, PerfOutcome
+from schemas.performance import PerfEffect, PerfOutcome, WorkloadHealth
 from schemas.scaling import ScalingAction, ScalingStatus
 
 T = TypeVar("T")
@@ -85,11 +86,29 @@ def read_file(path: Path, read: Callable[[], T]) -> T | None:
         raise CliError(f"{path}: a row is damaged, or was written by a newer version: {why}") from error
 
 
-def read_episodes(path: Path, wanted: Filter) -> list[Episode] | None:
-    """The newest episodes; None: no history is kept here. Raises CliError."""
-    return read_file(
+def read_episodes(path: Path, wanted: Filter, *, is_copy: bool = False) -> list[Episode] | None:
+    """The newest episodes; None: no history is kept here. In a copy none goes on. Raises CliError."""
+    found = read_file(
         path, lambda: [Episode.model_validate_json(body) for _, body in read_entries(path, Kind.EPISODE, wanted)]
     )
+    for one in found or ():
+        if is_copy and one.state is EpisodeState.OPEN:
+            one.state = EpisodeState.INTERRUPTED
+    return found
+
+
+def read_kills(path: Path, wanted: Filter) -> list[WorkloadHealth]:
+    """The newest reports of OOM kills. Raises CliError."""
+    parse = WorkloadHealth.model_validate_json
+    return read_file(path, lambda: [parse(body) for _, body in read_entries(path, Kind.KILL, wanted)]) or []
+
+
+def incomplete(path: Path) -> str:
+    """What a copy of the history lacks; empty: nothing, or it cannot be read, which its readers tell."""
+    with suppress(CliError):
+        if log := read_file(path, lambda: missing_log(path)):
+            return f"{log} is missing, which holds the newest entries: copy the whole folder"
+    return ""
 
 
 def read_kept(path: Path, wanted: Filter, action_ids: Iterable[str]) -> Kept:

@@ -18,6 +18,8 @@ from schemas.limits import KINDS
 from schemas.resources import ResourceState
 
 _BY_OPTION: Final = {kind.option: kind for kind in KINDS.values()}
+_UNSET: Final = {"patience": "unset"}
+"""Its default value has no effect."""
 
 
 def show_policies(
@@ -48,7 +50,7 @@ def show_policies(
             rows.append((node, name, thresholds or ("default" if watched else "–"), policy or "default"))
     if rows:
         default = ", ".join(
-            f"{key} {value}" for key, value in _values(PolicySettings()).items() if key != "observe"
+            f"{key} {value}" for key, value in (_values(PolicySettings()) | _UNSET).items() if key != "observe"
         )
         heads = ("NODE", "WORKLOAD", "DEGRADED BEYOND", "SCALED BY")
         show_table(screen, "thresholds and policies", heads, rows)

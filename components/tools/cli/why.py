@@ -12,16 +12,18 @@ from rich.console import Console
 from rich.text import Text
 
 from components.common.component import Instant
+from components.common.labelled import policy_for
+from components.common.pauses import Pause
 from components.common.presence import CONTROL_PLANE, away
 from components.common.settings import Settings
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.errors import CliError, UsageError
-from components.tools.cli.journals import as_kept, belongs_to_broker
+from components.tools.cli.journals import as_kept, belongs_to_broker, kept_pauses
 from components.tools.cli.options import Configured, Data, Json, Node, Workload
-from components.tools.cli.past import Until, no_history, read_episodes, read_file, remark
+from components.tools.cli.past import Until, incomplete, no_history, read_episodes, read_file, read_kills, remark
 from components.tools.cli.screen import console, printable
 from components.tools.episodes.episode import Change, Episode, EpisodeState
-from components.tools.episodes.explanation import Line, advise, document_of, headline, lines_of
+from components.tools.episodes.explanation import Line, advise, document_of, headline, lines_of, utc
 from components.tools.episodes.remedies import NO_SAMPLES, NO_THRESHOLD, Remedy, remedy_for
 from components.tools.episodes.store import Filter, read_workloads
 from components.tools.episodes.tracker import Tracker
@@ -30,6 +32,8 @@ from components.tools.overview.diagnoses import some_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.words import describe_threshold, listed
+from schemas.performance import WorkloadHealth
+from schemas.wording import for_people
 
 INDENT: Final = 12
 
@@ -86,12 +90,19 @@ def why(
             if path
             else None
         )
+        kills = read_kills(path, wanted) if path else []
     except CliError as error:
         if overview is None:
             raise
         remark(f"the history is left out: {error}")
-        kept = None
+        kept, kills = None, []
+    if kept:
+        _note_remedies_taken(kept[0], overview, settings)
     found = answer(key, overview, kept[0] if kept else None)
+    if kills:
+        _add_kills(found, kills[0])
+    if path and (lack := incomplete(path)):
+        remark(lack)
     if kept is None:
         remark(no_history(settings.history_file))
     if as_json:
@@ -117,6 +128,33 @@ def answer(key: Key, overview: Overview | None, last: Episode | None) -> Answer:
     ):
         found.lines.insert(0, ("now", present.headline.removeprefix(f"{key[1]} on {key[0]} ")))
     return found
+
+
+def _note_remedies_taken(episode: Episode, overview: Overview | None, settings: Settings) -> None:
+    """What a person has done since the episode is not advised again."""
+    key, pauses = (episode.node, episode.workload_id), kept_pauses(settings)
+    if overview is None:  # a pause may use a stable name, so any on its node may be its own
+        on_node = Pause(True, episode.node)
+        episode.pause_ended = pauses is not None and not any(one.paused and one.meets(on_node) for one in pauses)
+        return
+    if pauses is not None:
+        overview.pauses_are(pauses)
+    episode.pause_ended = overview.pauses_known and overview.pause_of(key) is None
+    episode.lenders += [
+        name
+        for (node, name), state in overview.workloads.items()
+        if node == episode.node and policy_for(settings, name, state.policy).lend
+    ]
+
+
+def _add_kills(found: Answer, kills: WorkloadHealth) -> None:
+    """Tell the newest recorded kill, unless the answer does, or is about a later episode."""
+    text, at_ms = for_people(kills.attention or ""), kills.killed_at or 0
+    if any(text in line for _, line in found.lines) or (found.episode and at_ms < found.episode.since):
+        return
+    if not found.lines:
+        found.headline = f"{found.key[1]} on {found.key[0]} ran out of memory"
+    found.lines.insert(0, ("note", f"by {utc(at_ms)} UTC, {text}"))
 
 
 def show(found: Answer, screen: Console) -> None:
@@ -156,6 +194,8 @@ def _find(name: str, node: str | None, overview: Overview | None, path: Path | N
     known.update(past or ())
     if found := _on_node([key for key in known if key[1] == name], node):
         return found
+    if overview is None and path and (lack := incomplete(path)):
+        raise CliError(lack)
     names = sorted({key[1] for key in known if node in (None, key[0])})
     near = [one for one in names if name in one] or get_close_matches(name, names) or names
     problem = (

@@ -125,6 +125,7 @@ def timeline_row(line: Timeline) -> dict[str, Any]:
         "workload": line.workload,
         "cause": line.cause,
         "began": round(line.began_ms, 2),
+        "in_force": line.in_force_ms and round(line.in_force_ms, 2),
         "took_ms": None if line.took_ms is None else round(line.took_ms, 2),
         "outcome": line.outcome,
         "level": line.level,

@@ -7,22 +7,29 @@ from pydantic import BaseModel, Field
 
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from schemas.diagnosis import Bottleneck, Diagnosis
-from schemas.limits import Limits
-from schemas.performance import Indicator, PerfEffect
+from schemas.limits import MEMORY, Limits
+from schemas.performance import Ending, Indicator, PerfEffect
 
 CHART_POINTS_MAX: Final = 40
 CHART_STEP_MS: Final = 250
 
 
 class EpisodeState(StrEnum):
-    """Whether and how an episode ended."""
+    """Whether an episode has ended, and whether well. Its `ending` tells more."""
 
     OPEN = "OPEN"
     RECOVERED = "RECOVERED"
     ENDED = "ENDED"
-    """Without a recovery: its container or its node went away."""
+    """Without a recovery: such as when its container went away."""
     INTERRUPTED = "INTERRUPTED"
-    """The recorder stopped or lost the broker, so the end is not known."""
+    """piriscale stopped or lost the broker, so the end is not known."""
+
+    @classmethod
+    def after(cls, ending: Ending) -> "EpisodeState":
+        """The state of an episode that ended so."""
+        if ending is Ending.PIRISCALE_STOPPED:
+            return cls.INTERRUPTED
+        return cls.RECOVERED if ending.in_time else cls.ENDED
 
 
 class Chart(BaseModel):
@@ -67,6 +74,8 @@ class Episode(BaseModel):
     since: int
     """The first sign, UTC epoch ms."""
     state: EpisodeState = EpisodeState.OPEN
+    ending: Ending | None = None
+    """As MonitoringServer told it; None: it is open, or that was not heard."""
     late_ms: int = 0
     recorded_ms: int = 0
     """The time that the chart covers. Times in which nothing was recorded do not count."""
@@ -85,6 +94,12 @@ class Episode(BaseModel):
     demand: Limits = Limits()
     rival_priority: int | None = None
     """The highest priority of the diagnosed neighbours that have extra."""
+    lenders: list[str] = Field(default_factory=list)
+    """The diagnosed neighbours that lend already."""
+    pause_ended: bool = Field(False, exclude=True)
+    """Whether its scaling is known not to be paused now."""
+    killed_under_mib: int | None = None
+    """The memory limit at its newest OOM kill."""
     raised: dict[str, Change] = Field(default_factory=dict)
     """By workload: itself, and those that it depends on."""
     lowered: dict[str, Change] = Field(default_factory=dict)
@@ -105,6 +120,20 @@ class Episode(BaseModel):
 
         After a raise that helped, "nothing is short" only describes the wait for the next good sample.
         """
+        found = self._decisive()
+        if self.killed_under_mib and all(one.bottleneck is Bottleneck.NONE for one in found):
+            # PolicyManager finds nothing to raise if it has raised that limit before.
+            evidence = f"a process was killed for lack of memory under {MEMORY.show(self.killed_under_mib)}"
+            return (Diagnosis(bottleneck=Bottleneck.MEMORY_LIMIT, evidence=evidence, limit="memory_limit"),)
+        return found
+
+    @property
+    def killed_before_raise(self) -> bool:
+        """Whether it was killed under less memory than an earlier episode had got for it."""
+        had = self.raised.get(self.workload_id, Change()).before.memory_limit or self.limits.memory_limit
+        return 0 < (self.killed_under_mib or 0) < (had or 0) and self.by_hand is None
+
+    def _decisive(self) -> tuple[Diagnosis, ...]:
         if self.is_late and self.present in self.findings:
             return self.findings[self.present].diagnoses
         helped = self.effect is not None and self.effect.helped

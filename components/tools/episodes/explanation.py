@@ -9,17 +9,18 @@ from components.tools.episodes.remedies import Remedy, remedy_for
 from components.tools.overview.decisions import changed, result_of
 from components.tools.overview.diagnoses import name_bottleneck, some_of
 from components.tools.overview.words import lasting, listed, measure
+from schemas.performance import Ending
 from schemas.wording import describe_actual, for_people
 
 BARS: Final = "▁▂▃▄▅▆▇█"
 CAUSES_SHOWN: Final = 2
 LATEST_MS: Final = 253_402_300_799_000
 """The end of the year 9999. A sender's clock may be anywhere."""
-_ENDINGS: Final = {
+_WITHOUT_ENDING: Final = {
     EpisodeState.OPEN: "still open",
     EpisodeState.RECOVERED: "recovered",
     EpisodeState.ENDED: "ended without a recovery",
-    EpisodeState.INTERRUPTED: "its end was not recorded",
+    EpisodeState.INTERRUPTED: f"{Ending.PIRISCALE_STOPPED.words} recording before its end",
 }
 
 Line = tuple[str, str]
@@ -59,7 +60,8 @@ def raises_of(episode: Episode) -> str:
 def verdict_of(episode: Episode) -> str:
     """Whether the raises helped, and how the episode ended."""
     verdict = result_of(episode.effect) or ("no verdict" if episode.raised else "")
-    return listed(verdict, _ENDINGS[episode.state])
+    ending = episode.ending.words if episode.ending else _WITHOUT_ENDING[episode.state]
+    return verdict if verdict.endswith(ending) else listed(verdict, ending)
 
 
 def sparkline(episode: Episode) -> str:
@@ -100,7 +102,10 @@ def lines_of(episode: Episode) -> Iterator[Line]:
     if text := listed(*evidence) if diagnoses else episode.refusal:
         yield "evidence", text
     kept = "" if episode.limits.empty else f"its limits: {describe_actual(episode.limits)}"
-    yield "done", f"raised {raises_of(episode)}" if episode.raised else listed("no raise", kept)
+    none = (
+        "it was raised before, but killed before that was in force" if episode.killed_before_raise else "no raise"
+    )
+    yield "done", f"raised {raises_of(episode)}" if episode.raised else listed(none, kept)
     if (episode.raised or episode.lowered) and not episode.partial:
         yield "cost", _changes(episode.lowered, "") or "no other limit was lowered"
     if episode.by_hand is not None and (text := _changes({"": episode.by_hand}, "")):
@@ -116,7 +121,7 @@ def advise(remedy: Remedy) -> list[Line]:
 
 def document_of(episode: Episode) -> dict[str, Any]:
     """An episode for scripts."""
-    hidden = {"present", "rival_priority", "findings"}
+    hidden = {"present", "rival_priority", "findings", "lenders"}
     diagnoses = [one.model_dump(mode="json", exclude_none=True) for one in episode.diagnoses]
     return episode.model_dump(mode="json", exclude_none=True, exclude=hidden) | {
         "cause": diagnoses[0]["bottleneck"] if diagnoses else None,

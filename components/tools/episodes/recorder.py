@@ -117,7 +117,7 @@ class Recorder(Component):
         """Write the rest, and close the file."""
         self._tracker.interrupt()
         self._write()
-        self._store.database.close()
+        self._store.close()
 
     def episodes(self, wanted: Filter) -> list[Episode]:
         """The newest stored episodes, the open ones as they are now. Raises StorageError."""
@@ -140,6 +140,9 @@ class Recorder(Component):
                 self._add(Kind.DECISION, message.event_id, message, message)
             case PerfEffect():
                 self._add(Kind.EFFECT, message.action_id, message, message)
+            case WorkloadHealth() if message.oom_kills:
+                self._add(Kind.KILL, f"{message.node}/{message.workload_id}/{message.killed_at}", message, message)
+                self._write_within(NEWS_WITHIN_S)
         return []
 
     def _on_final(self, final: ScalingStatus) -> None:
@@ -154,7 +157,9 @@ class Recorder(Component):
             asked = action.model_dump(include={"current", "target"}, exclude_none=True)
             self._add(Kind.SCALING, final.action_id, final, {**asked, "final": final})
 
-    def _add(self, kind: Kind, key: str, about: ScalingStatus | PerfOutcome | PerfEffect, body: object) -> None:
+    def _add(
+        self, kind: Kind, key: str, about: ScalingStatus | PerfOutcome | PerfEffect | WorkloadHealth, body: object
+    ) -> None:
         if len(self._entries) >= PENDING_MAX:
             self._lost += 1
             return

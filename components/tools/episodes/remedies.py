@@ -3,7 +3,7 @@
 import re
 from typing import Final, NamedTuple
 
-from components.tools.episodes.episode import Episode
+from components.tools.episodes.episode import Episode, EpisodeState
 from schemas.diagnosis import Bottleneck, Diagnosis
 from schemas.limits import ROOMS
 from schemas.scaling import PRIORITY_MAX
@@ -30,8 +30,13 @@ def remedy_for(episode: Episode) -> Remedy:
     node, name = episode.node, episode.workload_id
     if not episode.diagnoses:
         return Remedy("see what was decided", f"piriscale history --node {node} --workload {name}")
-    diagnosis = episode.diagnoses[0]
-    others = diagnosis.workloads
+    if episode.killed_before_raise:
+        return Remedy("create it with more memory, at least", f"--memory={episode.limits.memory_limit}m")
+    return _against(episode, episode.diagnoses[0])
+
+
+def _against(episode: Episode, diagnosis: Diagnosis) -> Remedy:
+    node, name, others = episode.node, episode.workload_id, diagnosis.workloads
     match None if episode.raised_in_vain else diagnosis.bottleneck:
         case Bottleneck.CPU_LIMIT | Bottleneck.MEMORY_LIMIT | Bottleneck.PAGE_CACHE | Bottleneck.DEPENDENCY:
             short = others[0] if others and diagnosis.bottleneck is Bottleneck.DEPENDENCY else None
@@ -52,7 +57,7 @@ def remedy_for(episode: Episode) -> Remedy:
                 f"give it more {more} or less work; see which process is busy", f"podman top {name} pid pcpu comm"
             )
         case Bottleneck.PAUSED:
-            remedy = Remedy("end the pause", f"piriscale resume --node {node} --workload {name}")
+            remedy = _against_pause(episode)
         case Bottleneck.OBSERVING:
             remedy = Remedy(
                 "stop observing it, or create it with the limits that it needs", _recommend(node, name)
@@ -71,6 +76,21 @@ def _recommend(node: str, workload: str) -> str:
     return f"piriscale recommend --node {node} --workload {workload} --format podman"
 
 
+def _against_pause(episode: Episode) -> Remedy:
+    node, name = episode.node, episode.workload_id
+    if episode.pause_ended:
+        return Remedy("the pause has been ended; see the limits that it needs", _recommend(node, name))
+    doubt = "" if episode.state is EpisodeState.OPEN else ", if it still holds"
+    return Remedy(f"end the pause{doubt}", f"piriscale resume --node {node} --workload {name}")
+
+
+def _without_rival(episode: Episode, holders: tuple[str, ...]) -> Remedy:
+    if other := next((one for one in holders if one not in episode.lenders), None):
+        return Remedy(f"let {other} lend what it does not use: create it with", "--label piriscale.lend=true")
+    text = f"{holders[0]} lends already; see who has more than they need"
+    return Remedy(text, f"piriscale recommend --node {episode.node}")
+
+
 def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:
     if not diagnosis.workloads:
         return Remedy("see who has more than they need", f"piriscale recommend --node {episode.node}")
@@ -81,7 +101,7 @@ def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:
             f"piriscale scale {other} --node {episode.node} --cpu-shares 128",
         )
     if rival is None:
-        return Remedy(f"let {other} lend what it does not use: create it with", "--label piriscale.lend=true")
+        return _without_rival(episode, diagnosis.workloads)
     if rival < PRIORITY_MAX:
         return Remedy(
             f"if it matters more than {other}, create it with", f"--label piriscale.priority={rival + 1}"

@@ -3,6 +3,7 @@
 import json
 import sqlite3
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
@@ -20,6 +21,7 @@ _MIGRATIONS: Final = (
     CREATE INDEX entry_in_order ON entry (kind, seq, node, workload, stable_name, at_ms);
     CREATE TABLE dropped (kind TEXT PRIMARY KEY, entries INTEGER NOT NULL, until_ms INTEGER NOT NULL);
     """,
+    "CREATE TABLE writer (running INTEGER PRIMARY KEY)",  # a row: newer entries may be in the write-ahead log
 )
 _SELECT: Final = (
     "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"
@@ -43,6 +45,8 @@ class Kind(StrEnum):
     """A map of the action's `current` and `target`, and its `final` status."""
     DECISION = "decision"
     EFFECT = "effect"
+    KILL = "kill"
+    """The WorkloadHealth that told of an OOM kill. A workload without a threshold has no episode for it."""
 
 
 _IN_VAIN: Final = "SELECT {} FROM entry WHERE kind = 'effect' AND instr(body, '\"helped\":false')"
@@ -54,10 +58,15 @@ _MAY_NEED_ATTENTION: Final = {
     f""" OR id IN ({_IN_VAIN.format("json_extract(body, '$.event_id')")})""",
 }
 """Searching is quicker than parsing. No text within a body matches, because its quotes are escaped."""
+_INTERRUPT: Final = (
+    """UPDATE entry SET body = replace(body, '"state":"OPEN"', '"state":"INTERRUPTED"')"""
+    """ WHERE kind = 'episode' AND instr(body, '"state":"OPEN"')"""
+)
+"""What is stored as open at a start was cut off by a loss of power."""
 
 
 class Entry(NamedTuple):
-    """One row. An episode's row is replaced as it goes on; any other is written once."""
+    """One row. That of an episode or an effect is replaced by a newer one; any other is written once."""
 
     kind: Kind
     id: str
@@ -118,7 +127,17 @@ class Store:
         if self._number("PRAGMA page_count") > pages:  # `max_size` was lowered
             self.write(())
             self.database.query("VACUUM")
+        with suppress(StorageError):  # the first write reports it
+            with self.database.transaction() as connection:
+                connection.execute("INSERT OR IGNORE INTO writer VALUES (1)")
+                connection.execute(_INTERRUPT)
             self.database.query("PRAGMA wal_checkpoint(TRUNCATE)")
+
+    def close(self) -> None:
+        """Close the file. It is whole without its write-ahead log then."""
+        with suppress(StorageError), self.database.transaction() as connection:
+            connection.execute("DELETE FROM writer")
+        self.database.close()
 
     def write(self, entries: Iterable[Entry]) -> None:
         """Store entries in one transaction, and drop old ones that exceed the size."""
@@ -127,7 +146,7 @@ class Store:
                 "INSERT INTO entry (kind, id, at_ms, node, workload, body, stable_name)"
                 " VALUES (?, ?, ?, ?, ?, ?, ?)"
                 " ON CONFLICT (kind, id) DO UPDATE SET at_ms = excluded.at_ms, body = excluded.body"
-                " WHERE kind = 'episode'",
+                " WHERE kind IN ('episode', 'effect')",
                 entries,
             )
             while self._number("PRAGMA page_count") - self._number("PRAGMA freelist_count") > self._pages_max:
@@ -197,9 +216,22 @@ def read_dropped(path: Path, since_ms: int) -> list[tuple[str, int, int]]:
 
 
 def read_workloads(path: Path) -> list[tuple[str, str]]:
-    """Node and names of each workload that has an episode. Raises StorageError."""
-    rows = _read(path, "SELECT DISTINCT node, workload, stable_name FROM entry WHERE kind = ?", (Kind.EPISODE,))
+    """Node and names of each workload that has an episode or a kill. Raises StorageError."""
+    rows = _read(
+        path,
+        "SELECT DISTINCT node, workload, stable_name FROM entry WHERE kind IN (?, ?)",
+        (Kind.EPISODE, Kind.KILL),
+    )
     return [(node, name) for node, *names in rows for name in names if name]
+
+
+def missing_log(path: Path) -> Path | None:
+    """The write-ahead log that a copy of a running history lacks; None: it is whole. Raises StorageError."""
+    log = Path(f"{path.resolve()}-wal")
+    if log.exists():
+        return None
+    tables = {name for (name,) in _read(path, "SELECT name FROM sqlite_master", ())}
+    return log if not tables or ("writer" in tables and _read(path, "SELECT 1 FROM writer", ())) else None
 
 
 def _read(path: Path, statement: str, values: tuple[object, ...]) -> list[Any]:

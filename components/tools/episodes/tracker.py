@@ -9,7 +9,7 @@ from components.common.component import Instant
 from components.tools.episodes.episode import Change, Chart, Episode, EpisodeState
 from components.tools.overview.decisions import BY_PEOPLE, refusal_of
 from components.tools.overview.measures import Measures
-from components.tools.overview.newest import WORKLOADS_MAX, Key
+from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared, Decoded
 from schemas.diagnosis import Diagnosis
@@ -17,7 +17,15 @@ from schemas.enums import ActionOutcome, CauseType
 from schemas.limits import Amount, Limits
 from schemas.metrics import AppMetrics, AppValue
 from schemas.node import NodeSnapshot
-from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState, WorkloadHealth
+from schemas.performance import (
+    Ending,
+    PerfDegraded,
+    PerfEffect,
+    PerfOutcome,
+    PerfRecovered,
+    PerfState,
+    WorkloadHealth,
+)
 from schemas.scaling import ScalingAction, ScalingStatus
 
 LEAD_IN_SAMPLES: Final = 6
@@ -25,6 +33,8 @@ LEAD_IN_S: Final = 30.0
 """A chart begins with the samples that led to the first event, if they are no older than this."""
 CHANGED_MAX: Final = 64
 """The most workloads that one episode lists as raised, and as lowered."""
+EVENTS_MAX: Final = 5_000
+"""So many events are remembered with their episode, for raises that end after it."""
 
 
 @dataclass
@@ -55,6 +65,9 @@ class Tracker:
         self._find = find
         self._changed = changed
         self._workloads: dict[Key, _Workload] = {}
+        self._episode_ids: dict[str, str] = {}
+        self._lenders: dict[str, set[str]] = {}
+        """By node, those whose label lets them lend."""
         self.names = Measures()
         self.left_out = 0
         """Messages about workloads beyond the bound."""
@@ -69,16 +82,14 @@ class Tracker:
             case AppMetrics() | AppValue():
                 self._on_sample(message, now)
             case NodeSnapshot():
-                self.names.update(message, now.epoch_ms)
+                self._on_snapshot(message, now)
+            case PerfRecovered() | PerfState(ending=Ending()):
+                self._on_ending(message)
             case PerfDegraded() | PerfState() | WorkloadDemand() | WorkloadHealth():
                 self._on_workload(message, now)
             case PerfOutcome() if episode := self.open_episode((message.node, message.workload_id)):
                 episode.refusal = refusal_of(message) if message.reason else ""
                 self._diagnose(episode, message.diagnoses)
-            case PerfRecovered() if episode := self._episode_of(message):
-                if not (episode.resumed or episode.state is EpisodeState.INTERRUPTED):
-                    episode.late_ms = message.relief_ms or episode.late_ms
-                self._end(episode, EpisodeState.RECOVERED)
             case PerfEffect() if episode := self._episode_of(message):
                 known = episode.effect
                 if known is None or (known.helped, known.metric) != (message.helped, message.metric):
@@ -102,13 +113,17 @@ class Tracker:
                 known = own.by_hand or Change()
                 own.by_hand = Change(before=before.merged(known.before), after=known.after.merged(after))
             self._changed(own, cause.type in BY_PEOPLE)
-        served = self.open_episode((final.node, cause.for_workload or name))
+        served = self._served_by(final)
         if served is None or cause.type in (*BY_PEOPLE, CauseType.RECONCILE):
             return
         rises, falls = after.at_least(before).unlike(before), after.at_most(before).unlike(before)
         for changes, moved, furthest in (
             (served.raised, rises, Limits.at_least),
-            (served.lowered, Limits() if served is own else falls.only(before.by_name), Limits.at_most),
+            (
+                served.lowered,
+                Limits() if served.workload_id == name else falls.only(before.by_name),
+                Limits.at_most,
+            ),
         ):
             if not moved.empty and (name in changes or len(changes) < CHANGED_MAX):
                 known = changes.get(name, Change())
@@ -117,6 +132,32 @@ class Tracker:
                     after=known.after.merged(furthest(moved, known.after)),
                 )
                 self._changed(served, changes[name] != known)
+
+    def _served_by(self, final: ScalingStatus) -> Episode | None:
+        """The episode of the event that an action names, though it may have ended. Else the open one."""
+        key = (final.node, final.cause.for_workload or final.workload_id)
+        episode, named_id = self.open_episode(key), self._episode_ids.get(final.cause.event_id or "")
+        if named_id is None or (episode is not None and episode.episode_id == named_id):
+            return episode
+        named = self._find(named_id)
+        return named if named is not None and (named.node, named.workload_id) == key else episode
+
+    def _on_snapshot(self, snapshot: NodeSnapshot, now: Instant) -> None:
+        self.names.update(snapshot, now.epoch_ms)
+        self._lenders.pop(snapshot.node, None)
+        lenders = {one.workload_id for one in snapshot.containers if one.policy and one.policy.lend}
+        if lenders and len(self._lenders) < NODES_MAX:
+            self._lenders[snapshot.node] = lenders
+
+    def _on_ending(self, message: PerfRecovered | PerfState) -> None:
+        episode = self._episode_of(message)
+        if episode is None or episode.ending is not None:
+            return
+        seen_whole = not (episode.resumed or episode.state is EpisodeState.INTERRUPTED)
+        if seen_whole and isinstance(message, PerfRecovered):
+            episode.late_ms = message.relief_ms or episode.late_ms
+        episode.ending = message.ending
+        self._end(episode, EpisodeState.after(message.ending or Ending.RECOVERED))
 
     def interrupt(self) -> None:
         """Messages will be missed. What still holds afterwards comes again as retained state."""
@@ -145,7 +186,7 @@ class Tracker:
         episode = self._episode_of(message) or Episode(
             episode_id=message.episode_id, node=message.node, workload_id=message.workload_id, since=now.epoch_ms
         )
-        if episode.state in (EpisodeState.RECOVERED, EpisodeState.ENDED):
+        if episode.ending or episode.state in (EpisodeState.RECOVERED, EpisodeState.ENDED):
             return  # a repeat
         if begins := episode is not workload.episode:
             if workload.episode is not None:
@@ -156,6 +197,11 @@ class Tracker:
         self._measure(workload, episode, message, now)
         if isinstance(message, PerfDegraded):
             episode.limits = (message.limits or Limits()).merged(episode.limits)
+            if message.strain and message.strain.oom_kills and message.limits:
+                episode.killed_under_mib = message.limits.memory_limit
+            self._episode_ids[message.event_id] = episode.episode_id
+            if len(self._episode_ids) > EVENTS_MAX:
+                del self._episode_ids[next(iter(self._episode_ids))]
         elif message.since != episode.since:
             episode.since = message.since
             episode.late_ms = max(episode.late_ms, (message.ts or 0) - message.since)
@@ -212,7 +258,13 @@ class Tracker:
             named = (self._workloads.get((episode.node, name)) for name in diagnoses[0].workloads)
             rivals = [one.demand.priority for one in named if one and one.demand and one.demand.extra != Amount()]
             episode.rival_priority = max(rivals, default=None)
+            episode.lenders = [name for name in diagnoses[0].workloads if self._lends((episode.node, name))]
         self._changed(episode, is_news)
+
+    def _lends(self, key: Key) -> bool:
+        demand = self._workloads[key].demand if key in self._workloads else None
+        has_lent = demand is not None and demand.given.at_least(demand.baseline) != demand.given
+        return has_lent or key[1] in self._lenders.get(key[0], ())
 
     def _on_cleared(self, kind: type, key: Key) -> None:
         if (workload := self._workloads.get(key)) is None:

@@ -29,7 +29,7 @@ from schemas.limits import Limits
 from schemas.message import Message
 from schemas.node import UpdateReply, UpdateRequest
 from schemas.operations import ComponentStatus, DeadLetter
-from schemas.performance import USE_METRICS, PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered
+from schemas.performance import USE_METRICS, Ending, PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered
 from schemas.resources import (
     ActualReply,
     ActualReport,
@@ -194,11 +194,10 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
             use = f"uses {describe_amount(within(one.usage, one.limits))}" if one.usage else ""
             limits = f"of {describe_actual(one.limits)}" if one.limits else ""
             text = listed(describe_indicators(one.indicators), joined(use, limits))
-            return (
-                ("degraded", text, Level.WARN)
-                if isinstance(one, PerfDegraded)
-                else ("recovered", text, Level.GOOD)
-            )
+            if isinstance(one, PerfDegraded):
+                return "degraded", text, Level.WARN
+            ending = one.ending or Ending.RECOVERED
+            return ending.words, text, Level.GOOD if ending.in_time else Level.QUIET
         case ScalingAction():
             before = f"{describe(one.current.only(set(one.target.by_name)))} →" if one.current else ""
             waits = f", waits up to {one.wait_s:g} s for capacity" if one.on_shortage is OnShortage.WAIT else ""

@@ -61,6 +61,8 @@ class Timeline:
     reason: Reason | None = None
     message: str = ""
     ended_ms: float | None = None
+    in_force_ms: float | None = None
+    """When its first action was completed. That may be long after a refusal."""
     timings_ms: dict[Phase, float] = field(default_factory=dict)
     """Time spent in each phase by ActionController's own measure."""
     steps: list[Step] = field(default_factory=list)
@@ -214,6 +216,8 @@ class Timelines:
         if status.phase not in (Phase.ACCEPTED, Phase.WAITING, Phase.DONE):
             self._running[line.node, line.workload] = line
         got_more = status.outcome is ActionOutcome.COMPLETED and status.actual != line.actual
+        if status.outcome is ActionOutcome.COMPLETED and line.in_force_ms is None:
+            line.in_force_ms = now_ms
         if status.outcome is not None and (line.outcome is None or got_more or status.dry_run):
             line.actual = status.actual
             self._end(line, str(status.outcome), status, now_ms)

@@ -165,7 +165,7 @@ function drawMarks(plot, colour, labelled) {
   ctx.lineWidth = Math.max(1, unit);
   ctx.setLineDash([2 * unit, 3 * unit]);
   for (const mark of [...(data?.marks ?? [])].reverse()) {
-    const x = plot.valToPos(mark.began / 1000, 'x', true);
+    const x = plot.valToPos((mark.in_force ?? mark.began) / 1000, 'x', true);
     if (x < bbox.left || x > bbox.left + bbox.width) continue;
     ctx.strokeStyle = ctx.fillStyle = colour(mark.level);
     ctx.beginPath();
