@@ -3784,6 +3784,10 @@ components:
           description: 'where its CPU weight counts; absent: not known'
           allOf:
           - $ref: '#/components/schemas/CpuPlace'
+        unit:
+          description: 'absent: it has none, or systemd cannot be asked'
+          allOf:
+          - $ref: '#/components/schemas/UnitReport'
       required:
       - workload_id
       type: object
@@ -5997,6 +6001,44 @@ components:
       - SUCCEEDED
       - FAILED
       type: string
+    UnitReport:
+      description: The systemd unit that holds one container alone, as a quadlet's does.
+      properties:
+        name:
+          description: such as navigation.service
+          maxLength: 256
+          type: string
+        uid:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'the user whose systemd runs it; absent: the system''s does'
+        scaled:
+          default: false
+          description: whether its limits of CPU and memory are scaled, or are a ceiling
+          type: boolean
+        stated:
+          default: {}
+          description: 'by limit, what its owner states, such as CPUQuota=20%; absent: not known'
+          maxProperties: 8
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              maxLength: 128
+              type: string
+          type: object
+        overrides:
+          additionalProperties:
+            pattern: ^[A-Za-z0-9._-]{1,128}$
+            type: string
+          default: {}
+          description: the run-time drop-ins that hide the owner's values, each with its limit
+          maxProperties: 8
+          propertyNames:
+            maxLength: 384
+          type: object
+      required:
+      - name
+      type: object
     UpdateReply:
       description: The result of an update, judged by what the kernel enforces (UpdateResourcesResponse).
       properties:

@@ -109,6 +109,20 @@ class CpuPlace(Frozen):
     quota: Count | None = Field(None, description="the lowest CPU limit above the container, millicores")
 
 
+class UnitReport(Frozen):
+    """The systemd unit that holds one container alone, as a quadlet's does."""
+
+    name: str = Field(max_length=256, description="such as navigation.service")
+    uid: Count | None = Field(None, description="the user whose systemd runs it; absent: the system's does")
+    scaled: bool = Field(False, description="whether its limits of CPU and memory are scaled, or are a ceiling")
+    stated: dict[Name, Annotated[str, Field(max_length=128)]] = Field(
+        {}, max_length=8, description="by limit, what its owner states, such as CPUQuota=20%; absent: not known"
+    )
+    overrides: dict[Annotated[str, Field(max_length=384)], Name] = Field(
+        {}, max_length=8, description="the run-time drop-ins that hide the owner's values, each with its limit"
+    )
+
+
 class ContainerReport(Frozen):
     """One container as its NodeAgent sees it. If `actual` is absent, its limits are not known."""
 
@@ -143,6 +157,7 @@ class ContainerReport(Frozen):
         None, description="slices and pod whose limits it shares, the outermost first; absent: none"
     )
     cpu_place: CpuPlace | None = Field(None, description="where its CPU weight counts; absent: not known")
+    unit: UnitReport | None = Field(None, description="absent: it has none, or systemd cannot be asked")
 
     @property
     def model(self) -> str:

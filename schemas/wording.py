@@ -7,12 +7,14 @@ There are two forms:
 
 import math
 import re
+import shlex
 from collections.abc import Iterable
 from typing import Final
 
 from schemas.enums import Reason
 from schemas.kinds import Kind
 from schemas.limits import KINDS, ROOMS, Amount, Limits
+from schemas.node import UnitReport
 from schemas.resources import NodeCapacity
 
 _BY_UNIT: Final = {kind.unit: kind for kind in reversed([*KINDS.values()]) if kind.unit}
@@ -91,3 +93,16 @@ def root_reason(reason: Reason | None, message: str) -> Reason | None:
     if reason not in (Reason.COOLDOWN, Reason.EXPIRED):
         return reason
     return next((kind.shortage for kind in ROOMS.values() if f" {kind.lack}" in message), reason)
+
+
+def override_remedy(unit: UnitReport, desired: Limits | None) -> str:
+    """How to end the overrides of a unit that no desired limit accounts for; empty: there are none."""
+    left = {path: name for path, name in unit.overrides.items() if not desired or name not in desired.by_name}
+    if not left:
+        return ""
+    own = " ".join(filter(None, map(unit.stated.get, sorted(set(left.values()))))) or "own values"
+    user, systemctl = ("root", "systemctl") if unit.uid is None else (f"user {unit.uid}", "systemctl --user")
+    return (
+        f"until the next boot, an override hides the {own} of {unit.name}. "
+        f"To end it, run as {user}: rm {shlex.join(left)} && {systemctl} daemon-reload"
+    )

@@ -17,6 +17,7 @@ from components.node_agent.runtime import (
 )
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount
+from schemas.node import UnitReport
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +26,7 @@ class ContainerSample:
 
     container: Container
     reading: Enforced | None = None
+    unit: UnitReport | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,47 +72,49 @@ class Observer:
         self._members.learn(containers, fresh=fresh)
         return containers
 
-    def all(self, *, fresh: bool) -> Observation:
+    def all(self, *, fresh: bool, units: bool = False) -> Observation:
         """Every container. With `fresh`, nothing that is remembered counts: the net for changes without a notice.
 
         If the runtime cannot be asked, the containers that were seen last are still read from the kernel.
+        Drift is judged by reports, so each observation for one reviews the `units` first.
         """
         try:
-            observation, stale = self._read(self._listed(fresh=fresh), exact=fresh)
-            return self.some(self._listed(fresh=True)) if stale and not fresh else observation
+            observation, stale = self._read(self._listed(fresh=fresh), exact=fresh, units=units)
+            return self.some(self._listed(fresh=True), units=units) if stale and not fresh else observation
         except ContainerRuntimeError as error:
             problem = f"cannot tell which containers there are: {error}"
         with suppress(ContainerRuntimeError):
             if cached := self.runtime.cached():
-                observation = self.some(cached)
+                observation = self.some(cached, units=units)
                 living = tuple(sample for sample in observation.samples if sample.reading is not None)
                 return replace(observation, samples=living, problem=problem, complete=False)
         raise QueryFailedError(problem)
 
     def for_snapshot(self, *, fresh: bool) -> Observation:
         """Every container, with the runs that have ended and the OOM kills."""
-        seen = self.all(fresh=fresh)
+        seen = self.all(fresh=fresh, units=True)
         return replace(seen, ended=self.runtime.ended(), kills=self.runtime.oom_kills())
 
-    def some(self, containers: Iterable[Container]) -> Observation:
+    def some(self, containers: Iterable[Container], *, units: bool = False) -> Observation:
         """These containers, as they were seen last. One that is gone has no reading."""
-        return self._read(containers, exact=False)[0]
+        return self._read(containers, exact=False, units=units)[0]
 
     def one(self, workload: str) -> Observation:
         """One container, by exact name or full id."""
-        observation, _ = self._read([self.runtime.resolve(workload)], exact=True)
+        observation, _ = self._read([self.runtime.resolve(workload)], exact=True, units=True)
         if observation.problem is not None:
             raise QueryFailedError(observation.problem)
         return observation
 
-    def _read(self, containers: Iterable[Container], *, exact: bool) -> tuple[Observation, bool]:
+    def _read(self, containers: Iterable[Container], *, exact: bool, units: bool) -> tuple[Observation, bool]:
         """Read each live container. Also returns whether any was dead although the runtime listed it as alive."""
+        listed = [(one, self.runtime.review_unit(one) if units and one.alive else None) for one in containers]
         seq, at = self.stamp(), self.clock()
         samples, stale, problem = [], False, None
         read = self.runtime.read if exact else self.runtime.sample
-        for container in containers:
+        for container, unit in listed:
             try:
-                sample = ContainerSample(container, read(container) if container.alive else None)
+                sample = ContainerSample(container, read(container) if container.alive else None, unit)
             except NotRunningError:
                 state = ContainerState.RESTARTING if container.restarts else ContainerState.STOPPED
                 stale, sample = True, ContainerSample(replace(container, state=state))

@@ -100,6 +100,7 @@ class Reporter:
             labels=pullpiris(container.labels),
             policy=seen.member_labels.get(container.id) or labelled_policy(container),
             group=group_of(container),
+            unit=sample.unit,
         )
         if reading is None:
             return report

@@ -15,7 +15,7 @@ from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits, ranges, rooms
 from schemas.message import is_name
 from schemas.metrics import OomCause
-from schemas.node import CpuPlace, Parent
+from schemas.node import CpuPlace, Parent, UnitReport
 from schemas.units import BYTES_PER_MIB
 
 DEFAULT_PERIOD_US: Final = 100_000
@@ -307,6 +307,10 @@ class ContainerRuntime(Protocol):
 
     def read(self, container: Container) -> Enforced:
         """What the kernel enforces now. Raises NotRunningError, or QueryFailedError."""
+
+    def review_unit(self, container: Container) -> UnitReport | None:
+        """End our outdated overrides of the container's systemd unit, and describe the unit. Never raises."""
+        return None
 
     def sample(self, container: Container) -> Enforced:
         """As `read`, but cheaper. Limits that somebody else has just written may show only after their notice."""

@@ -163,7 +163,9 @@ class StatusRequests:
             return [self._reply(request, Reason.OVERLOADED, text)]
         self._open.add(request.id)
         workload, observer = request.workload_id, self._observer
-        observe = partial(observer.all, fresh=True) if workload is None else partial(observer.one, workload)
+        observe = (
+            partial(observer.all, fresh=True, units=True) if workload is None else partial(observer.one, workload)
+        )
         read, failed = partial(self._read, request, now.monotonic), partial(self._read_failed, request)
         return [call("status", observe, read, failed)]
 

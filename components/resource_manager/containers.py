@@ -20,6 +20,7 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.retained import take_over
 from components.resource_manager.unit_of_work import UnitOfWork
+from components.resource_manager.units import release_edited
 from schemas.enums import Reason, ReconcileCause, SnapshotTrigger, SyncState, Verdict
 from schemas.limits import Limits
 from schemas.message import is_name
@@ -149,7 +150,7 @@ def _apply_container_report(
         return
     work.live.missing.pop(key, None)
     known = min(known, record.generation)
-    record = _release_if_redeployed(work, record, container)
+    record = release_edited(work, _release_if_redeployed(work, record, container), container)
     was_running, was_dormant = record.running, record.dormant
     if _is_new_oom_kill(record, container):
         record = _hold_killed(work, record, container)

@@ -39,7 +39,7 @@ _MIGRATIONS: Final = (
     "CREATE TABLE notice (at_ms INTEGER NOT NULL, node TEXT, workload TEXT, message TEXT NOT NULL)",
     # Labels have more keys, such as the stable name. All have defaults. `meta` may have a `generation_floor`.
     "SELECT 1",
-    # Workloads have a class, a place of their weight and a baseline. All have defaults.
+    # Workloads have a class, a place of their weight, a baseline and the limits of their unit, all optional.
     "SELECT 1",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000

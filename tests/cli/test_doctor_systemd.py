@@ -21,7 +21,7 @@ def test_it_is_wrong_only_if_a_unit_is_to_be_scaled(own_podman, monkeypatch, lab
 
     units = iter([Unit("/one.service"), Unit("/other.service")])
     monkeypatch.setattr("components.tools.cli.doctor.systemd.unit_of", lambda _: next(units))
-    monkeypatch.setattr(systemd, "check_access", unreachable)
+    monkeypatch.setattr(systemd, "load", unreachable)
     infra = ["--infra-image", IMAGE, "--infra-command", "/bin/busybox sleep 1000"]
     label = ["--label", "piriscale.scale-unit=true"] * (labelled == "pod")
     own_podman.command("pod", "create", "--name", "pod", "--network", "none", *infra, *label)

@@ -47,6 +47,7 @@ from components.node_agent.runtime import (
 )
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits, mismatches
+from schemas.node import UnitReport
 
 _log = logging.getLogger(__name__)
 
@@ -79,7 +80,7 @@ class PodmanRuntime(ContainerRuntime):
         self._orphans = Orphans(url)
         self.origin = self._orphans.origin
         self._kernel = Kernel(root, capacity=capacity, scales_unit=scales_unit)
-        self._units = UnitUpdates(self._kernel, timeout_s)
+        self._units = UnitUpdates(self._kernel, timeout_s, scales_unit)
         self._machine = Machine(self._kernel.cgroups, root)
         self._deaths = OomDeaths(self._machine.oom_kills, witness=self._machine.witness)
         self._catalog = Catalog(self._rest, model_labels)
@@ -256,7 +257,7 @@ class PodmanRuntime(ContainerRuntime):
         self._kernel.locate(containers)
         if fresh:
             self._kernel.watch_starts()
-            self._units.unanswered.intersection_update({one.id for one in containers})
+            self._units.keep_only({one.id for one in containers})
         return containers
 
     def cached(self) -> Sequence[Container]:
@@ -282,6 +283,10 @@ class PodmanRuntime(ContainerRuntime):
         reading = self._kernel.read(container)
         self._deaths.read(container, reading)
         return reading
+
+    def review_unit(self, container: Container) -> UnitReport | None:
+        """Ask systemd only if the unit's files or limits have changed."""
+        return self._units.review(container)
 
     def sample(self, container: Container) -> Enforced:
         """The same, without reading what is known to be unchanged."""

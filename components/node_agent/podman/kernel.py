@@ -17,7 +17,7 @@ from components.node_agent.podman.enclosure import Enclosure
 from components.node_agent.podman.formats import V1, V2, Format, number
 from components.node_agent.podman.kinds import CGROUP_KINDS, CONTROLLERS, OwnValues, Resources
 from components.node_agent.podman.reading import NO_CGROUP, RunReader, Surroundings
-from components.node_agent.podman.units import WEIGHT, UpdatePlan, plan_update, unit_directory, unit_of
+from components.node_agent.podman.units import WEIGHT, Unit, UpdatePlan, plan_update, unit_directory, unit_of
 from components.node_agent.podman.watches import Watch, Watches
 from components.node_agent.podman.weights import Weights
 from components.node_agent.runtime import (
@@ -188,6 +188,28 @@ class Kernel:
             quota, period = next((pair for pair in quotas if pair[0]), quotas[0])
             limit, level = next((pair for pair in limits if pair[0] is not None), limits[0])
             return OwnValues(quota, period, limit, *form.memory_and_swap(level))
+        except (OSError, ValueError) as error:
+            raise _runtime_error(container, error) from error
+
+    def unit(self, container: Container) -> Unit | None:
+        """The systemd unit that holds the container alone. Reads nothing for a known run outside of a service."""
+        reader = self._readers.get((container.id, container.pid))
+        return unit_of(reader.placement if reader else self.cgroups.of(container))
+
+    def unit_values(self, container: Container) -> tuple[object, ...]:
+        """The limits in the cgroup of the container's unit, to be compared with earlier ones."""
+        placement, form = self.cgroups.of(container), self._form
+        cpu, memory = unit_directory(placement, "cpu_limit"), unit_directory(placement, "memory_limit")
+        try:
+            return form.quota(cpu), form.shares(cpu), form.memory(memory), form.memory_high(memory)
+        except (OSError, ValueError) as error:
+            raise _runtime_error(container, error) from error
+
+    def unit_memory(self, container: Container) -> int:
+        """The bytes that the container's unit uses, and that the kernel cannot take back."""
+        directory = unit_directory(self.cgroups.of(container), "memory_limit")
+        try:
+            return self._form.memory_use(directory, partial(self._machine_memory, "SReclaimable")).used
         except (OSError, ValueError) as error:
             raise _runtime_error(container, error) from error
 

@@ -1,23 +1,26 @@
-"""Changes a unit through systemd's D-Bus API, as `systemctl set-property --runtime` does.
+"""Reads and changes a unit through systemd's D-Bus API, as `systemctl set-property --runtime` does.
 
 systemd owns a unit's cgroup, and would overwrite what others write there.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from typing import Any, Final
+from pathlib import Path
+from typing import Any, Final, NamedTuple
 
 from jeepney import DBusAddress, DBusErrorResponse, new_method_call
 from jeepney.bus import get_bus
 from jeepney.io.blocking import DBusConnection, prep_socket
 from jeepney.wrappers import unwrap_msg
 
+from components.node_agent.podman.unit_files import UNSET
 from components.node_agent.podman.units import Properties, Unit
 from components.node_agent.runtime import RuntimeRefusedError, RuntimeTimeoutError, RuntimeUnavailableError
 
 _SERVICE: Final = "org.freedesktop.systemd1"
 _MANAGER: Final = DBusAddress("/org/freedesktop/systemd1", _SERVICE, f"{_SERVICE}.Manager")
 _NO_REPLY: Final = "org.freedesktop.DBus.Error.NoReply"
+_UNKNOWN_PROPERTY: Final = "org.freedesktop.DBus.Error.UnknownProperty"
 _UNTIL_REBOOT: Final = True
 
 
@@ -39,6 +42,20 @@ class _Connection(DBusConnection):  # type: ignore[misc]
     def call(self, target: Any, method: str, signature: str, *arguments: Any) -> Any:
         return unwrap_msg(self.send_and_get_reply(new_method_call(target, method, signature, arguments)))
 
+    def get(self, target: Any, interface: str, name: str) -> Any:
+        ((_, value),) = self.call(target, "Get", "ss", f"{_SERVICE}.{interface}", name)
+        return value
+
+
+class Loaded(NamedTuple):
+    """A unit as systemd has it now."""
+
+    properties: Properties
+    files: tuple[str, ...]
+    """Its file and its drop-ins, in the order in which they count."""
+    drop_ins: str
+    """The folder of its run-time changes."""
+
 
 def remedy(unit: Unit) -> str:
     """What lets an agent change the unit."""
@@ -53,6 +70,27 @@ def check_access(unit: Unit, timeout_s: float) -> None:
     """Find the unit in systemd, and change nothing. Raises RuntimeUnavailableError."""
     with _connected(unit, timeout_s):
         pass
+
+
+def load(unit: Unit, names: Iterable[str], timeout_s: float) -> Loaded:
+    """Ask for a unit's files and some of its properties. Raises RuntimeUnavailableError."""
+    with _connected(unit, timeout_s) as bus:
+        found = _find(bus, unit)
+        file, drop_ins, transient = (
+            bus.get(found, "Unit", name) for name in ("FragmentPath", "DropInPaths", "Transient")
+        )
+        properties = {name: _limit(bus, found, name) for name in names}
+    files = (file, *sorted(drop_ins, key=lambda path: Path(path).name))
+    return Loaded(properties, files, f"{file}.d" if transient else unit.drop_ins)
+
+
+def _limit(bus: _Connection, found: Any, name: str) -> int:
+    try:
+        return int(bus.get(found, "Service", name))
+    except DBusErrorResponse as error:
+        if error.name != _UNKNOWN_PROPERTY:  # those of cgroup v1 are being withdrawn
+            raise
+        return UNSET
 
 
 def set_properties(unit: Unit, properties: Properties, timeout_s: float) -> None:
@@ -80,12 +118,14 @@ def _connected(unit: Unit, timeout_s: float) -> Iterator[_Connection]:
         raise RuntimeUnavailableError(f"cannot reach {unit.name} through systemd: {_cause(error)}") from error
 
 
+def _find(bus: _Connection, unit: Unit) -> Any:
+    (path,) = bus.call(_MANAGER, "GetUnit", "s", unit.name)
+    return DBusAddress(path, _SERVICE, "org.freedesktop.DBus.Properties")
+
+
 def _identify(bus: _Connection, unit: Unit) -> None:
     """Another systemd, such as the one outside of QM, may have a unit of the same name."""
-    (path,) = bus.call(_MANAGER, "GetUnit", "s", unit.name)
-    found = DBusAddress(path, _SERVICE, "org.freedesktop.DBus.Properties")
-    ((_, cgroup),) = bus.call(found, "Get", "ss", f"{_SERVICE}.Service", "ControlGroup")
-    if cgroup != unit.cgroup:
+    if bus.get(_find(bus, unit), "Service", "ControlGroup") != unit.cgroup:
         raise ValueError(f"its unit of that name is not the cgroup {unit.cgroup}")
 
 

@@ -1,23 +1,56 @@
 """Carries out the part of an update that belongs to a container's systemd unit."""
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
+from threading import Lock
+from typing import TYPE_CHECKING
 
 from components.common.component import Refusal
 from components.node_agent.podman.kernel import Kernel
 from components.node_agent.podman.units import Properties, Unit
-from components.node_agent.runtime import Container, RuntimeTimeoutError, RuntimeUnavailableError
+from components.node_agent.runtime import (
+    Container,
+    ContainerRuntimeError,
+    RuntimeTimeoutError,
+    RuntimeUnavailableError,
+)
 from schemas.enums import Reason
 from schemas.limits import Limits
+from schemas.node import UnitReport
+
+if TYPE_CHECKING:
+    from components.node_agent.podman.overrides import Overrides
 
 
 class UnitUpdates:
     """Thread-safe, for different containers at once. The D-Bus library is loaded when a unit first needs it."""
 
-    def __init__(self, kernel: Kernel, timeout_s: float) -> None:
-        self._kernel, self._timeout_s = kernel, timeout_s
+    def __init__(self, kernel: Kernel, timeout_s: float, scales_unit: Callable[[Container], bool]) -> None:
+        self._kernel, self._timeout_s, self._scales_unit = kernel, timeout_s, scales_unit
+        self._loaded: Overrides | None = None
+        self._lock = Lock()
         self.unanswered: set[str] = set()
         """The ids of containers whose unit may still change, because systemd did not answer."""
+
+    def _overrides(self) -> "Overrides":
+        from components.node_agent.podman.overrides import Overrides  # noqa: PLC0415
+
+        with self._lock:
+            self._loaded = self._loaded or Overrides(self._kernel, self._timeout_s, self._scales_unit)
+            return self._loaded
+
+    def review(self, container: Container) -> UnitReport | None:
+        """See `ContainerRuntime.review_unit`."""
+        with suppress(ContainerRuntimeError):  # the reading that follows tells of it
+            if unit := self._kernel.unit(container):
+                return self._overrides().review(container, unit)
+        return None
+
+    def keep_only(self, container_ids: Collection[str]) -> None:
+        """Forget all other containers."""
+        self.unanswered.intersection_update(container_ids)
+        if self._loaded is not None:
+            self._loaded.keep_only(container_ids)
 
     def refuse(self, container: Container, changes: Limits) -> Refusal | None:
         """Refuse changes that need systemd, if it is out of reach. Raises the errors of `Kernel`."""
@@ -43,10 +76,8 @@ class UnitUpdates:
     def _set(self, container: Container, unit: Unit | None, properties: Properties) -> None:
         if unit is None or not properties:
             return
-        from components.node_agent.podman import systemd  # noqa: PLC0415
-
         try:
-            systemd.set_properties(unit, properties, self._timeout_s)
+            self._overrides().write(container, unit, properties)
         except RuntimeTimeoutError:
             self.unanswered.add(container.id)
             raise

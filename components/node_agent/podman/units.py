@@ -23,6 +23,7 @@ CGROUPS_MAX: Final = 100
 """A unit with more cgroups than this beside the container counts as shared."""
 MILLICORES_PER_PERCENT: Final = 10
 US_PER_PERCENT: Final = 10_000
+SYSTEM_CONTROL: Final = "/run/systemd/system.control"
 _USER_MANAGER: Final = re.compile(r"/user@([0-9]+)\.service/")
 _CONTAINER_ID: Final = re.compile(r"[0-9a-f]{64}")
 
@@ -47,6 +48,12 @@ class Unit:
         """The user whose systemd runs the unit; None: the system's does."""
         found = _USER_MANAGER.search(self.cgroup)
         return int(found[1]) if found else None
+
+    @property
+    def drop_ins(self) -> str:
+        """The folder in which systemd keeps the unit's changes until the next boot."""
+        control = SYSTEM_CONTROL if self.uid is None else f"/run/user/{self.uid}/systemd/user.control"
+        return f"{control}/{self.name}.d"
 
 
 def unit_of(placement: Placement) -> Unit | None:

@@ -22,7 +22,7 @@ from schemas.operations import ComponentStatus, DeadLetter
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import ScalingControl
 from schemas.topics import TOPICS, Role, topic_of
-from schemas.wording import describe, describe_actual
+from schemas.wording import describe, describe_actual, override_remedy
 
 ECHO_WITHIN_S: Final = 5.0
 REFUSAL_WITHIN_S: Final = 0.5
@@ -88,10 +88,13 @@ def release(settings: Configured, workload: Workload, node: Node = None) -> None
     _must_be_name(workload, node)
     wanted = subscriptions_to(ResourceState, NodeInfo, NodeCapacity, NodeSnapshot)
     with Session(settings.broker, wanted) as session:
-        state = state_of(session.overview(), node, workload)
+        overview = session.overview()
+        state = state_of(overview, node, workload)
         node, workload = state.node, state.workload_id
+        unit = overview.measures.unit_of((node, workload))
+        hidden = f"\n{override_remedy(unit, None)}" if unit and unit.overrides else ""
         if state.desired is None:
-            print(f"{workload} on {node} has no desired limits; nothing to release")
+            print(f"{workload} on {node} has no desired limits; nothing to release{hidden}")
             return
         answer = _answer(session, Cleared(ResourceState, {"node": node, "workload_id": workload}))
         problem = session.no_connection
@@ -103,7 +106,7 @@ def release(settings: Configured, workload: Workload, node: Node = None) -> None
     if answer.desired is not None:
         text = f"{workload} on {node} is not released, {describe(answer.desired)} is still desired"
         raise CliError(f"{text}: an action or a correction is under way")
-    print(f"{workload} on {node} is released; its limits stay: {describe_actual(answer.actual)}")
+    print(f"{workload} on {node} is released; its limits stay: {describe_actual(answer.actual)}{hidden}")
 
 
 def _answer(session: Session, cleared: Cleared) -> ResourceState | None:

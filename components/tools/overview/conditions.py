@@ -19,7 +19,7 @@ from schemas.limits import KINDS, mismatches
 from schemas.operations import ComponentStatus
 from schemas.resources import ResourceState
 from schemas.topics import Role
-from schemas.wording import describe, describe_actual, for_people, root_reason
+from schemas.wording import describe, describe_actual, for_people, override_remedy, root_reason
 
 UNEQUAL_LONG_MS: Final = 1_500
 """During an action, desired and actual may differ for this long."""
@@ -115,6 +115,9 @@ def remarks_on(overview: Overview, key: Key) -> Iterator[Remark]:
     for source in broken:
         text = f"its {source.kind} source {source.address} gives no {source.metric}: {source.error}"
         yield Remark(f"source {source.metric} {source.address}", text, "a source gives no value")
+    unit = overview.measures.unit_of(key)
+    if state and unit and unit.scaled and (remedy := override_remedy(unit, state.desired)):
+        yield Remark("override", remedy, "an override hides a unit's limit")
     if state is not None and state.policy is not None:
         yield from _on_labels(state.policy)
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from components.common.aliases import Aliases
 from components.tools.overview.newest import NODES_MAX, ExpiringMap, Key
 from schemas.metrics import MEASURES, VALUES_MAX, AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
-from schemas.node import ContainerReport, NodeSnapshot
+from schemas.node import ContainerReport, NodeSnapshot, UnitReport
 
 
 @dataclass
@@ -21,6 +21,7 @@ class _Node:
     stable_names: dict[str, str] = field(default_factory=dict)
     frozen: frozenset[str] = frozenset()
     """The containers under `podman pause`."""
+    units: dict[str, UnitReport] = field(default_factory=dict)
 
 
 class Measures:
@@ -64,6 +65,10 @@ class Measures:
         """A container's name across deployments, if it has one."""
         return self._nodes[key[0]].stable_names.get(key[1]) if key[0] in self._nodes else None
 
+    def unit_of(self, key: Key) -> UnitReport | None:
+        """A container's systemd unit, if it has one."""
+        return self._nodes[key[0]].units.get(key[1]) if key[0] in self._nodes else None
+
     def is_frozen(self, key: Key) -> bool:
         """Whether a container is under `podman pause`."""
         return key[0] in self._nodes and key[1] in self._nodes[key[0]].frozen
@@ -92,7 +97,10 @@ class Measures:
             codes = {one.workload_id: one.exit_code for one in snapshot.containers if one.exit_code is not None}
             names = {one.workload_id: one.stable_name for one in snapshot.containers if one.stable_name}
             frozen = frozenset(one.workload_id for one in snapshot.containers if one.paused)
-            self._nodes[node] = _Node(known.aliases, None if snapshot.truncated else runs, codes, names, frozen)
+            units = {one.workload_id: one.unit for one in snapshot.containers if one.unit}
+            self._nodes[node] = _Node(
+                known.aliases, None if snapshot.truncated else runs, codes, names, frozen, units
+            )
         for name in {*runs, *(name for on, name in self.uses if on == node and not snapshot.truncated)}:
             if not runs.get(name):  # no measure outlives its container
                 self.forget((node, name))

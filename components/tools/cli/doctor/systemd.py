@@ -1,5 +1,6 @@
 """Whether an agent that runs here reaches the systemd of the quadlets."""
 
+import os
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -27,12 +28,20 @@ def check_systemd(containers: Iterable[Container], rest: PodmanRest, settings: S
 
     unit = next(iter(units))
     try:
-        systemd.check_access(unit, ANSWER_WITHIN_S)
+        loaded = systemd.load(unit, (), ANSWER_WITHIN_S)
     except ContainerRuntimeError as error:
         text = f"a quadlet's weight and its unit's limits cannot be changed: an agent here {error}"
         yield (wrong if _any_scales_unit(units.values(), rest, settings) else note)(text, systemd.remedy(unit))
     else:
         yield ok(f"an agent here reaches systemd, for units such as {unit.name}")
+        control = Path(unit.drop_ins).parent
+        own = [file for file in loaded.files if Path(file).parent != Path(loaded.drop_ins)]
+        writable = os.access(control if control.exists() else control.parent, os.W_OK)
+        if not writable or not all(os.access(file, os.R_OK) for file in own):
+            yield note(
+                f"an agent here cannot take back its overrides, so they would hide an edit of {unit.name}",
+                f"let it read {', '.join(own)} and write to {control}, as our unit and our quadlet do",
+            )
 
 
 def _any_scales_unit(containers: Iterable[Container], rest: PodmanRest, settings: Settings) -> bool:
