@@ -3752,6 +3752,14 @@ components:
           description: 'its initial limits; absent: not known'
           allOf:
           - $ref: '#/components/schemas/Limits'
+        options:
+          maxProperties: 8
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              maxLength: 128
+              type: string
+          type: object
+          description: 'by limit, its --pids-limit and --cgroup-conf; absent: not known'
         exit_code:
           type: integer
           description: how its last run ended; while it runs, only after a crash in the last ten minutes

@@ -14,6 +14,9 @@ from schemas.resources import Attempt, Fence
 CGROUP_PATH_MAX: Final = 1024
 MODEL_LABEL: Final = "io.pullpiri.annotations.model"
 """Pullpiri's label with the name of the model that a container belongs to."""
+STATED_MAX: Final = 128
+Stated = Annotated[str, Field(max_length=STATED_MAX)]
+"""A limit in its owner's words."""
 
 
 class UpdateRequest(Request, Order, Limits):
@@ -115,7 +118,7 @@ class UnitReport(Frozen):
     name: str = Field(max_length=256, description="such as navigation.service")
     uid: Count | None = Field(None, description="the user whose systemd runs it; absent: the system's does")
     scaled: bool = Field(False, description="whether its limits of CPU and memory are scaled, or are a ceiling")
-    stated: dict[Name, Annotated[str, Field(max_length=128)]] = Field(
+    stated: dict[Name, Stated] = Field(
         {}, max_length=8, description="by limit, what its owner states, such as CPUQuota=20%; absent: not known"
     )
     overrides: dict[Annotated[str, Field(max_length=384)], Name] = Field(
@@ -141,6 +144,9 @@ class ContainerReport(Frozen):
     fence: Fence | None = None
     busy: bool = False
     created_with: RepeatedLimits | None = Field(None, description="its initial limits; absent: not known")
+    options: dict[Name, Stated] | None = Field(
+        None, max_length=8, description="by limit, its --pids-limit and --cgroup-conf; absent: not known"
+    )
     exit_code: int | None = Field(
         None, description="how its last run ended; while it runs, only after a crash in the last ten minutes"
     )

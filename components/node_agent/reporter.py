@@ -94,6 +94,7 @@ class Reporter:
             fence=self._fence_of(container.name),
             busy=self._was_busy(container.name, container.id, began_at),
             created_with=container.created_with,
+            options=container.options,
             exit_code=container.exit_code,
             oom_killed=container.oom_killed,
             address=container.address,

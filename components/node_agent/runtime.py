@@ -63,6 +63,8 @@ class Container:
     pod: str = ""
     created_with: Limits | None = None
     """The initial limits; None: not inspected yet. Podman 5.1 and later forget them, so: the first ones seen."""
+    options: dict[str, str] | None = None
+    """By limit, the options of its creation that `created_with` lacks; None: not known."""
     starts_with: Limits | None = None
     """The limits that the runtime has stored for its next start; None: not inspected yet."""
     address: str | None = None

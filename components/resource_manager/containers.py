@@ -6,6 +6,7 @@ from components.common.pullpiri.labels import labels_of
 from components.resource_manager import holds, presence
 from components.resource_manager.admission import why_bound_unreadable
 from components.resource_manager.drift import check_drift
+from components.resource_manager.edits import release_edited
 from components.resource_manager.ending import cancel_open_work, judge_expired_lease, release, release_limits
 from components.resource_manager.live import Live, Query
 from components.resource_manager.records import (
@@ -20,7 +21,6 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.retained import take_over
 from components.resource_manager.unit_of_work import UnitOfWork
-from components.resource_manager.units import release_edited
 from schemas.enums import Reason, ReconcileCause, SnapshotTrigger, SyncState, Verdict
 from schemas.limits import Limits
 from schemas.message import is_name

@@ -148,6 +148,8 @@ class WorkloadRecord:
     created_with: Limits | None = None
     """The limits that container `created_id` was created with, reported before our first update; None: unknown."""
     created_id: str = ""
+    options: dict[str, str] | None = None
+    """The options of its creation that state further limits; None: unknown."""
     unit_limits: dict[str, str] = field(default_factory=dict)
     """What the container's systemd unit was last known to state, by limit."""
     policy: OwnPolicy | None = None

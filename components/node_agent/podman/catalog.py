@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
+from itertools import pairwise
 from typing import Any, Final
 
 from pydantic import ValidationError
@@ -27,6 +28,7 @@ from components.node_agent.runtime import (
 )
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits
+from schemas.node import STATED_MAX
 
 _log = logging.getLogger(__name__)
 
@@ -49,6 +51,9 @@ _STATES: Final = {
 _ENDED: Final = ("stopped", "exited")
 _ROOTFUL_NAMESPACES: Final = ("/run/netns/", "/var/run/netns/")
 """Only these networks can be reached from the machine. A rootless bridge is inside a namespace of its own."""
+_LIMIT_OF_FILE: Final = {
+    file: name for name, kind in CGROUP_KINDS.items() for file in (kind.files[1], *kind.beside[1])
+}
 LOOPBACK: Final = "127.0.0.1"
 
 
@@ -91,6 +96,7 @@ def from_inspect(body: Mapping[str, Any]) -> Container:
         infra=bool(body.get("IsInfra")),
         pod=str(body.get("Pod") or ""),
         created_with=stored,
+        options=_options((body.get("Config") or {}).get("CreateCommand") or ()),
         starts_with=stored,
         address=_address(body),
         exit_code=int(state.get("ExitCode") or 0) if ended else None,
@@ -123,6 +129,18 @@ def _created_with(host: Mapping[str, Any]) -> Limits | None:
         return Limits.model_validate({name: value for name, value in found.items() if value})
     except ValidationError:
         return None
+
+
+def _options(command: Sequence[str]) -> dict[str, str]:
+    """The limits in the command that created a container, apart from those of `_created_with`."""
+    found: dict[str, str] = {}
+    for word, following in pairwise([*command, ""]):
+        option, _, value = (word if "=" in word else f"{word}={following}").partition("=")
+        given = {"--pids-limit": f"pids.max={value}", "--cgroup-conf": value}.get(option, "")
+        for setting in given.split(","):
+            if name := _LIMIT_OF_FILE.get(setting.partition("=")[0]):
+                found[name] = f"{found.get(name, '')} {setting}".strip()[:STATED_MAX]
+    return found
 
 
 def _restarts(body: Mapping[str, Any], *, failed: bool) -> bool:
