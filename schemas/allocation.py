@@ -29,6 +29,10 @@ class WorkloadDemand(Message):
     headroom: Count | None = Field(
         None, description="a service's CPU limit between its present use and its peak need, millicores"
     )
+    reclaimable: Count | None = Field(
+        None,
+        description="the CPU that a service gives up for a person's action: extra that it does not use, millicores",
+    )
     borrowed: Count | None = Field(
         None, description="a background job's CPU limit above its baseline, which is not allocated, millicores"
     )

@@ -9,6 +9,9 @@ from schemas.message import Frozen, Name, Text
 
 NAMED_MAX: Final = 8
 """The most workloads that one diagnosis names."""
+PEAKS_DO_NOT_FIT: Final = "the peaks of the services do not fit together"
+IN_HEADROOM: Final = "Part of that is headroom, which a job may use with piriscale.class=background"
+"""Two kinds of NODE_FULL, as its evidence tells them. Released readers would refuse a new bottleneck."""
 
 
 class Bottleneck(StrEnum):

@@ -1,19 +1,19 @@
 """How one resource of one node is shared. Pure."""
 
+from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 
 
 class Tier(IntEnum):
-    """The order in which capacity is given out, after the floors."""
+    """The order in which services get what is left after the baselines and people's actions."""
 
-    BASELINE = 0
-    KEPT = 1
-    WAITING = 2
-    DEMAND = 3
-    SPARE = 4
+    USE = 0
+    SEARCH = 1
+    NEED = 2
+    HEADROOM = 3
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -22,61 +22,104 @@ class Claim:
 
     name: str
     priority: int
+    service: bool = False
+    """Whether somebody waits for it. Otherwise it is a job, which is only busy."""
     floor: int
     """What the workload keeps whatever others need."""
     baseline: int = 0
     """What the workload needs of its baseline."""
     kept: int = 0
     """What the workload gives up only for the baseline of another."""
+    use: int = 0
+    """What a service uses now, with a margin."""
+    search: int = 0
+    """What a service tries while its need is not known."""
     need: int = 0
-    """Its demand without the spare."""
-    urgent: bool = False
-    """Whether the workload's own metric calls for that. Otherwise it is only busy."""
+    """The limit at which it is not held back now."""
+    peak: int = 0
+    """What the peaks of a service need."""
     idle: int = 0
     """The baseline of a lender that does not need it."""
     spare: int = 0
     """Its demand with the spare, as far as it has that."""
-    margin: int = 0
-    """The part of that which it gives up for applications, but not for a job."""
 
-    def levels(self, last_application: int) -> Iterator[tuple[tuple[int, ...], int]]:
-        """Each limit that it asks for, with its rank. A lower rank is served first.
 
-        `last_application` is the lowest priority of an urgent claim.
-        """
-        yield (Tier.BASELINE, -self.priority), self.baseline
-        yield (Tier.KEPT, -self.priority), self.kept
-        yield (Tier.DEMAND, -self.priority, 0 if self.urgent else 2), self.need
-        yield (Tier.DEMAND, -last_application, 1), self.margin
-        yield (Tier.DEMAND, -self.priority, 3), self.idle
-        yield (Tier.SPARE, -self.priority), self.spare
+_Levels = Iterator[tuple[tuple[int, ...], int]]
+"""Limits that a workload asks for, each with its rank. A lower rank is served first."""
 
 
 def allocate(capacity: int, claims: Collection[Claim], waiting: Sequence[int] = ()) -> dict[str, int]:
-    """The limit of each workload. `waiting` has the amounts that people's actions wait for, the first first."""
-    shares: dict[str, int] = {}
-    ranks: defaultdict[tuple[int, ...], dict[str, int]] = defaultdict(dict, {(Tier.WAITING,): {}})
-    last_application = min((claim.priority for claim in claims if claim.urgent), default=0)
+    """The limit of each workload. `waiting` has the amounts that people's actions wait for, the first first.
+
+    Priority alone decides what lenders and jobs get. The services share the rest by tiers, so the headroom that a
+    job must leave to one service is there for the use of any other.
+    """
+    safe = _served(capacity, {one.name: one.floor for one in claims}, claims, _safe)
+    for amount in waiting:  # an action is granted whole or not at all
+        capacity -= amount if amount <= capacity - sum(safe.values()) else 0
+    shares = safe
+    for levels, settled in (
+        (_present_needs, [one.name for one in claims if one.idle > safe[one.name]]),  # nobody lends for headroom
+        (_peak_needs, [one.name for one in claims if not one.service]),
+    ):
+        found = _served(capacity, shares, claims, levels) if settled else {}
+        shares = shares | {name: found[name] for name in settled}
+    shares = _served(capacity, shares, [one for one in claims if one.service], _tiers)
+    return _served(capacity, shares, claims, _spare)
+
+
+def _safe(claim: Claim) -> _Levels:
+    yield (0, -claim.priority), claim.baseline
+    yield (1, -claim.priority), claim.kept
+
+
+def _present_needs(claim: Claim) -> _Levels:
+    yield (-claim.priority, not claim.service), max(claim.use, claim.search, claim.need)
+    yield (-claim.priority, 2), claim.idle
+
+
+def _peak_needs(claim: Claim) -> _Levels:
+    yield (-claim.priority, not claim.service), max(claim.use, claim.search, claim.need, claim.peak)
+
+
+def _tiers(claim: Claim) -> _Levels:
+    yield (Tier.USE, -claim.priority), claim.use
+    yield (Tier.SEARCH, -claim.priority), claim.search
+    yield (Tier.NEED, -claim.priority), claim.need
+    yield (Tier.HEADROOM,), claim.peak
+
+
+def _spare(claim: Claim) -> _Levels:
+    yield (-claim.priority,), claim.spare
+
+
+def _served(
+    capacity: int, before: Mapping[str, int], claims: Collection[Claim], levels: Callable[[Claim], _Levels]
+) -> dict[str, int]:
+    """The shares after these levels were served, rank by rank, as far as the capacity goes."""
+    ranks: defaultdict[tuple[int, ...], dict[str, int]] = defaultdict(dict)
     for claim in claims:
-        shares[claim.name] = claim.floor
-        for rank, level in claim.levels(last_application):
-            ranks[rank][claim.name] = level
-    free = max(0, capacity - sum(shares.values()))
-    for rank, levels in sorted(ranks.items()):
-        for amount in waiting if rank == (Tier.WAITING,) else ():
-            free -= amount if amount <= free else 0  # an action is granted whole or not at all
-        for name, more in _max_min_fair_parts(
-            free, {name: level - shares[name] for name, level in levels.items()}
-        ):
-            shares[name] += more
+        for rank, level in levels(claim):
+            if level > before[claim.name]:
+                ranks[rank][claim.name] = level - before[claim.name]
+    extra, free = dict.fromkeys(before, 0), max(0, capacity - sum(before.values()))
+    for _, wanted in sorted(ranks.items()):
+        for name, more in _max_min_fair(free, extra, wanted).items():
+            extra[name] += more
             free -= more
-    return shares
+    return {name: share + extra[name] for name, share in before.items()}
 
 
-def _max_min_fair_parts(free: int, lacks: Mapping[str, int]) -> Iterator[tuple[str, int]]:
-    """Max-min fairness: equal parts, and what a small need leaves goes to the larger ones."""
-    needs = sorted((lack, name) for name, lack in lacks.items() if lack > 0)
-    for served, (lack, name) in enumerate(needs):
-        part = min(lack, free // (len(needs) - served))
-        free -= part
-        yield name, part
+def _max_min_fair(free: int, has: Mapping[str, int], wanted: Mapping[str, int]) -> dict[str, int]:
+    """What each gets on top, if those who have least are served first."""
+
+    def up_to(level: int) -> dict[str, int]:
+        return {name: max(0, min(level, most) - has[name]) for name, most in wanted.items()}
+
+    highest = max(wanted.values())
+    if sum((everything := up_to(highest)).values()) <= free:
+        return everything
+    level = bisect_right(range(highest), free, key=lambda one: sum(up_to(one).values())) - 1
+    parts, next_parts = up_to(level), up_to(level + 1)
+    lucky = sorted(name for name in parts if next_parts[name] > parts[name])[: free - sum(parts.values())]
+    return parts | {name: next_parts[name] for name in lucky}

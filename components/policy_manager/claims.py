@@ -1,13 +1,14 @@
 """What a workload claims of its node: its demand, divided by how firmly it holds each part. Pure."""
 
 import math
+from dataclasses import replace
 from typing import Final
 
+from components.policy_manager import tuning
 from components.policy_manager.allocate import Claim
 from components.policy_manager.demand import baseline_in_mode
 from components.policy_manager.facts import Facts
 from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT
-from components.policy_manager.tuning import DEADBAND
 from schemas.limits import ROOMS, Amount, Limits
 
 LENDER_KEEPS: Final = 1.25
@@ -39,19 +40,45 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
     if name == MEMORY_LIMIT:  # cache yields to a higher rank, so it is need and no floor
         need = max(need, facts.usage.cache_need)
         least = max(least, facts.safe_memory(baseline, this_run=not lends) or limit)
-    follows_use = name == CPU_LIMIT and facts.account(name).urgent and need > baseline
-    return Claim(
+    found = Claim(
         name=facts.name,
         priority=policy.priority,
+        service=facts.account(name).urgent or facts.boosted,
         floor=min(limit, wanted, max(least, kept - owed)),
         baseline=0 if lends else baseline,
         kept=0 if lends else kept,
         need=0 if lends else wanted if facts.boosted else min(wanted, need),
-        urgent=facts.account(name).urgent or facts.boosted,
         idle=baseline,
         spare=min(limit, wanted),
-        margin=min(limit, wanted, round(need * (1 + DEADBAND / 2))) if follows_use else 0,
     )
+    if name != CPU_LIMIT:
+        return found
+    if facts.boosted:
+        return replace(found, use=found.need)
+    return _of_service(facts, found) if facts.service else replace(found, service=False)
+
+
+def _of_service(facts: Facts, whole: Claim) -> Claim:
+    """A service's need for CPU, divided into the tiers."""
+    asked, limit, present = whole.need, facts.limits[CPU_LIMIT], facts.cpu_need
+    return replace(
+        whole,
+        service=True,
+        use=min(asked, round(_use(facts))),
+        search=asked if facts.record.search else 0,
+        need=min(asked, limit if present is None else round(present / tuning.MARGIN)),
+        peak=asked,
+    )
+
+
+def _use(facts: Facts) -> float:
+    """What a service uses, with a margin. A saturated one uses less than it would."""
+    cpu, limit = facts.usage.cpu, facts.limits[CPU_LIMIT]
+    if facts.saturated:
+        return max(limit * tuning.SHORT_MARGIN, facts.peak_need if facts.late else 0)
+    if not facts.sampled or cpu.saturated_since <= facts.now:
+        return limit
+    return cpu.use * tuning.MARGIN
 
 
 def _lender_keeps(facts: Facts, name: str, peak: Amount | None) -> int:

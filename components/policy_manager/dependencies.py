@@ -3,8 +3,9 @@
 A dependency gets its caller's event, with its own use in it. From there on the one control law applies.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable
 from dataclasses import replace
+from itertools import chain
 
 from components.common.labelled import stable_name
 from components.common.settings_lookup import names_workload
@@ -17,33 +18,49 @@ from schemas.metrics import Strain
 from schemas.performance import PerfEvent, PerfRecovered
 
 
-def _named(node: Node, pattern: str) -> Iterator[Workload]:
-    known = (one for one in node.workloads.values() if one.reported)
-    return (one for one in known if names_workload(pattern, one.name, stable_name(one.labels)))
+class _Graph:
+    """Who depends on whom on one node. The members of a pod or model depend on each other."""
 
+    def __init__(self, node: Node) -> None:
+        self._known = [one for one in node.workloads.values() if one.reported]
+        self._named: dict[str, list[Workload]] = {}
+        self._groups: dict[str, list[Workload]] = {}
+        for one in self._known:
+            for name in dict.fromkeys((one.name, stable_name(one.labels) or one.name)):
+                self._named.setdefault(name, []).append(one)
+            if one.report and one.report.group:
+                self._groups.setdefault(one.report.group, []).append(one)
 
-def unknown_names(node: Node, caller: Workload) -> list[str]:
-    """The entries of `depends_on` that name no workload of the node."""
-    return [pattern for pattern in caller.policy.depends_on if not any(_named(node, pattern))]
+    def named(self, pattern: str) -> list[Workload]:
+        """The workloads that an entry of `depends_on` means."""
+        if pattern not in self._named:
+            found = (one for one in self._known if names_workload(pattern, one.name, stable_name(one.labels)))
+            self._named[pattern] = list(found)
+        return self._named[pattern]
 
-
-def dependencies(node: Node, caller: Workload) -> list[Workload]:
-    """All that a workload depends on, through others too. The members of a pod or model depend on each other."""
-    found = [caller]
-    for one in found:  # the list grows meanwhile
-        direct = [other for pattern in one.policy.depends_on for other in _named(node, pattern)]
-        if group := one.report and one.report.group:
-            direct += [other for other in node.workloads.values() if other.report and other.report.group == group]
-        found.extend(other for other in dict.fromkeys(direct) if other not in found)
-    return found[1:]
+    def callers(self, candidates: Iterable[Workload]) -> dict[Workload, Workload]:
+        """For each workload, the candidate of the highest priority that depends on it, through others too."""
+        found: dict[Workload, Workload] = {}
+        for caller in sorted(candidates, key=lambda one: -one.policy.priority):
+            reached = [caller]
+            for one in reached:  # the list grows meanwhile
+                group = self._groups.get(one.report.group or "", ()) if one.report else ()
+                for other in chain(group, *map(self.named, one.policy.depends_on)):
+                    if other is not caller and other not in found:
+                        found[other] = caller
+                        reached.append(other)
+        return found
 
 
 def propagate(state: State, node: Node, work: Work) -> None:
-    """Begin, continue and end the episodes that dependencies have for their callers."""
-    late = sorted((one for one in node.workloads.values() if one.late), key=lambda one: one.policy.priority)
-    callers = {one: caller for caller in late for one in dependencies(node, caller)}  # the highest comes last
+    """Find whom each workload serves. Begin, continue and end the episodes that it has for its callers."""
+    graph, late = _Graph(node), dict.fromkeys(one for one in node.workloads.values() if one.late)
+    services = (one for one in node.workloads.values() if one.declared_service and one.reported)
+    served, callers = graph.callers(services), graph.callers(late)
     for workload in node.workloads.values():
         workload.caller = callers.get(workload)
+        workload.serves = served.get(workload, workload.caller)
+        workload.unknown_dependencies = tuple(one for one in workload.policy.depends_on if not graph.named(one))
         episode = workload.record.episode
         former = node.workloads.get(episode.caller) if episode and episode.caller else None
         if episode and episode.caller and (workload.caller is None or former not in late):
@@ -56,7 +73,7 @@ def propagate(state: State, node: Node, work: Work) -> None:
 
 def _follow(facts: Facts, workload: Workload, of_caller: PerfEvent, work: Work) -> None:
     """Decide on the caller's event if that is new, or if the dependency's own signs have changed."""
-    sample, episode, last = workload.sample, facts.record.episode, facts.cpu_use(tuning.SECOND_S)
+    sample, episode, last = workload.sample, facts.record.episode, facts.cpu_use(tuning.MEAN_S)
     if sample is None or workload.actions or workload.stopped or (workload.labels and workload.labels.untouchable):
         return
     usage, strain = sample.usage, Strain(**{name: getattr(sample, name) for name in Strain.model_fields})
@@ -70,7 +87,7 @@ def _follow(facts: Facts, workload: Workload, of_caller: PerfEvent, work: Work) 
     if episode is not None and episode.event_id == event.event_id:
         short = {name for name, one in findings(facts, event).items() if one.short}
         unchanged = short == episode.short and episode.last_event_at > facts.record.ended_at
-        if unchanged or facts.now - max(episode.last_event_at, facts.record.ended_at) < tuning.CALM_S:
+        if unchanged or facts.now - max(episode.last_event_at, facts.record.ended_at) < tuning.SETTLED_S:
             return
     work.edit(
         workload, replace(episodes.degraded(facts, event).record, pending_event_id=facts.record.pending_event_id)

@@ -1,18 +1,21 @@
 """What holds a late workload back, collected from the decision about it. It steers nothing. Pure."""
 
 from collections.abc import Iterator
+from typing import Final
 
 from components.common.signs import DEFAULT_SIGNS
-from components.policy_manager import tuning
 from components.policy_manager.demand import ceiling
 from components.policy_manager.fleet import Node
-from components.policy_manager.reconcile import Plan
+from components.policy_manager.plan import Plan
 from components.policy_manager.record import CPU_LIMIT, WEIGHT
 from schemas.codec import TEXT_LENGTH_MAX
 from schemas.diagnosis import NAMED_MAX, Bottleneck, Diagnosis
 from schemas.enums import Reason
 from schemas.limits import CPU, MEMORY
 from schemas.units import MILLICORES_PER_CPU
+
+WHOLE_WITHIN: Final = 0.1
+"""CPUs. A use this near to a whole number is that of busy threads."""
 
 
 def diagnose(node: Node, plan: Plan) -> tuple[Diagnosis, ...] | None:
@@ -61,6 +64,10 @@ def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
     most, refused = ceiling(facts, name), plan.workload.refusals.get(name)
     if refused is not None and refused.reason is Reason.PARENT_LIMIT:
         return _diagnosis(Bottleneck.PARENT_LIMIT, refused.text.removeprefix(f"{refused.reason}: "), name)
+    search = facts.record.search
+    if name == CPU_LIMIT and plan.overbooked and search and search.from_limit < search.peak_need:
+        evidence = "; ".join(filter(None, (plan.lacks.get(name), plan.overbooked)))
+        return _diagnosis(Bottleneck.NODE_FULL, evidence, name, *plan.holders.get(name, ()))
     if name in plan.lacks:
         return _diagnosis(Bottleneck.NODE_FULL, plan.lacks[name], name, *plan.holders[name])
     return _diagnosis(most.bottleneck, most.why, name) if facts.limits[name] >= most.limit else None
@@ -93,7 +100,7 @@ def _nothing_short(node: Node, plan: Plan) -> Diagnosis:
     reading = plan.facts.episode.reading
     used = reading.used.cpu if reading else 0
     processors = round(used / MILLICORES_PER_CPU)
-    if processors and abs(used / MILLICORES_PER_CPU - processors) < tuning.DEADBAND:
+    if processors and abs(used / MILLICORES_PER_CPU - processors) < WHOLE_WITHIN:
         return _diagnosis(Bottleneck.THREADS, f"it uses {CPU.show(used)} CPU, and a thread can use only one")
     others = (one for one in node.workloads.values() if one is not plan.workload and not one.stopped)
     throttled = sorted(one.name for one in others if one.sample and DEFAULT_SIGNS.cpu_in(one.sample).throttled)

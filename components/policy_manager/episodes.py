@@ -97,9 +97,9 @@ def _raised(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
     if name == WEIGHT:
         return law.require(facts, name, ceiling(facts, name).limit, evidence)
     if name == CPU_LIMIT:
-        return law.search(facts, name, evidence)
+        return law.step(facts, name, evidence)
     rolled_back_from = (event.limits and event.limits.memory_limit) or 0
-    return memory_growth.on_trial(facts, law.search(facts, name, evidence, rolled_back_from), event)
+    return memory_growth.on_trial(facts, law.step(facts, name, evidence, rolled_back_from), event)
 
 
 def _record_event(facts: Facts, event: PerfEvent) -> Record:
@@ -107,7 +107,10 @@ def _record_event(facts: Facts, event: PerfEvent) -> Record:
     record, episode = facts.record, facts.record.episode
     if episode is None or episode.episode_id != event.episode_id:
         episode = Episode(
-            episode_id=event.episode_id, last_event_at=facts.now, steps=episode.steps if episode else ()
+            episode_id=event.episode_id,
+            last_event_at=facts.now,
+            steps=episode.steps if episode else (),
+            peak_need=record.search.peak_need if record.search else facts.peak_need,
         )
     episode = replace(
         episode,

@@ -1,9 +1,6 @@
-"""The estimator: the CPU limit that a container needs, from the kernel's counters. Pure.
+"""What the samples of one container tell the control law: whether it is saturated, and what it needs. Pure.
 
-    need = max(recent use ÷ cpu_percent, what its bursts take, a limit that still throttles it)
-
-A limit counts in each period of 100 ms, so the mean alone says little: 20 ms of work once a second use 20m, and
-take the whole second under that limit. `law.py` acts on the estimate, and `sizing/` turns it into advice.
+need = max(load ÷ cpu_percent × MARGIN, what its bursts take)
 """
 
 import math
@@ -14,16 +11,25 @@ from typing import NamedTuple
 
 from components.common.peaks import Peaks
 from components.common.signs import CpuSigns, Signs, spends_quota
-from components.policy_manager import tuning
+from components.policy_manager import threads, tuning
+from components.policy_manager.need import FAST_S, Backlog, Span
 from schemas.metrics import ContainerUse, Strain
 from schemas.units import MILLICORES_PER_CPU
 
 
-def burst_need(mean: float, peak: float, periods: float = 1) -> float:
-    """The millicores with which a burst is done in so many CFS periods. `peak` is a sample's `cpu_peak`."""
-    peak_s = tuning.PEAK_PERIODS * tuning.PERIOD_S
-    burst_work = (peak - mean) * peak_s / (1 - peak_s)  # one burst a second is part of the mean, too
-    return max(mean, peak, burst_work / (periods * tuning.PERIOD_S))
+class Load(NamedTuple):
+    """The limit that a load needs, and when its measurement began."""
+
+    millicores: int
+    since: float
+
+
+class _Mean(NamedTuple):
+    """A finished measurement, in millicores."""
+
+    used: float
+    bursts: float
+    need: float
 
 
 class Interval(NamedTuple):
@@ -31,7 +37,6 @@ class Interval(NamedTuple):
 
     seconds: float
     used: float
-    peak: float = 0.0
     throttled_percent: float = 0.0
     throttled_ms: float = 0.0
     pressure_percent: float = 0.0
@@ -48,7 +53,6 @@ def merged(parts: Sequence[Interval]) -> Interval:
     return Interval(
         seconds,
         sum(one.used * one.seconds for one in parts) / seconds,
-        max(one.peak for one in parts),
         sum(one.throttled_percent * one.seconds for one in parts) / seconds,
         sum(one.throttled_ms for one in parts),
         sum(one.pressure_percent * one.seconds for one in parts) / seconds,
@@ -64,69 +68,61 @@ class CpuEstimator:
         self.sampled_at = self.saturated_at = -math.inf
         """The newest sample, and the newest that showed a saturation."""
         self.saturated_since = math.inf
-        """When the present saturation began. Half a second without one ends it; another limit does not."""
-        self._queued_at = -math.inf
-        """When the container last worked off a queue. With all threads busy, it is not throttled meanwhile."""
+        """When the present saturation began. Another limit does not end it."""
         self.threads: int | None = None
         """How many threads wanted a processor at once, when its limit last held them back."""
+        self.load: Load | None = None
+        """The newest need that counts as a peak. A start does not, and a saturation only when it is over."""
         self.peak_needs, self.peak_uses = Peaks(), Peaks()
-        self._under_limit: deque[Interval] = deque(maxlen=round(2 * tuning.SECOND_S / tuning.PERIOD_S))
+        self._under_limit: deque[Interval] = deque(maxlen=round(tuning.SETTLED_S / tuning.CFS_PERIOD_S))
         """The newest samples that were taken wholly under `limit`."""
-        self._open_second: Interval | None = None
-        self._seconds: deque[Interval] = deque(maxlen=round(tuning.CALM_S))
-        self._uses: deque[float] = deque(maxlen=tuning.MEAN_OVER_S)
-        """The use in each of the last seconds, since the last queue or clear change of the load."""
+        self._span = Span()
+        self._means: deque[_Mean] = deque(maxlen=2)
+        self._backlog: Backlog | None = None
+        self._started_at = self._late_at = -math.inf
 
-    def add(self, sample: ContainerUse, now: float, signs: Signs) -> None:
-        """Add what the container used since the last sample."""
+    def add(
+        self,
+        sample: ContainerUse,
+        now: float,
+        signs: Signs,
+        latency_ms: float | None = None,
+        *,
+        late: bool = False,
+    ) -> None:
+        """Add what the container used since the last sample. `latency_ms` is the time that a burst may take."""
         if (seconds := now - self.sampled_at) <= 0:
             return
-        self.sampled_at = now
-        seconds = seconds if seconds < tuning.STALE_S else tuning.PERIOD_S
-        strain = (
-            sample.cpu_throttled_percent or 0,
-            sample.cpu_throttled_ms or 0,
-            sample.cpu_pressure_percent or 0,
-        )
-        interval = Interval(seconds, sample.usage.cpu, sample.cpu_peak or 0, *strain)
+        seconds = seconds if seconds < tuning.STALE_S else tuning.CFS_PERIOD_S
+        self.sampled_at, self._late_at = now, now if late else self._late_at
+        self._started_at = self._started_at if sample.age_ms is None else now - sample.age_ms / 1000
         self.peak_uses.add(max(sample.usage.cpu, sample.cpu_peak or 0), now)
+        if self._backlog:
+            self._backlog.add(sample.usage.cpu, seconds)
         if sample.limits.cpu_limit == self.limit:
-            self._under_limit.append(interval)
+            strain = (sample.cpu_throttled_percent, sample.cpu_throttled_ms, sample.cpu_pressure_percent)
+            self._under_limit.append(Interval(seconds, sample.usage.cpu, *(one or 0 for one in strain)))
         else:
-            if (sample.limits.cpu_limit or 0) * (1 - tuning.CLEAR_DROP) > (self.limit or 0):
-                self._queued_at = now  # a search can be quicker than the samples that show its queue
-            self.limit = sample.limits.cpu_limit
+            if late and self.limit and not self._backlog:  # a raise can be quicker than the signs of its queue
+                self._backlog = Backlog()
+                self._backlog.add(min(sample.usage.cpu, self.limit), tuning.SATURATED_S)
+            self.limit = self._span.limit = sample.limits.cpu_limit
             self._under_limit.clear()
-        if self.limit and (last := self.last(tuning.SATURATED_S)):
+        if self.limit and (last := self.newest):
             self._note_saturation(last, self.limit, signs)
+        if self.limit and (last := self.newest or (self.last(0) if self.threads is None else None)):
             self._count_threads(last, self.limit, signs)
-        elif self.limit and self._under_limit and self.threads is None:  # a search may leave only one sample
-            self._count_threads(interval, self.limit, signs)
-        self._open_second = merged((self._open_second, interval)) if self._open_second else interval
-        # A second ends with the agent's regular sample, which alone has a peak. Fast ones come in between.
-        regular = sample.cpu_peak or seconds > tuning.SECOND_S / 2
-        if self._open_second.seconds >= tuning.SECOND_S * (0.75 if regular else 2):
-            self._close_second(self._open_second, signs)
-            self._open_second = None
+        self._span.add(sample, seconds)
+        # A mean ends with the agent's regular sample, which alone has a peak. Fast ones come in between.
+        regular = sample.cpu_peak or seconds > FAST_S
+        if self._span.seconds >= (tuning.MEAN_S - tuning.SATURATED_S if regular else tuning.SETTLED_S):
+            self._measure(self._span, signs, latency_ms)
+            self._span = Span(self.limit)
 
-    def _note_saturation(self, last: Interval, limit: int, signs: Signs) -> None:
-        saturated = signs.saturated(last.used, limit, last.throttled_percent)
-        if saturated or (self._just_drained and spends_quota(last.used, limit)):
-            self._queued_at = self.sampled_at
-        if saturated:
-            self.saturated_at, self.saturated_since = self.sampled_at, min(self.saturated_since, self.sampled_at)
-        elif self.sampled_at - self.saturated_at >= tuning.SECOND_S / 2 and self.last(tuning.SECOND_S / 2):
-            self.saturated_since = math.inf
-
-    def _count_threads(self, last: Interval, limit: int, signs: Signs) -> None:
-        """Count the threads while the limit holds them back. A count rises only when it has proved too low."""
-        if self.threads is not None and limit >= self.threads * MILLICORES_PER_CPU:
-            proof = last if self.saturated else self.last(tuning.SECOND_S)
-            self.threads = (proof and _threads(limit, proof)) or self.threads
-        elif signs.near_limit(last.used, limit) and (threads := _threads(limit, last)):
-            lately = (self.peak_uses.since(self.sampled_at - tuning.STALE_S) or 0) / MILLICORES_PER_CPU
-            threads = max(threads, math.ceil(lately - 2 * tuning.DEADBAND))  # a low limit hides threads
-            self.threads = min(threads, self.threads or threads)
+    @property
+    def newest(self) -> Interval | None:
+        """The shortest use that can show a saturation. While there is a queue, one sample can."""
+        return self.last(tuning.SATURATED_S) or (self.last(0) if self._backlog else None)
 
     def last(self, seconds: float) -> Interval | None:
         """The use of at least the last seconds; None: `limit` has not been sampled for so long."""
@@ -143,54 +139,59 @@ class CpuEstimator:
         return self.saturated_at == self.sampled_at > -math.inf
 
     @property
-    def second_ended(self) -> bool:
-        """Whether the newest sample completed a second."""
-        return self._open_second is None
+    def measured(self) -> bool:
+        """Whether the newest sample completed a mean."""
+        return not self._span.seconds
 
     @property
-    def _just_drained(self) -> bool:
-        """Whether the second before the last may still hold the work on a queue."""
-        return self.sampled_at - self._queued_at <= 2 * tuning.CALM_S
+    def use(self) -> float:
+        """The millicores that the container uses. A rise counts at once, a fall in two steps."""
+        rising, means = self.last(tuning.RELIEVED_S), [one.used for one in self._means] or [0]
+        return max(rising.used if rising else 0, means[-1], fmean(means))
 
     @property
-    def falling(self) -> bool:
-        """Whether the load is on its way down. Less use after a saturation only means that the queue is gone."""
-        return not self._just_drained and self._seconds[-1].used < self._seconds[0].used * (1 - tuning.DEADBAND)
+    def need(self) -> int | None:
+        """The millicores at which the container is not held back now; None: not known."""
+        hidden = not self._means or self.saturated_at > self.sampled_at - self._span.seconds
+        return None if hidden else math.ceil(max(one.need for one in self._means))
 
-    def need(self, now: float, signs: Signs) -> float | None:
-        """The millicores at which the container is just not held back; None: not known."""
-        if not self._seconds or now - self.sampled_at > tuning.STALE_S or self.saturated_since <= now:
-            return None
-        headroom = 100 / signs.cpu_percent
-        # A burst counts if each second has one: the second in which a load ends looks like one, too.
-        bursts = min(burst_need(one.used, one.peak) for one in self._seconds)
-        recent = list(self._uses)[-2:]  # a second in which others had the processor is made up for in the next
-        used = max(fmean(recent), fmean(self._uses))
-        need = max(used * headroom, min(bursts, self.limit or bursts))
-        if (second := self.last(tuning.SECOND_S)) and second.shows(signs, self.limit).throttled:
-            need = max(need, self.limit or 0)
-        if now - self.saturated_at > tuning.CALM_S:
-            return need
-        last = self.last(tuning.SECOND_S / 2)  # the whole seconds may be from before the load rose
-        return max(need, last.used * headroom) if last else None
+    def _note_saturation(self, last: Interval, limit: int, signs: Signs) -> None:
+        if signs.saturated(last.used, limit, last.throttled_percent):
+            self.saturated_at, self.saturated_since = self.sampled_at, min(self.saturated_since, self.sampled_at)
+            if self._backlog is None:
+                self._backlog = Backlog()
+                self._backlog.add(min(last.used, limit), last.seconds)
+        elif self.sampled_at - self.saturated_at >= tuning.RELIEVED_S and self.last(tuning.RELIEVED_S):
+            self.saturated_since = math.inf
 
-    def _close_second(self, second: Interval, signs: Signs) -> None:
-        self._seconds.append(second)
-        level = fmean(self._uses or (0,))
-        if self._just_drained or abs(second.used - level) > tuning.CLEAR_DROP * level:
-            self._uses.clear()
-        self._uses.append(second.used)
-        last = self.last(second.seconds - tuning.PERIOD_S / 2)
-        reached = self.limit if self.limit and last and last.throttled_percent else 0
-        in_one_period = second.used + (second.peak - second.used) * tuning.PEAK_PERIODS
-        need = max(second.used * 100 / signs.cpu_percent, min(in_one_period, self.limit or math.inf), reached)
-        self.peak_needs.add(math.ceil(need), self.sampled_at)
+    def _count_threads(self, last: Interval, limit: int, signs: Signs) -> None:
+        """Count the threads while the limit holds them back. A count rises only when it has proved too low."""
+        if self.threads is not None and limit >= self.threads * MILLICORES_PER_CPU:
+            proof = self.last(tuning.SATURATED_S if self.saturated else tuning.MEAN_S)
+            found = proof and threads.from_throttling(limit, proof.throttled_ms, proof.seconds)
+            self.threads = found or self.threads
+        elif signs.near_limit(last.used, limit) and (
+            found := threads.from_throttling(limit, last.throttled_ms, last.seconds)
+        ):
+            lately = threads.from_peak(self.peak_uses.since(self.sampled_at - tuning.STALE_S) or 0)
+            found = max(found, lately)  # a low limit hides threads
+            self.threads = min(found, self.threads or found)
 
-
-def _threads(limit: int, throttled: Interval) -> int | None:
-    """The kernel adds up throttled time over processors. With the limit, that is how many were wanted at once."""
-    if not throttled.throttled_ms:
-        return None
-    wanted = limit + throttled.throttled_ms / throttled.seconds / 2
-    # Half of the throttled time counts: a thread that moves is throttled on two processors.
-    return math.ceil(max(limit / MILLICORES_PER_CPU, wanted / MILLICORES_PER_CPU - tuning.DEADBAND / 2))
+    def _measure(self, span: Span, signs: Signs, latency_ms: float | None) -> None:
+        used, since, limit = span.work / span.seconds, self.sampled_at - span.seconds, self.limit or math.inf
+        to_limit = tuning.MARGIN * 100 / signs.cpu_percent
+        if backlog := self._backlog:
+            drains = self._late_at > since and used > backlog.load * tuning.MARGIN
+            if not (drains or self.saturated_at > since or spends_quota(used, self.limit)):
+                self._backlog = None
+            load = Load(round(backlog.load * to_limit), self.sampled_at - backlog.seconds)
+            self._means.append(_Mean(used, 0, limit if self._backlog else min(used * to_limit, limit)))
+        else:
+            # Bursts count if two means in a row have them: the beginning of a load looks like one, too.
+            bursts = min(span.need(latency_ms), limit)
+            repeated = min(bursts, self._means[-1].bursts) if self._means else 0
+            load = Load(round(max(used * to_limit, repeated)), since)
+            self._means.append(_Mean(used, bursts, load.millicores))
+        self.peak_needs.add(load.millicores, self.sampled_at)
+        counts = self.saturated_since == math.inf and load.since > self._started_at + tuning.START_S
+        self.load = load if counts else None

@@ -9,7 +9,7 @@ from components.policy_manager.exposition import EVENT_TO_VERIFIED
 from components.policy_manager.facts import Facts
 from components.policy_manager.fleet import Foreign, Refused, Workload
 from components.policy_manager.messages import action_id_of, identity_of
-from components.policy_manager.record import Record
+from components.policy_manager.record import CPU_LIMIT, Record
 from components.policy_manager.state import State, Work
 from schemas.enums import ActionOutcome, CauseType, EventOutcome, Phase, Reason
 from schemas.limits import Limits
@@ -133,4 +133,7 @@ def _by_hand(workload: Workload, status: ScalingStatus, work: Work) -> None:
         workload.foreign[status.action_id] = Foreign(work.at + FOREIGN_S, waits_for)
     elif status.outcome is ActionOutcome.COMPLETED and (status.generation or 0) > workload.record.generation:
         workload.refusals = {}
-        work.edit(workload, workload.record.without((status.target or Limits()).by_name))
+        names, record = (status.target or Limits()).by_name, workload.record
+        work.edit(
+            workload, replace(record.without(names), headroom=None if CPU_LIMIT in names else record.headroom)
+        )

@@ -2,13 +2,14 @@
 
 import math
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from components.common.settings import PolicySettings
 from components.common.signs import Signs
 from components.policy_manager import tuning
 from components.policy_manager.estimate import Interval
+from components.policy_manager.headroom import Headroom
 from components.policy_manager.record import CPU_LIMIT, Account, Episode, Record
 from components.policy_manager.usage import Usage
 from schemas.limits import CPU
@@ -29,6 +30,12 @@ class Facts:
 
     name: str
     now: float
+    running_s: float = 0.0
+    """`now` without the time in which PolicyManager did not run."""
+    program: str = ""
+    """Its stable name and its image; empty: not known."""
+    serves: bool = False
+    """Whether it has a threshold on a metric of its own or the class `service`, or a service depends on it."""
     policy: PolicySettings = field(default_factory=PolicySettings)
     record: Record = field(default_factory=Record)
     limits: Mapping[str, int]
@@ -52,8 +59,6 @@ class Facts:
     neighbourhood: Callable[[], Neighbourhood] = lambda: Neighbourhood({}, None)
     waits_for_extra: bool = False
     """Whether the workload lacks capacity while others hold extra, which they may give back."""
-    keeps_others_late: bool = False
-    """Whether another application on its node is late for lack of capacity."""
     outweighed_by: str | None = None
     """A workload of a lower priority whose weight piriscale raises."""
 
@@ -79,31 +84,102 @@ class Facts:
         limit = self.limits[name]
         return Account(baseline=limit, given=limit, need=limit, by_hand=name in self.set_by_hand)
 
+    def baseline(self, name: str) -> int:
+        """The limit that a raise comes back to."""
+        account = self.account(name)
+        return account.baseline if account.by_hand else self.policy.baseline.number(name) or account.baseline
+
+    @property
+    def headroom_s(self) -> float:
+        """`restore_after_s` for the CPU of a service."""
+        is_set = "restore_after_s" in self.policy.model_fields_set
+        return self.policy.restore_after_s or math.inf if is_set else tuning.HEADROOM_S
+
+    @property
+    def service(self) -> bool:
+        """Whether somebody waits for it. An event may tell a threshold that only its sender knows."""
+        account = self.record.accounts.get(CPU_LIMIT)
+        told = account is not None and account.urgent and account.caller is None and not self.policy.background
+        return self.serves or told
+
+    @property
+    def late(self) -> bool:
+        """Whether it is in an episode that CPU could cure."""
+        return self.record.episode is not None and self.record.episode.about_cpu
+
+    @property
+    def waits_for_metric(self) -> bool:
+        """Whether each step of a search needs an event. Otherwise a saturation is reason enough."""
+        return self.patience is not None or self.episode.soaks
+
+    @property
+    def headroom(self) -> Headroom | None:
+        """The peaks that hold for this program and this baseline; None: it keeps none."""
+        stored = self.record.headroom
+        if CPU_LIMIT not in self.limits:
+            return stored
+        if not (self.service or stored):  # after a start, the states of its callers may still be on their way
+            return None
+        by_hand = self.account(CPU_LIMIT).by_hand
+        program = self.program or (stored.program if stored else "")
+        empty = Headroom(program=program, baseline=self.baseline(CPU_LIMIT), by_hand=by_hand)
+        holds = stored and replace(stored, program=stored.program or program, peaks=()) == empty
+        return replace(empty, peaks=stored.peaks) if stored and holds else empty
+
+    @property
+    def peak_need(self) -> int:
+        """The highest need of a service within `restore_after_s`, millicores; 0: none above its baseline."""
+        return found.peak_need if (found := self.service and self.record.headroom and self.headroom) else 0
+
+    @property
+    def helped(self) -> bool:
+        """Whether its CPU limit was raised, and that time is not over."""
+        return CPU_LIMIT in self.limits and (self.peak_need > 0 or self.account(CPU_LIMIT).raised)
+
     @property
     def boosted(self) -> bool:
         """Whether the workload's start-up boost lasts."""
         startup, lasts = self.policy.startup, self.now < self.record.boost_until and CPU_LIMIT in self.limits
         return lasts and startup is not None and startup.cpu > self.account(CPU_LIMIT).baseline
 
+    @property
+    def sampled(self) -> bool:
+        """Whether the newest sample is fresh."""
+        return self.now - self.usage.cpu.sampled_at < tuning.STALE_S
+
     def cpu_use(self, seconds: float) -> Interval | None:
         """The use of the last seconds; None: it has not been measured for so long under the present limit."""
         cpu = self.usage.cpu
         present = cpu.limit is not None and CPU.same(cpu.limit, self.limits.get(CPU_LIMIT, 0))
-        return cpu.last(seconds) if present and self.now - cpu.sampled_at < tuning.STALE_S else None
+        return cpu.last(seconds) if present and self.sampled else None
+
+    @property
+    def saturated(self) -> bool:
+        """Whether its present CPU limit holds it back all the time."""
+        return self.usage.cpu.saturated and self.cpu_use(0) is not None
+
+    @property
+    def relieved(self) -> bool:
+        """Whether its present CPU limit has been seen to be enough."""
+        calm = self.usage.cpu.saturated_since == math.inf and self.cpu_use(tuning.RELIEVED_S) is not None
+        return calm and not (self.late and self.cpu_short)
+
+    @property
+    def throttling(self) -> str:
+        """A saturation in words."""
+        percent = newest.throttled_percent if (newest := self.usage.cpu.newest) else 0
+        return f"it is throttled at {CPU.show(self.limits[CPU_LIMIT])} CPU in {percent:.0f} % of its periods"
 
     @property
     def cpu_short(self) -> bool:
         """Whether the newest samples show the workload short of CPU. Bursts show only in a whole second."""
-        uses = (one for one in map(self.cpu_use, (tuning.SATURATED_S, tuning.SECOND_S)) if one)
+        uses = (one for one in map(self.cpu_use, (tuning.SATURATED_S, tuning.MEAN_S)) if one)
         return any(any(one.shows(self.signs, self.usage.cpu.limit)) for one in uses)
 
     @property
     def cpu_need(self) -> int | None:
-        """The estimate; None: not known. It stays clear of `cpu_percent` where that would raise the limit."""
-        need = self.usage.cpu.need(self.now, self.signs)
-        stays_late = self.record.episode is not None and self.now - self.record.searched_at > tuning.PEAKS_S
-        clear = stays_late or not self.account(CPU_LIMIT).urgent
-        return None if need is None else math.ceil(round(need * (tuning.NUDGE if clear else 1), 3))
+        """The millicores at which it is not held back now; None: not known."""
+        return self.usage.cpu.need if self.sampled else None
 
     def safe_memory(self, baseline: int, *, this_run: bool = False) -> int | None:
         """The lowest memory limit that kills nothing; None: not known. Its own limit needs no margin."""

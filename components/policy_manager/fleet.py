@@ -12,7 +12,7 @@ from components.policy_manager.record import CPU_LIMIT, LONG_AGO, WEIGHT, Record
 from components.policy_manager.usage import Usage
 from schemas.allocation import WorkloadDemand
 from schemas.diagnosis import Diagnosis
-from schemas.enums import Reason, SyncState
+from schemas.enums import Reason, SyncState, WorkloadClass
 from schemas.labels import OwnPolicy
 from schemas.limits import CPU, KINDS, ROOMS, SCALED, SHORTAGES, Amount, Limits, parse_cpuset, rooms
 from schemas.metrics import ContainerUse
@@ -97,6 +97,8 @@ class Workload:
     high_memory_is_short: bool = False
     has_threshold: bool = False
     """Whether a metric of its application is watched."""
+    latency_ms: float | None = None
+    """Its threshold."""
     record: Record = field(default_factory=Record)
     actions: dict[str, ScalingAction] = field(default_factory=dict)
     reported: Reported | None = None
@@ -113,6 +115,10 @@ class Workload:
     """Its newest event."""
     caller: "Workload | None" = None
     """The late workload of the highest priority that depends on it."""
+    serves: "Workload | None" = None
+    """The service of the highest priority that depends on it."""
+    unknown_dependencies: tuple[str, ...] = ()
+    """The entries of `depends_on` that name no workload of the node."""
     diagnoses: tuple[Diagnosis, ...] | None = None
     waits_for_extra: bool = False
     """Both as its last plan found them."""
@@ -121,6 +127,22 @@ class Workload:
     def used(self) -> Amount | None:
         """The use in its newest sample."""
         return self.sample.usage if self.sample else None
+
+    @property
+    def declared_service(self) -> bool:
+        """Whether its own labels or policy make it a service."""
+        named = self.policy.workload_class
+        return self.has_threshold if named is None else named is WorkloadClass.SERVICE
+
+    @property
+    def priority(self) -> int:
+        """Its priority, or that of a service which depends on it if that is higher."""
+        return max(one.policy.priority for one in (self, self.serves, self.caller) if one)
+
+    @property
+    def program(self) -> str:
+        """Its name across deployments, and its image; empty: not known."""
+        return f"{self.report.history_name} {self.report.image_id}" if self.report and self.report.image_id else ""
 
     @property
     def late(self) -> bool:
@@ -138,6 +160,7 @@ class Workload:
             or record.pending_event_id
             or record.results
             or record.growth
+            or record.headroom
             or record.boost_until > LONG_AGO
         )
         standing = policy.lend or policy.mode or policy.depends_on or policy.observe
@@ -239,8 +262,6 @@ class Node:
     """The workload that started last."""
     asked_at: float = LONG_AGO
     """When the node's agent was last asked what lenders need."""
-    starved: frozenset[str] = frozenset()
-    """The applications that the last plan left late for lack of CPU."""
     demands: dict[str, WorkloadDemand] = field(default_factory=dict)
     loans: tuple[Loan, ...] = ()
     """Both as they are retained."""
@@ -314,10 +335,4 @@ class Node:
         """The workload of the lowest priority whose weight is raised."""
         weights = ((one, one.record.accounts.get(WEIGHT)) for one in self.workloads.values())
         raised = (one for one, weight in weights if weight and weight.raised and one.reported and not one.stopped)
-        return min(raised, key=self.priority_of, default=None)
-
-    def priority_of(self, workload: Workload) -> int:
-        """A workload's priority, or that of a caller for which it is raised if that is higher."""
-        names = (one.caller for one in workload.record.accounts.values() if one.caller and one.raised)
-        callers = (workload, workload.caller, *map(self.workloads.get, names))
-        return max(one.policy.priority for one in callers if one)
+        return min(raised, key=lambda one: one.priority, default=None)

@@ -79,6 +79,11 @@ _MIGRATIONS: Final = (
         FROM json_each(body, '$.episode.steps') WHERE json_extract(value, '$.verdict') IS NOT 'HELPED'
     )) WHERE CASE WHEN json_valid(body) THEN json_type(body, '$.episode.steps') = 'array' END;
     """,
+    # Peaks age with running time.
+    """
+    ALTER TABLE clock ADD COLUMN stopped_s REAL NOT NULL DEFAULT 0;
+    UPDATE record SET body = json_remove(body, '$.falls') WHERE json_valid(body);
+    """,
 )
 _RECORD: Final = TypeAdapter(Record)
 
@@ -111,6 +116,8 @@ class Change:
     """The new mode of the vehicle; empty: none; None: unchanged."""
     notices: list[str] = field(default_factory=list)
     """For `piriscale history`."""
+    clock: bool = False
+    """Whether to store the clock even if nothing else changes."""
 
 
 class Journal:
@@ -123,13 +130,17 @@ class Journal:
     def __init__(self, path: Path | None) -> None:
         """Open or create the file (None: in memory, for tests)."""
         self.database = Database(path, _MIGRATIONS)
-        self._offset = 0.0
+        self._offset = self.stopped_s = 0.0
+        """The part of the clock's time in which PolicyManager did not run."""
 
     def resume(self, now: Instant) -> bool:
         """Set the clock. Returns whether the journal has been written before."""
-        rows = cast("list[tuple[float, int]]", self.database.query("SELECT seconds, epoch_ms FROM clock"))
-        seconds, epoch_ms = rows[0] if rows else (0.0, now.epoch_ms)
-        self._offset = seconds + max(0, now.epoch_ms - epoch_ms) / 1000 - now.monotonic
+        rows = cast(
+            "list[tuple[float, int, float]]", self.database.query("SELECT seconds, epoch_ms, stopped_s FROM clock")
+        )
+        seconds, epoch_ms, stopped_s = rows[0] if rows else (0.0, now.epoch_ms, 0.0)
+        away_s = max(0, now.epoch_ms - epoch_ms) / 1000
+        self._offset, self.stopped_s = seconds + away_s - now.monotonic, stopped_s + away_s
         return bool(rows)
 
     def clock(self, now: Instant) -> float:
@@ -198,7 +209,9 @@ class Journal:
                 if rows:
                     connection.executemany(statement, rows)
 
-            connection.execute("INSERT OR REPLACE INTO clock VALUES (1, ?, ?)", (self.clock(now), now.epoch_ms))
+            connection.execute(
+                "INSERT OR REPLACE INTO clock VALUES (1, ?, ?, ?)", (self.clock(now), now.epoch_ms, self.stopped_s)
+            )
             run(
                 "INSERT INTO event (event_id, wire, decided_ms) VALUES (?, ?, ?)",
                 [(one.event_id, one.wire, now.epoch_ms) for one in change.events],

@@ -34,6 +34,8 @@ STATE_GRACE_S: Final = 2.0
 WAITING_MAX: Final = 10_000
 """The bound on events that wait for a state, and on outcomes that are not in the journal yet."""
 CHORE_S: Final = 1.0
+CLOCK_S: Final = 300.0
+"""While peaks age, the clock is stored this often. A power cut makes them younger by that at most."""
 PRUNE_S: Final = 3600.0
 KEEP_S: Final = 2 * 86_400.0
 """Longer than ActionController keeps final statuses, because each of them may name an event."""
@@ -71,7 +73,7 @@ class PolicyManager(Durable):
         """The nodes whose samples have led to a reconciliation since the last chore. One is enough."""
         self._informed_at = math.inf
         """When the retained messages have arrived."""
-        self._chore_at = -math.inf
+        self._chore_at = self._clock_at = -math.inf
         self._pauses_unwritten = False
         self.handlers = {kind: partial(self._edit, handler) for kind, handler in _HANDLERS.items()}
         self.handlers |= {PerfDegraded: self._event, PerfRecovered: self._event, BadRequest: self._unreadable}
@@ -204,8 +206,12 @@ class PolicyManager(Durable):
         return [outcome]
 
     def _write_pending(self, now: Instant) -> None:
-        """Repeat the writes that failed before."""
+        """Repeat the writes that failed before, and store the clock if that is due."""
         with self.state.work(now) as work:
+            if now.monotonic >= self._clock_at:
+                workloads = (one for node in self.state.nodes.values() for one in node.workloads.values())
+                work.change.clock = any(one.record.headroom for one in workloads)
+                self._clock_at = now.monotonic + CLOCK_S
             work.change.outcomes += self.state.unwritten.values()
             work.change.pauses = self.state.pauses if self._pauses_unwritten else None
         self.state.unwritten.clear()

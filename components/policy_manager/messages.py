@@ -4,9 +4,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, TypedDict
 
 from components.common.repeater import request_id
+from components.policy_manager import tuning
 from components.policy_manager.demand import baseline_in_mode
 from components.policy_manager.effect import Result, worst_before
-from components.policy_manager.reconcile import Move, Plan
+from components.policy_manager.law import phase_of
+from components.policy_manager.plan import Move, Plan
 from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT
 from schemas.allocation import WorkloadDemand
 from schemas.codec import TEXT_LENGTH_MAX, BadRequest
@@ -109,7 +111,9 @@ def effects_of(
         )
 
 
-def demand_of(plan: Plan, unknown_dependencies: Sequence[str]) -> WorkloadDemand | None:
+def demand_of(
+    plan: Plan, unknown_dependencies: Sequence[str], before: WorkloadDemand | None
+) -> WorkloadDemand | None:
     """A workload's plan as people see it; None: it is in time with its own limits, and is not observed."""
     facts, limits = plan.facts, plan.facts.limits
     baseline = {
@@ -124,6 +128,8 @@ def demand_of(plan: Plan, unknown_dependencies: Sequence[str]) -> WorkloadDemand
     lent = (f"it lends to {who}" for name in changed if (who := facts.account(name).lent_to))
     whys = (plan.demands[name].why for name in changed if wanted[name] != baseline[name])
     lacks = (text for name, text in plan.lacks.items() if not facts.account(name).lent_to)
+    before = before if before and before.given.cpu_limit == limits.get(CPU_LIMIT) else None
+    headroom = _steady(plan, _headroom(plan), before.headroom if before else None)
     return WorkloadDemand(
         node=plan.workload.node,
         workload_id=facts.name,
@@ -133,13 +139,40 @@ def demand_of(plan: Plan, unknown_dependencies: Sequence[str]) -> WorkloadDemand
         given=Limits.model_validate({name: limits[name] for name in baseline}),
         extra=amount_of({name: max(0, limits[name] - baseline[name]) for name in baseline if name in ROOMS}),
         observe=facts.policy.observe,
-        message=_joined([*whys, *lent, *lacks]),
+        message=_joined([*whys, *lent, *lacks, *filter(None, [plan.overbooked])]),
         attention=attention[:TEXT_LENGTH_MAX] or None,
         need=Limits(cpu_limit=min(facts.account(CPU_LIMIT).need, wanted[CPU_LIMIT]))
         if CPU_LIMIT in changed
         else None,
         diagnoses=plan.workload.diagnoses,
+        phase=phase_of(facts) if CPU_LIMIT in limits else None,
+        peak_need=facts.peak_need or None,
+        headroom=headroom,
+        reclaimable=_steady(
+            plan, _reclaimable(plan), before.reclaimable if before and before.headroom == headroom else None
+        ),
     )
+
+
+def _headroom(plan: Plan) -> int:
+    facts = plan.facts
+    known = facts.peak_need and facts.sampled and not plan.workload.stopped
+    return min(facts.peak_need, facts.limits.get(CPU_LIMIT, 0)) - round(facts.usage.cpu.use) if known else 0
+
+
+def _reclaimable(plan: Plan) -> int:
+    claim = plan.claims.get(CPU_LIMIT)
+    if claim is None or not claim.service or plan.facts.policy.observe:
+        return 0
+    return plan.facts.limits[CPU_LIMIT] - max(claim.floor, claim.idle, claim.kept, claim.use, claim.search)
+
+
+def _steady(plan: Plan, millicores: int, before: int | None) -> int | None:
+    """A figure that follows the use. Each change of it costs a retained message, so a small one is left out."""
+    if millicores <= 0:
+        return None
+    near = before is not None and abs(millicores - before) < tuning.DEADBAND * plan.facts.limits[CPU_LIMIT]
+    return before if near else millicores
 
 
 def _attention_texts(plan: Plan) -> Iterable[str]:

@@ -7,6 +7,7 @@ from typing import Any
 
 from components.common.component import Instant
 from components.policy_manager.effect import Reading, Step
+from components.policy_manager.headroom import Headroom, Peak
 from components.policy_manager.record import LONG_AGO, Account, Episode, Record
 from schemas.allocation import WorkloadDemand
 from schemas.enums import CauseType
@@ -97,4 +98,6 @@ def adopted(retained: WorkloadDemand, at: float) -> Record:
         for name in baseline.keys() & given.keys()
         if baseline[name] != given[name]
     }
-    return Record(accounts=accounts, recovered_at=at, needed_baseline_at=at)
+    peaks = (Peak(at, retained.peak_need),) if retained.peak_need else ()
+    headroom = Headroom(program="", baseline=retained.baseline.cpu_limit or 0, peaks=peaks) if peaks else None
+    return Record(accounts=accounts, headroom=headroom, recovered_at=at, needed_baseline_at=at)

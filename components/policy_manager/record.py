@@ -7,6 +7,7 @@ from typing import Annotated, Any, Final, Self
 from pydantic import Field
 
 from components.policy_manager.effect import Reading, Result, Step
+from components.policy_manager.headroom import Headroom
 from schemas.diagnosis import Diagnosis
 from schemas.enums import CauseType
 
@@ -87,6 +88,10 @@ class Episode:
     urgent: bool = False
     """Whether an application's metric is bad. Else the workload is only busy."""
     about_cpu: bool = False
+    soaks: bool = False
+    """Whether the workload was saturated while it was still in time. Then that is no sign of being late."""
+    peak_need: int = 0
+    """Its peak need when the episode began."""
     caller: str | None = None
     """The late workload that depends on this one; None: the episode is its own."""
     steps: tuple[Step, ...] = ()
@@ -113,16 +118,11 @@ class Growth:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Falls:
-    """How the falls of the need for CPU have turned out."""
+class Search:
+    """An open search for the CPU limit, as it began."""
 
-    wrong: int = 0
-    """How many in a row were followed by a rise."""
-    pauses: bool = False
-    """Whether one of them was a pause: the need had fallen to half of its peak."""
-    came_from: int = 0
-    """The peak need when the falls began; 0: the need has risen since."""
-    at: float = LONG_AGO
+    from_limit: int
+    peak_need: int = 0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -141,7 +141,10 @@ class Record:
     """When the workload last rose or stepped back, outside an episode."""
     searched_at: float = LONG_AGO
     """When a search last raised its need for CPU."""
-    falls: Falls = Falls()
+    search: Search | None = None
+    headroom: Headroom | None = None
+    useless_until: float = LONG_AGO
+    """What it used before this moment is no peak: the raise that allowed it did not help."""
     results: tuple[Result, ...] = ()
     """The verdicts that are not published yet."""
     growth: Growth | None = None
@@ -164,6 +167,10 @@ class Record:
         """A copy with these fields of its open episode changed."""
         return replace(self, episode=self.episode and replace(self.episode, **changes))
 
+    def without_peaks_above(self, limit: int, now: float) -> Self:
+        """A copy after raises of the CPU limit from `limit` have not helped."""
+        return replace(self, headroom=self.headroom and self.headroom.at_most(limit), useless_until=now)
+
     def for_new_container(self, container: str, now: float) -> "Record":
         """The record of a new container. It keeps the limits that ResourceManager gives back to it.
 
@@ -176,6 +183,7 @@ class Record:
         return Record(
             accounts=accounts,
             container=container,
+            headroom=self.headroom,
             pending_event_id=self.pending_event_id,
             recovered_at=now,
             generation=self.generation,
@@ -189,6 +197,7 @@ class Record:
             self,
             accounts={name: one for name, one in self.accounts.items() if name not in names},
             episode=None,
+            search=None if CPU_LIMIT in names else self.search,
             growth=None if MEMORY_LIMIT in names else self.growth,
             boost_until=LONG_AGO if CPU_LIMIT in names else self.boost_until,
         )

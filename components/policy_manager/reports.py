@@ -8,7 +8,7 @@ from components.common.pullpiri.labels import labels_of
 from components.common.signs import Signs
 from components.policy_manager.fleet import Reported, Workload
 from components.policy_manager.migrations import adopted
-from components.policy_manager.record import CPU_LIMIT, LONG_AGO, Record
+from components.policy_manager.record import LONG_AGO, Record
 from components.policy_manager.state import State, Work
 from components.policy_manager.usage import Usage
 from schemas.allocation import WorkloadDemand
@@ -56,12 +56,13 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
     for use in metrics.containers:
         if workload := state.known(metrics.node, use.workload_id):
             workload.sample = use
-            if workload.usage or workload.involved:
-                workload.usage = workload.usage or Usage()
-                workload.usage.add(use, work.at, Signs.of(workload.policy))
-                cpu, account = workload.usage.cpu, workload.record.accounts.get(CPU_LIMIT)
-                news = cpu.saturated or cpu.second_ended
-                if news and workload.involved and (account is None or account.need <= account.given):
+            # A service's queue begins to grow before its first event.
+            queues = use.cpu_throttled_percent and (workload.declared_service or workload.serves)
+            if workload.usage or queues or workload.involved:
+                workload.usage = usage = workload.usage or Usage()
+                late = workload.record.episode is not None
+                usage.add(use, work.at, Signs.of(workload.policy), workload.latency_ms, late=late)
+                if (usage.cpu.saturated or usage.cpu.measured) and workload.involved:
                     state.mark_changed(workload)
 
 
@@ -71,7 +72,11 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
     found = _store_reports(state, snapshot.node, snapshot.containers)
     known = state.nodes[snapshot.node].workloads.values() if found else ()
     by_container = {one.record.container: (one, one.record) for one in known if one.record.container}
+    peaks = {kept.program: kept for one in sorted(known, key=_last_helped) if (kept := one.record.headroom)}
     for workload, report in found:
+        if report.running and not workload.record.container and workload.program and workload.program in peaks:
+            successor = replace(workload.record, container=report.runtime_id, headroom=peaks[workload.program])
+            work.edit(workload, successor)
         named, record = by_container.get(report.runtime_id, (workload, workload.record))
         if named is not workload:  # ResourceManager moves its limits to the new name, so its baseline must follow
             work.edit(
@@ -90,6 +95,10 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
         if startup and report.running and 0 <= age_s < startup.for_s and run != workload.record.boosted_run:
             record = workload.valid_record(work.at)
             work.edit(workload, replace(record, boosted_run=run, boost_until=work.at + startup.for_s - age_s))
+
+
+def _last_helped(workload: Workload) -> float:
+    return workload.record.ended_at
 
 
 def _with_open_actions(record: Record, named: Workload, report: ContainerReport) -> Record:

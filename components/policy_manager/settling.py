@@ -12,8 +12,9 @@ from components.policy_manager.diagnosis import diagnose
 from components.policy_manager.facts import Facts
 from components.policy_manager.fleet import Node, Workload
 from components.policy_manager.messages import action_of, demand_of, describe_dry_run, effects_of, loans_of
-from components.policy_manager.reconcile import PEAK_FRESH_S, Plan, next_moves, reconcile
-from components.policy_manager.record import CPU_LIMIT, LONG_AGO
+from components.policy_manager.plan import Plan
+from components.policy_manager.reconcile import PEAK_FRESH_S, next_moves, reconcile
+from components.policy_manager.record import LONG_AGO
 from components.policy_manager.state import State, Work
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
@@ -29,6 +30,7 @@ ANSWER_S: Final = 1.0
 ASK_AGAIN_S: Final = 5.0
 _RULES: Final = (
     verdict.reconsider,
+    law.remember_peaks,
     law.next_need,
     memory_growth.end_trial,
     memory_growth.forget_growth,
@@ -45,7 +47,7 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
     for workload in node.workloads.values():
         if workload.foreign:
             workload.foreign = {key: one for key, one in workload.foreign.items() if one.until > work.at}
-        outranks = weighted and workload.has_threshold and workload.policy.priority > node.priority_of(weighted)
+        outranks = weighted and workload.has_threshold and workload.policy.priority > weighted.priority
         if workload.involved or outranks:
             facts = _update_record(state, workload, work)
             involved[workload] = replace(facts, outweighed_by=weighted.name) if weighted and outranks else facts
@@ -94,7 +96,6 @@ def _record_reasons(node: Node, plans: Sequence[Plan], work: Work) -> None:
         for name, account in plan.facts.record.accounts.items()
         if account.given > account.baseline
     }
-    node.starved = frozenset(it.facts.name for it in plans if it.facts.episode.urgent and CPU_LIMIT in it.lacks)
     found = {}
     for plan in plans:
         plan.workload.diagnoses = found[plan.facts.name] = diagnose(node, plan)
@@ -182,7 +183,7 @@ def retained(node: Node, plans: Sequence[Plan], now_ms: int) -> Iterator[Output]
     demands = {
         plan.facts.name: found
         for plan in plans
-        if (found := demand_of(plan, dependencies.unknown_names(node, plan.workload)))
+        if (found := demand_of(plan, plan.workload.unknown_dependencies, node.demands.get(plan.facts.name)))
     }
     yield from (one for name, one in demands.items() if one != node.demands.get(name))
     for name in sorted(node.demands.keys() - demands.keys()):

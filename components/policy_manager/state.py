@@ -148,7 +148,7 @@ class State:
         for one in node.workloads.values():
             quiet_s = work.at - max(one.record.ended_at, one.record.recovered_at, one.record.needed_baseline_at)
             lent = any(account.given != account.baseline for account in one.record.accounts.values())
-            old = quiet_s >= after_s * (KEPT_LONGER if lent else 1)
+            old = quiet_s >= after_s * (KEPT_LONGER if lent or one.record.headroom else 1)
             if old and not (one.reported or one.actions or one.record.pending_event_id):
                 work.change.records |= {(one.node, one.name): None} if one.record != Record() else {}
                 work.forgotten.append(one)
@@ -161,6 +161,7 @@ class State:
         workload.high_memory_is_short = MEMORY_METRIC in named_uses(self.settings, workload.name, labels)
         thresholds = thresholds_for(self.settings, workload.name, labels)
         workload.has_threshold = bool(thresholds and thresholds.app_thresholds)
+        workload.latency_ms = thresholds.latency_ms if thresholds else None
 
     def _latency_ms(self, node: str, name: str) -> float | None:
         workload = self.known(node, name)
@@ -181,11 +182,14 @@ class State:
         usage = workload.usage or Usage()
         peaks = (self.sizing.memory_peak(workload.node, workload.name), usage.memory.since(at - STALE_S))
         node, policy = self.nodes[workload.node], workload.policy
-        if (priority := node.priority_of(workload)) != policy.priority:
+        if (priority := workload.priority) != policy.priority:
             policy = policy.model_copy(update={"priority": priority})
         return Facts(
             name=workload.name,
             now=at,
+            running_s=at - self.journal.stopped_s,
+            program=workload.program,
+            serves=workload.declared_service or workload.serves is not None,
             policy=policy,
             record=workload.valid_record(at),
             limits=workload.limits(at),
@@ -199,7 +203,6 @@ class State:
             margin_mib=self.settings.node_agent.memory_margin_mib,
             high_memory_is_short=workload.high_memory_is_short,
             neighbourhood=partial(node.neighbourhood, workload),
-            keeps_others_late=bool(node.starved - {workload.name}),
             waits_for_extra=workload.waits_for_extra,
         )
 
@@ -232,7 +235,9 @@ class State:
                 del self.nodes[workload.node]
 
     def _stored(self, change: Change, work: Work) -> None:
-        self.pauses = self.pauses if change.pauses is None else change.pauses
+        if change.pauses is not None:
+            self.pauses = change.pauses
+            self.changed.update(self.nodes)
         if change.mode is not None:
             self._set_mode(change.mode or None)
         for notice in change.notices:

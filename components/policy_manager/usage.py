@@ -27,10 +27,18 @@ class Usage:
         self.cache_grew_at = -math.inf
         """When the cache that it rereads last reached a new height."""
 
-    def add(self, sample: ContainerUse, now: float, signs: Signs) -> None:
+    def add(
+        self,
+        sample: ContainerUse,
+        now: float,
+        signs: Signs,
+        latency_ms: float | None = None,
+        *,
+        late: bool = False,
+    ) -> None:
         """Add what the container used since the last sample."""
         if not sample.oom_kills:  # the report of a kill only repeats the last use
-            self.cpu.add(sample, now, signs)
+            self.cpu.add(sample, now, signs, latency_ms, late=late)
             self._add_cache(sample, now)
         used_mib = sample.usage.memory
         self.memory.add(used_mib, now)

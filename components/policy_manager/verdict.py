@@ -5,6 +5,7 @@ While a queue grows, each single step looks useless. So all raises of an episode
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Final
 
 from components.policy_manager import tuning
 from components.policy_manager.demand import ceiling
@@ -13,6 +14,9 @@ from components.policy_manager.facts import Facts
 from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, GaveUp, Record
 from schemas.diagnosis import Bottleneck
 from schemas.performance import USE_METRICS, PerfEvent
+
+CLEAR_DROP: Final = 0.3
+"""A use has clearly dropped when it is lower by this share."""
 
 
 def at_recovery(facts: Facts, event: PerfEvent) -> Record:
@@ -112,6 +116,8 @@ def _give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
         need = facts.limits[name]
         if undo:
             need = min(need, max(result.came_from[name], facts.policy.min.number(name) or 0))
+        if undo and name == CPU_LIMIT:
+            record = record.without_peaks_above(facts.episode.peak_need, facts.now)
         account = replace(facts.account(name), need=need, with_spare=need, why=why, urgent=False)
         record = record.with_accounts(**{name: account})
     used = result.after.used.cpu
@@ -131,14 +137,14 @@ def _half_as_good(one: Reading, other: Reading) -> bool:
 
 def reconsider(facts: Facts) -> Record:
     """Giving up ends when the evidence changes: the workload is saturated, and was seen to need less."""
-    record, last = facts.record, facts.cpu_use(tuning.SECOND_S)
+    record, last = facts.record, facts.cpu_use(tuning.MEAN_S)
     if record.episode is None or not record.episode.given_up:
         return record
     gave_up = record.episode.gave_up
     needs_more = facts.usage.cpu.saturated and not facts.signs.near_limit(gave_up.cpu, facts.usage.cpu.limit)
     if needs_more or (gave_up.spins and facts.now - gave_up.at >= tuning.RETRY_S):
         return _resumed(record)
-    if last and not facts.cpu_short and last.used < gave_up.cpu * (1 - tuning.CLEAR_DROP):
+    if last and not facts.cpu_short and last.used < gave_up.cpu * (1 - CLEAR_DROP):
         return record.with_episode(gave_up=replace(gave_up, cpu=int(last.used), spins=False))
     return record
 

@@ -25,8 +25,8 @@ def reasons(vehicle):
     return [one.reason for one in vehicle.all(PerfOutcome)]
 
 
-def test_extra_comes_back_in_steps_by_default(node):
-    vehicle = cured(node())
+def test_extra_comes_back_in_steps(node):
+    vehicle = cured(node(policy=[{"restore_after_s": 60}]), 600)
     vehicle.need("app", 50)
     assert 55 <= vehicle.until(lambda: vehicle.cpu("app") < 800, 70) <= 62
     vehicle.wait(130)
@@ -42,7 +42,7 @@ def test_it_comes_back_only_as_far_as_its_use_allows(node):
 
 
 def test_with_never_the_extra_stays(node):
-    vehicle = cured(node(policy=[{"restore_after_s": "never"}]))
+    vehicle = cured(node(policy=[{"restore_after_s": "never"}]), 600)
     vehicle.need("app", 50)
     vehicle.wait(150)
     assert vehicle.cpu("app") == 800

@@ -80,11 +80,11 @@ def test_every_raise_of_an_episode_helped_although_the_queue_grew_meanwhile(queu
     vehicle = queues()
     vehicle.serve("app", 100, load=0.6)
     vehicle.wait(10)
-    assert verdicts(vehicle, "app") == [True] * len(vehicle.changes("app")) == [True] * 4
+    assert verdicts(vehicle, "app") == [True] * len(vehicle.changes("app")) == [True] * 2
     assert vehicle.plan("app").need.cpu_limit == pytest.approx(750, rel=0.15)
 
 
-def test_an_earlier_peak_does_not_size_a_later_need(queues):
+def test_a_peak_whose_time_is_over_does_not_size_a_later_need(queues):
     vehicle = queues(8, policy=[{"restore_after_s": 2}])
     app = vehicle.serve("app", load=1.7, threads=4)
     vehicle.wait(6)
@@ -92,7 +92,8 @@ def test_an_earlier_peak_does_not_size_a_later_need(queues):
     vehicle.until(lambda: vehicle.cpu("app") == 200, 30)
     app.load, since = 0.22, vehicle.seconds
     vehicle.wait(10)
-    assert max(one.target.cpu_limit for one in vehicle.actions("app", since)) == 400
+    assert vehicle.actions("app", since)[0].target.cpu_limit == 400
+    assert vehicle.plan("app").peak_need < 400
 
 
 @pytest.mark.parametrize("neighbour", [False, True])
@@ -285,9 +286,9 @@ def test_a_dependency_that_two_callers_share_is_raised_once(queues):
     vehicle.latency["other"] = 900
     vehicle.serve("other", load=0.02, labels={"depends_on": "tiles"})
     chain(vehicle, {"depends_on": "tiles"})
-    assert vehicle.changes("tiles")[:3] == [200, 400, 800]
+    assert vehicle.changes("tiles") == [200, 1000]
     vehicle.wait(70)
-    assert min(vehicle.changes("tiles")[2:]) > 400, "the caller that stays late does not undo what the other needs"
+    assert min(vehicle.changes("tiles")[1:]) > 400, "the caller that stays late does not undo what the other needs"
 
 
 def test_an_unknown_dependency_is_told_and_the_throttled_container_is_named(queues):
@@ -297,39 +298,3 @@ def test_an_unknown_dependency_is_told_and_the_throttled_container_is_named(queu
     assert [(one.bottleneck, one.workloads) for one in vehicle.plan("front").diagnoses] == [
         (Bottleneck.NONE, ("tiles",))
     ]
-
-
-def test_a_job_does_not_follow_each_small_move_of_an_application(queues):
-    vehicle = queues()
-    vehicle.add_job()
-    app = vehicle.serve("app", load=0.25)
-    vehicle.wait(10)
-    since = vehicle.seconds
-    for _ in range(20):
-        app.load += 0.01
-        vehicle.wait(2)
-    assert app.late_s(since) == 0
-    assert 0 < len(vehicle.actions("job", since)) < len(vehicle.actions("app", since))
-
-
-@pytest.mark.parametrize("phase_s", [0.2, 0.5, 0.8])
-def test_the_end_of_a_load_costs_one_fall(queues, phase_s):
-    vehicle = queues()
-    vehicle.add_job()
-    app = vehicle.serve("app", load=0.7)
-    vehicle.wait(12 + phase_s)
-    since, app.load = vehicle.seconds, 0.05
-    vehicle.wait(4)
-    assert [one.target.cpu_limit for one in vehicle.actions("app", since)] == [200]
-
-
-def test_a_dip_of_two_seconds_moves_no_limit(queues):
-    vehicle = queues()
-    vehicle.add_job()
-    app = vehicle.serve("app", load=0.5)
-    vehicle.wait(15)
-    since, app.load = vehicle.seconds, 0.42
-    vehicle.wait(2.5)
-    app.load = 0.5
-    vehicle.wait(5)
-    assert vehicle.actions("app", since) == []

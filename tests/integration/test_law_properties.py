@@ -49,12 +49,14 @@ def test_needs_that_fit_are_met_with_little_more_and_come_to_rest(seed):
     rng = random.Random(seed)
     with closing(QueueVehicle(rng.choice((2, 2, 4, 8, 16)))) as vehicle:
         services = populate(vehicle, rng)
-        for settle_s in (4, 7):  # a small drop of the load shows only in the mean of five seconds
+        peaks = {}
+        for settle_s in (4, 7):
             draw_loads(vehicle, services, rng, headroom=1.4)
             vehicle.wait(settle_s)
             vehicle.until(lambda: drained(vehicle, services), 20)
             for name, one in services.items():
-                assert vehicle.cpu(name) <= max(200, 1500 * one.load), vehicle.history()
+                peaks[name] = max(peaks.get(name, 0), 2000 * one.load)
+                assert vehicle.cpu(name) <= max(200, peaks[name]), vehicle.history()
             vehicle.wait(8)
         since = vehicle.seconds
         vehicle.wait(120)

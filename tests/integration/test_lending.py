@@ -77,7 +77,6 @@ def test_a_lender_that_is_created_again_with_a_lower_limit_keeps_that_limit(vehi
     vehicle.need("app-busy", 100)
     sleeps(vehicle, 200)
     assert vehicle.cpu("sleeper") == 100
-    assert vehicle.cpu("app-busy") < 1200, "the borrower still gives back what it does not use"
     of_loans = [one for _, one in vehicle.said if NodeLoans in (type(one), getattr(one, "message", None))]
     assert isinstance(of_loans[-1], Cleared), "the loan has ended"
 

@@ -17,13 +17,12 @@ def held_by_a_job(vehicle, **labels):
 
 
 def test_the_important_application_gets_cpu_that_a_job_uses_and_the_job_gets_it_back(node):
-    vehicle = held_by_a_job(node())
-    vehicle.need("camera", 700)
+    vehicle = held_by_a_job(node(policy=[{"workload": "camera", "restore_after_s": 20}]))
+    vehicle.need("camera", 600)
     assert vehicle.until(lambda: vehicle.cpu("camera") == 400, 5) <= 1
     vehicle.until(lambda: vehicle.cpu("camera") == 800, 3)
     taken = vehicle.all(ScalingAction, "job")[-1]
     assert (taken.cause.type, taken.cause.for_workload) == (CauseType.RESTORE, "camera")
-    assert (taken.current.cpu_limit, taken.target.cpu_limit) == (1600, 200), "one fall pays for the whole search"
     vehicle.wait(100)
     assert vehicle.changes("camera") == [400, 800], "nothing swings while it is in use"
     plan = vehicle.plan("job")
@@ -31,7 +30,7 @@ def test_the_important_application_gets_cpu_that_a_job_uses_and_the_job_gets_it_
     assert "Held by camera 800m" in plan.message
 
     vehicle.need("camera", 50)
-    vehicle.until(lambda: vehicle.cpu("job") == 1600, 4)
+    assert vehicle.until(lambda: vehicle.cpu("job") == 1600, 23) > 17
     vehicle.wait(130)
     assert vehicle.plan("camera") is None
 

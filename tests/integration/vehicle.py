@@ -25,6 +25,7 @@ from schemas.enums import CauseType, ConnectionState, OnShortage
 from schemas.limits import Amount, Limits
 from schemas.message import Message
 from schemas.metrics import AppMetrics
+from schemas.node import UpdateRequest
 from schemas.operations import ComponentStatus
 from schemas.performance import PerfOutcome
 from schemas.scaling import Cause, ScalingAction, ScalingStatus, VehicleMode
@@ -44,11 +45,14 @@ class Vehicle:
     """One node with containers that need what `needs` says, and are slow while they have less."""
 
     runtime_class = FaultyRuntime
+    update_s = 0.0
+    """How long an update is on its way to the kernel."""
 
     def __init__(self, total: Amount, journal=None, **sections: Any) -> None:
         """With the path `journal`, PolicyManager can be killed."""
         self.journal = journal
         self.retained = {}
+        self._updates = deque()
         self._subscribed = {}
         self.latency = {}
         """Those whose latency does not follow from their CPU; None: they publish none."""
@@ -58,7 +62,8 @@ class Vehicle:
         """Those that tell their latency."""
         self.work: dict[str, float] = {}
         """CPU seconds that a container takes before it does well."""
-        self.settings = settings = Settings.model_validate({"node_agent": {"node": NODE}, **sections})
+        sections["node_agent"] = {"node": NODE, **sections.get("node_agent", {})}
+        self.settings = settings = Settings.model_validate(sections)
         numbers = itertools.count(1)
         self._ids = (f"id-{number}" for number in numbers)
         clock: dict[str, Any] = {"clock": lambda: self.seconds, "epoch_ms": lambda: self.now.epoch_ms}
@@ -93,11 +98,12 @@ class Vehicle:
         for component in self.components:
             component.close()
 
-    def restart_policy_manager(self, *, loses_journal=False):
+    def restart_policy_manager(self, *, loses_journal=False, away_s=0):
         """Kill PolicyManager, and start it again. It gets what the broker has retained."""
         self.components[2].close()
         for file in self.journal.parent.glob(f"{self.journal.name}*") if loses_journal else ():
             file.unlink()
+        self.seconds += away_s
         manager = self.components[2] = PolicyManager(self.settings, Journal(self.journal), lambda: next(self._ids))
         self._carry(manager, [*manager.start(self.now), *manager.connected(self.now)])
         for topic, message in sorted(self.retained.items()):
@@ -178,6 +184,8 @@ class Vehicle:
                     slow_ms = SLOW_MS * max(1, self.needs[name].cpu / self.cpu(name))
                     if latency_ms := self.latency.get(name, slow_ms if self.slow(name) else GOOD_MS):
                         self.publish(AppMetrics(node=NODE, workload_id=name, latency_ms=latency_ms))
+            while self._updates and self._updates[0][0] <= self.seconds:
+                self._carry(None, [self._updates.popleft()[1]])
             for component in self.components:
                 self._carry(component, component.tick(self.now))
             yield
@@ -207,6 +215,9 @@ class Vehicle:
             if isinstance(output, Call):
                 assert speaker is not None
                 queue += ((speaker, said) for said in speaker.handle(output.run(), self.now))
+                continue
+            if self.update_s and speaker and isinstance(output, UpdateRequest):
+                self._updates.append((self.seconds + self.update_s, output))
                 continue
             assert isinstance(output, Message | Cleared)
             if isinstance(output, Message) and not output.id:

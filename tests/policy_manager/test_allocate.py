@@ -17,7 +17,10 @@ CLAIM = st.builds(
     baseline=st.integers(0, 700),
     kept=st.just(0) | LEVEL,
     need=LEVEL,
-    urgent=st.booleans(),
+    use=LEVEL,
+    search=st.just(0) | LEVEL,
+    peak=LEVEL,
+    service=st.booleans(),
     idle=st.integers(0, 700),
     spare=LEVEL,
 )
@@ -30,7 +33,7 @@ seeded = settings(derandomize=True, max_examples=300)
 
 
 def most(claim):
-    return max(claim.floor, *(level for _, level in claim.levels(0)))
+    return max(claim.floor, claim.baseline, claim.kept, claim.use, claim.search, claim.need, claim.peak, claim.idle, claim.spare)
 
 
 @seeded
@@ -70,20 +73,46 @@ def test_equals_share_max_min_fairly():
     assert allocate(1400, claims) == {"a": 200, "b": 600, "c": 600}
 
 
-def test_a_margin_yields_to_any_application_but_not_to_a_job():
-    first = Claim(name="first", priority=100, floor=0, need=500, margin=550, spare=900, urgent=True)
-    for urgent, keeps in ((True, 500), (False, 550)):
-        other = Claim(name="other", priority=0, floor=0, need=1000, urgent=urgent)
-        assert allocate(1000, [first, other])["first"] == keeps
+def service(name, priority, **levels):
+    return Claim(name=name, priority=priority, floor=0, service=True, **levels)
+
+
+def test_headroom_yields_to_any_service_and_only_to_a_job_of_a_higher_priority():
+    ready = service("ready", 50, use=100, peak=800)
+    assert allocate(1000, [ready, service("other", 0, search=1000)])["ready"] == 100
+    for priority, keeps in ((0, 800), (50, 800), (51, 300)):
+        assert allocate(1000, [ready, Claim(name="job", priority=priority, floor=0, need=700)])["ready"] == keeps
+
+
+def test_a_job_between_two_services_leaves_the_headroom_of_the_first_to_the_second():
+    job = Claim(name="job", priority=70, floor=0, need=1000)
+    claims = [service("first", 100, use=100, peak=600), job, service("second", 50, use=300)]
+    assert allocate(1000, claims) == {"first": 300, "job": 400, "second": 300}
+
+
+def test_a_search_takes_all_headroom_before_any_use():
+    claims = [service("first", 100, use=200, search=2000), service("second", 0, use=300, peak=900)]
+    assert allocate(1000, claims) == {"first": 700, "second": 300}
+
+
+def test_the_parts_of_headroom_do_not_follow_the_use():
+    for use in (50, 400):
+        claims = [service("a", 100, use=use, peak=900), service("b", 0, use=100, peak=900)]
+        assert allocate(1000, claims) == {"a": 500, "b": 500}
+
+
+def test_nobody_lends_for_headroom():
+    lender = Claim(name="lender", priority=0, floor=50, idle=500)
+    assert allocate(1000, [lender, service("ready", 100, use=100, peak=900)])["lender"] == 500
 
 
 def test_the_order_of_ranks():
     claims = [
         Claim(name="spare", priority=100, floor=0, spare=100),
-        Claim(name="less important", priority=0, floor=0, need=100, urgent=True),
+        Claim(name="less important", priority=0, floor=0, need=100, service=True),
         Claim(name="idle lender", priority=50, floor=0, idle=100),
         Claim(name="busy", priority=50, floor=0, need=100),
-        Claim(name="urgent", priority=50, floor=0, need=100, urgent=True),
+        Claim(name="urgent", priority=50, floor=0, need=100, service=True),
         Claim(name="not reclaimed", priority=0, floor=0, kept=100),
         Claim(name="awake lender", priority=0, floor=0, baseline=100),
     ]

@@ -151,7 +151,7 @@ def test_an_episode_of_version_8_gets_a_verdict_for_its_open_raises_and_returns_
     account = {"own": 250, "given": 1000, "need": 1000, "urgent": True, "cure": 500, "cause": "PERF"}
     record = {"accounts": {"cpu_limit": account}, "doublings": 1, "burstiness": 0.0, "ended_at": 0.0}
     record["episode"] = {"episode_id": "episode", "heard_at": 0.0, "steps": steps, "given_up": []}
-    driver = opened(tmp_path, 8, {"record": ("hpc-1", "nav", record)}, 1000)
+    driver = opened(tmp_path, 8, {"record": ("hpc-1", "nav", record)}, 1000, {"restore_after_s": 60})
     well = {"indicators": (Indicator(metric="latency_ms", value=50, threshold=300),), "usage": Amount(cpu=700)}
     effect, _ = driver.deliver(recovered("e").model_copy(update=well))
     assert (effect.action_id, effect.helped) == ("open", True)

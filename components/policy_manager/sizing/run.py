@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from components.common.signs import cache_is_short
-from components.policy_manager.sizing.need import SPAN_S, Span
+from components.policy_manager.need import SPAN_S, Span
 from components.policy_manager.sizing.profile import STARTS_MAX, Profile
 from components.policy_manager.sizing.start import START_S, Start
 from components.policy_manager.sizing.trend import Trend

@@ -13,8 +13,8 @@ from prometheus_client import Metric
 from components.common.component import Instant, Output
 from components.common.metrics import gauges, totals
 from components.common.storage import Database, StorageError
+from components.policy_manager.need import SPAN_S, Span
 from components.policy_manager.sizing.advice import advise
-from components.policy_manager.sizing.need import SPAN_S, Span
 from components.policy_manager.sizing.profile import Profile
 from components.policy_manager.sizing.run import GAP_S, Run
 from components.policy_manager.sizing.store import ALL_ROWS, MIGRATIONS, PROFILE, Key, parse_rows
