@@ -31,7 +31,7 @@ class WorkloadDemand(Message):
     )
     reclaimable: Count | None = Field(
         None,
-        description="the CPU that a service gives up for a person's action: extra that it does not use, millicores",
+        description="a service's unused extra CPU, which yields to a person's action, millicores",
     )
     borrowed: Count | None = Field(
         None, description="a background job's CPU limit above its baseline, which is not allocated, millicores"

@@ -6588,6 +6588,11 @@ components:
           minimum: 0
           type: integer
           description: a service's CPU limit between its present use and its peak need, millicores
+        reclaimable:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: a service's unused extra CPU, which yields to a person's action, millicores
         borrowed:
           maximum: 9007199254740992
           minimum: 0

@@ -73,7 +73,9 @@ def _measured_need(facts: Facts) -> int:
     present, peak = facts.cpu_need, max(facts.peak_need, facts.baseline(CPU_LIMIT))
     before, limit = facts.account(CPU_LIMIT).need, facts.limits[CPU_LIMIT]
     if present is None or present > peak * tuning.MARGIN:
-        peak = max(peak, before if present is None or abs(present - before) < tuning.DEADBAND * before else present)
+        peak = max(
+            peak, before if present is None or abs(present - before) < tuning.DEADBAND * before else present
+        )
     return limit if limit < peak <= limit * tuning.MARGIN else peak
 
 
@@ -130,4 +132,6 @@ def _at_rest(facts: Facts, need: int) -> Record:
         why = f"its measured need is {CPU.show(need if need > account.baseline else facts.cpu_need or need)} CPU"
     if (need, why) == (account.need, account.why):
         return record
-    return record.with_accounts(cpu_limit=replace(account.with_need(need, why, has=facts.limits[CPU_LIMIT]), why=why))
+    return record.with_accounts(
+        cpu_limit=replace(account.with_need(need, why, has=facts.limits[CPU_LIMIT]), why=why)
+    )

@@ -33,7 +33,17 @@ seeded = settings(derandomize=True, max_examples=300)
 
 
 def most(claim):
-    return max(claim.floor, claim.baseline, claim.kept, claim.use, claim.search, claim.need, claim.peak, claim.idle, claim.spare)
+    return max(
+        claim.floor,
+        claim.baseline,
+        claim.kept,
+        claim.use,
+        claim.search,
+        claim.need,
+        claim.peak,
+        claim.idle,
+        claim.spare,
+    )
 
 
 @seeded
