@@ -34,6 +34,6 @@ class WorkloadDemand(Message):
         description="a service's unused extra CPU, which yields to a person's action, millicores",
     )
     borrowed: Count | None = Field(
-        None, description="a background job's CPU limit above its baseline, which is not allocated, millicores"
+        None, description="its CPU limit that is not allocated, millicores; absent: it asks for no loan"
     )
     not_borrowing: Text | None = Field(None, description="why a background job is treated as an ordinary one")

@@ -7,7 +7,7 @@ from components.policy_manager.facts import Facts
 from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from schemas.diagnosis import Bottleneck
 from schemas.enums import CauseType
-from schemas.limits import KINDS
+from schemas.limits import CPU_SHARES_MIN, KINDS
 from schemas.units import LARGEST_QUANTITY, MILLICORES_PER_CPU
 
 DEFAULT_WEIGHT: Final = 1024
@@ -33,7 +33,7 @@ class Ceiling(NamedTuple):
 def demand(facts: Facts, name: str) -> Demand:
     """The demand for one limit. Each layer may replace the one before."""
     found = _baseline(facts, name)
-    for layer in (_needed, _spare, _weight_by_priority, _boosted, _bounded, _safe):
+    for layer in (_needed, _spare, _weight_by_priority, _boosted, _bounded, _safe, _yielding):
         found = layer(facts, name, found)
     return found
 
@@ -100,6 +100,12 @@ def _safe(facts: Facts, name: str, found: Demand) -> Demand:
     # ResourceManager grants nothing above the maximum, not even a fall.
     stays = safe > (facts.policy.max.memory_limit or safe)
     return found._replace(limit=limit if stays else safe, why=f"it has taken up to {facts.memory_peak or limit}Mi")
+
+
+def _yielding(facts: Facts, name: str, found: Demand) -> Demand:
+    if name == WEIGHT and facts.yields:
+        return Demand(CPU_SHARES_MIN, CauseType.LEND, "background work yields to everybody")
+    return found
 
 
 def ceiling(facts: Facts, name: str) -> Ceiling:

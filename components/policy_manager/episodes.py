@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from components.policy_manager import law, memory_growth, verdict
+from components.policy_manager.background import BORROWS
 from components.policy_manager.demand import baseline_in_mode, ceiling
 from components.policy_manager.effect import Step, reading_of, symptom_of
 from components.policy_manager.facts import Facts
@@ -83,6 +84,8 @@ def _answer(facts: Facts, event: PerfEvent, found: Mapping[str, Finding]) -> Dec
         return Decision(record, Reason.NO_BOTTLENECK, f"neither is short: {seen}")
     if facts.boosted and not (short := short - {CPU_LIMIT}):
         return Decision(record, Reason.COOLDOWN, "it has just started, and has more for a while")
+    if facts.has_loan and not (short := short - {CPU_LIMIT}):
+        return Decision(record, Reason.AT_MAXIMUM, BORROWS)
     below = [name for name in sorted(short) if facts.limits[name] < ceiling(facts, name).limit]
     if not below:
         text = "; ".join(f"{found[name].text}; {ceiling(facts, name).why}" for name in sorted(short))

@@ -59,6 +59,10 @@ class Facts:
     neighbourhood: Callable[[], Neighbourhood] = lambda: Neighbourhood({}, None)
     waits_for_extra: bool = False
     """Whether the workload lacks capacity while others hold extra, which they may give back."""
+    yields: bool = False
+    """Whether it is a background job that gets the lowest weight."""
+    may_borrow: bool = False
+    """Whether ResourceManager has verified that weight, and allocates only its baseline."""
     outweighed_by: str | None = None
     """A workload of a lower priority whose weight piriscale raises."""
 
@@ -135,6 +139,18 @@ class Facts:
     def helped(self) -> bool:
         """Whether its CPU limit was raised, and that time is not over."""
         return CPU_LIMIT in self.limits and (self.peak_need > 0 or self.account(CPU_LIMIT).raised)
+
+    @property
+    def borrows(self) -> bool:
+        """Whether `background.py` sets its CPU limit. What it lacks of its baseline must be allocated first."""
+        agreed = self.yields and self.may_borrow and CPU_LIMIT in self.limits
+        return agreed and not CPU.exceeds(self.account(CPU_LIMIT).baseline, self.limits[CPU_LIMIT])
+
+    @property
+    def has_loan(self) -> bool:
+        """Whether it borrows, or has yet to give back what it borrowed. The law waits until it has."""
+        account = self.record.accounts.get(CPU_LIMIT)
+        return self.borrows or bool(account and account.borrowing and CPU.exceeds(account.given, account.baseline))
 
     @property
     def boosted(self) -> bool:

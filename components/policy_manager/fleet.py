@@ -9,17 +9,17 @@ from typing import Final, NamedTuple
 from components.common.settings import PolicySettings
 from components.policy_manager.facts import Neighbourhood
 from components.policy_manager.record import CPU_LIMIT, LONG_AGO, WEIGHT, Record
-from components.policy_manager.usage import Usage
+from components.policy_manager.usage import MovingMean, Usage
 from schemas.allocation import WorkloadDemand
 from schemas.diagnosis import Diagnosis
-from schemas.enums import Reason, SyncState, WorkloadClass
+from schemas.enums import CauseType, Reason, SyncState, WorkloadClass
 from schemas.labels import OwnPolicy
 from schemas.limits import CPU, KINDS, ROOMS, SCALED, SHORTAGES, Amount, Limits, parse_cpuset, rooms
 from schemas.metrics import ContainerUse
 from schemas.node import ContainerReport
 from schemas.performance import PerfEvent
 from schemas.resources import NodeCapacity, ResourceState
-from schemas.scaling import Loan, ScalingAction
+from schemas.scaling import NodeLoans, ScalingAction
 from schemas.units import MILLICORES_PER_CPU
 
 BEHIND_S: Final = 5.0
@@ -78,7 +78,12 @@ class Reported:
         kept = self.limits if self.state.desired is not None else {}
         actual = self.state.actual.numbers if self.state.actual is not None else kept
         desired = {} if self.withheld else self.desired
-        return {name: max(actual.get(name, 0), desired.get(name, 0)) for name in ROOMS}
+        return {name: self.allocated(name, max(actual.get(name, 0), desired.get(name, 0))) for name in ROOMS}
+
+    def allocated(self, name: str, limit: int) -> int:
+        """A limit without the part that is borrowed."""
+        baseline = self.state.cpu_baseline
+        return min(limit, baseline) if name == CPU_LIMIT and baseline is not None else limit
 
     @property
     def withheld(self) -> bool:
@@ -163,7 +168,13 @@ class Workload:
             or record.headroom
             or record.boost_until > LONG_AGO
         )
-        standing = policy.lend or policy.mode or policy.depends_on or policy.observe
+        standing = (
+            policy.lend
+            or policy.mode
+            or policy.depends_on
+            or policy.observe
+            or (policy.background and self.reported)
+        )
         return bool(changed or pending or self.actions or standing)
 
     @property
@@ -212,6 +223,7 @@ class Workload:
         """Its record, without what others have made void. Nothing is deleted for that: the state may be stale.
 
         A limit that is not what piriscale gave is its owner's, whoever set it. So is one that was released.
+        Only a loan stays one after a release: as a baseline it would not fit the node.
         """
         record, limits = self.record, self.limits(now)
         if not record.container and self.report is not None:
@@ -233,7 +245,8 @@ class Workload:
             {
                 name
                 for name, one in accounts
-                if not KINDS[name].same(one.given, limits.get(name, 0)) or (one.cause and name not in managed)
+                if not KINDS[name].same(one.given, limits.get(name, 0))
+                or (one.cause and name not in managed and not one.borrowing)
             }
         )
 
@@ -242,9 +255,13 @@ class Workload:
         held = self.reported.held[name] if self.reported else 0
         if not self.actions and not self.record.accounts:
             return held
-        asked = [action.target.number(name) or 0 for action in self.actions.values() if not action.dry_run]
+        asked = [
+            (one.target.number(name) or 0, one.cause.type) for one in self.actions.values() if not one.dry_run
+        ]
         limit = self.limits(now).get(name, 0) if self.actions or self._awaits_state(now) else held
-        return max(limit, *asked, 0)
+        limit = max((limit, *(target for target, _ in asked)))
+        granted = (target for target, cause in asked if cause is not CauseType.LEND)
+        return max((self.reported.allocated(name, limit) if self.reported else limit, *granted))
 
 
 @dataclass(eq=False)
@@ -262,8 +279,10 @@ class Node:
     """The workload that started last."""
     asked_at: float = LONG_AGO
     """When the node's agent was last asked what lenders need."""
+    use_of_others: MovingMean | None = None
+    """The millicores that background jobs cannot borrow."""
     demands: dict[str, WorkloadDemand] = field(default_factory=dict)
-    loans: tuple[Loan, ...] = ()
+    loans: NodeLoans | None = None
     """Both as they are retained."""
 
     def calibrate(self, now: float) -> None:
@@ -317,7 +336,8 @@ class Node:
     def waiting(self, name: str, now: float) -> Iterator[tuple[str, int]]:
         """The workloads whose people or whose withheld limits wait for capacity, and how much each lacks."""
         for one in self.workloads.values():
-            withheld = one.reported if one.reported and one.reported.withheld else None
+            borrowed = name in one.record.accounts and one.record.accounts[name].borrowing
+            withheld = one.reported if one.reported and one.reported.withheld and not borrowed else None
             if withheld and (lacks := withheld.desired.get(name, 0) - one.holds(name, now)) > 0:
                 yield one.name, lacks
             for foreign in one.foreign.values():

@@ -42,7 +42,7 @@ def phase_of(facts: Facts) -> Phase:
 
 def next_need(facts: Facts) -> Record:
     """The record with the CPU limit that the workload asks for."""
-    if CPU_LIMIT not in facts.limits or facts.boosted:
+    if CPU_LIMIT not in facts.limits or facts.boosted or facts.has_loan:
         return facts.record
     match phase_of(facts):
         case Phase.BASELINE:

@@ -90,7 +90,7 @@ class PolicyManager(Durable):
         self.state.adopts_until = min(self.state.adopts_until, self._informed_at)
         out = [*super().connected(now), *self.state.sizing.connected(now)]
         for node in self.state.nodes.values():
-            out += [*node.demands.values(), *([NodeLoans(node=node.name, loans=node.loans)] if node.loans else [])]
+            out += [*node.demands.values(), *([node.loans] if node.loans else [])]
         return out
 
     def _edit(self, handler: _Handler, item: object, now: Instant) -> list[Output]:

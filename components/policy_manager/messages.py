@@ -5,6 +5,7 @@ from typing import Final, TypedDict
 
 from components.common.repeater import request_id
 from components.policy_manager import tuning
+from components.policy_manager.background import why_not_borrowing
 from components.policy_manager.demand import baseline_in_mode
 from components.policy_manager.effect import Result, worst_before
 from components.policy_manager.law import phase_of
@@ -122,14 +123,20 @@ def demand_of(
     wanted = {name: plan.demands[name].limit for name in baseline}
     changed = [name for name in baseline if not baseline[name] == limits[name] == wanted[name]]
     unknown = (f"it depends on {name!r}, but its node has no such workload" for name in unknown_dependencies)
-    attention = "; ".join((*_attention_texts(plan), *unknown))
-    if not (changed or attention or (limits and (plan.workload.diagnoses or facts.policy.observe))):
+    attention = "; ".join((*_attention_texts(plan), *_not_borrowing_texts(plan), *unknown))
+    if not (
+        changed
+        or attention
+        or (limits and (plan.workload.diagnoses or facts.policy.observe or facts.policy.background))
+    ):
         return None
     lent = (f"it lends to {who}" for name in changed if (who := facts.account(name).lent_to))
     whys = (plan.demands[name].why for name in changed if wanted[name] != baseline[name])
     lacks = (text for name, text in plan.lacks.items() if not facts.account(name).lent_to)
     before = before if before and before.given.cpu_limit == limits.get(CPU_LIMIT) else None
     headroom = _steady(plan, _headroom(plan), before.headroom if before else None)
+    extra = {name: max(0, limits[name] - baseline[name]) for name in baseline if name in ROOMS}
+    borrowed = extra.pop(CPU_LIMIT) if facts.borrows else 0
     return WorkloadDemand(
         node=plan.workload.node,
         workload_id=facts.name,
@@ -137,15 +144,17 @@ def demand_of(
         baseline=Limits.model_validate(baseline),
         demand=Limits.model_validate(wanted),
         given=Limits.model_validate({name: limits[name] for name in baseline}),
-        extra=amount_of({name: max(0, limits[name] - baseline[name]) for name in baseline if name in ROOMS}),
+        extra=amount_of(extra),
+        borrowed=borrowed if facts.yields else None,
+        not_borrowing=why_not_borrowing(plan.workload, facts),
         observe=facts.policy.observe,
         message=_joined([*whys, *lent, *lacks, *filter(None, [plan.overbooked])]),
         attention=attention[:TEXT_LENGTH_MAX] or None,
         need=Limits(cpu_limit=min(facts.account(CPU_LIMIT).need, wanted[CPU_LIMIT]))
-        if CPU_LIMIT in changed
+        if CPU_LIMIT in changed and not facts.borrows
         else None,
         diagnoses=plan.workload.diagnoses,
-        phase=phase_of(facts) if CPU_LIMIT in limits else None,
+        phase=phase_of(facts) if CPU_LIMIT in limits and not facts.borrows else None,
         peak_need=facts.peak_need or None,
         headroom=headroom,
         reclaimable=_steady(
@@ -173,6 +182,14 @@ def _steady(plan: Plan, millicores: int, before: int | None) -> int | None:
         return None
     near = before is not None and abs(millicores - before) < tuning.DEADBAND * plan.facts.limits[CPU_LIMIT]
     return before if near else millicores
+
+
+def _not_borrowing_texts(plan: Plan) -> Iterable[str]:
+    """While its weight is on its way, or a person holds it, nobody need act."""
+    facts, reported = plan.facts, plan.workload.reported
+    coming = facts.yields and reported and facts.now - reported.at < tuning.SETTLED_S
+    if not (coming or facts.paused or facts.policy.observe) and (why := why_not_borrowing(plan.workload, facts)):
+        yield f"it is background work, but borrows no CPU: {why}"
 
 
 def _attention_texts(plan: Plan) -> Iterable[str]:

@@ -93,7 +93,7 @@ def adopted(retained: WorkloadDemand, at: float) -> Record:
             need=max(baseline[name], given[name]),
             why=why,
             cause=CauseType.PERF if given[name] > baseline[name] else CauseType.LEND,
-            lent_to=retained.workload_id if given[name] < baseline[name] else None,
+            lent_to=retained.workload_id if given[name] < baseline[name] and name in ROOMS else None,
         )
         for name in baseline.keys() & given.keys()
         if baseline[name] != given[name]

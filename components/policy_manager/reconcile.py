@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from components.policy_manager import tuning
+from components.policy_manager import background, tuning
 from components.policy_manager.allocate import Claim, allocate
 from components.policy_manager.claims import claim, is_idle_lender
 from components.policy_manager.demand import Demand, baseline_in_mode, demand
@@ -12,6 +12,7 @@ from components.policy_manager.facts import Facts
 from components.policy_manager.fleet import Node, Workload
 from components.policy_manager.lacks import note_lacks
 from components.policy_manager.plan import Move, Plan
+from components.policy_manager.record import CPU_LIMIT, WEIGHT
 from schemas.enums import CauseType
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, SCALED
@@ -39,6 +40,8 @@ def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float) -> lis
     for name in SCALED:
         free, sharing = node.free(name, now), {}
         for plan in plans:
+            if name == CPU_LIMIT and plan.facts.borrows:
+                continue
             if (wanted := _attainable_demand(plan, name, now)) is None:
                 continue
             if free is None or node.in_full_pod(plan.workload, name):
@@ -54,17 +57,29 @@ def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float) -> lis
             _share(node, name, free, stand_ins, now)
         if free is not None and real:
             _share(node, name, free, real, now)
+    _lend_idle_cpu(node, plans, now)
     return plans
 
 
+def _lend_idle_cpu(node: Node, plans: Sequence[Plan], now: float) -> None:
+    """A loan takes no capacity. It waits for the job's other moves, and is never the answer to an event."""
+    for plan, loan in background.loans(node, plans).items():
+        plan.demands[CPU_LIMIT] = loan
+        busy = plan.moves or plan.facts.record.pending_event_id
+        if not busy and (limit := _attainable_demand(plan, CPU_LIMIT, now)) is not None:
+            _move(plan, CPU_LIMIT, limit)
+    for plan in plans:
+        if plan.facts.has_loan and not plan.facts.yields:
+            plan.moves.pop(WEIGHT, None)  # its own weight comes back after the loan has ended
+
+
 def _demand(facts: Facts, name: str) -> Demand:
-    """A pause holds every limit, but a lender still gets its own back."""
+    """A pause holds every limit, but a lender still gets its own back, and a loan can end."""
     found = demand(facts, name)
     if facts.paused is None:
         return found
-    return found._replace(
-        limit=baseline_in_mode(facts, name) if facts.account(name).lent_to else facts.limits[name]
-    )
+    returns = facts.account(name).lent_to or (name == CPU_LIMIT and facts.has_loan)
+    return found._replace(limit=baseline_in_mode(facts, name) if returns else facts.limits[name])
 
 
 def _attainable_demand(plan: Plan, name: str, now: float) -> int | None:
@@ -109,7 +124,7 @@ def _share(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: fl
 
 
 def _held(plan: Plan, name: str, now: float) -> int:
-    differs = plan.workload.actions or plan.workload.stopped
+    differs = plan.workload.actions or plan.workload.stopped or plan.facts.may_borrow or plan.facts.has_loan
     return plan.workload.holds(name, now) if differs else plan.facts.limits[name]
 
 

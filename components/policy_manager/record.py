@@ -52,6 +52,11 @@ class Account:
         """Whether piriscale has raised the limit, and the time of health that ends the raise is not over."""
         return self.cause is not None and max(self.need, self.with_spare) > self.baseline
 
+    @property
+    def borrowing(self) -> bool:
+        """Whether the limit is a background job's loan, or the weight that it has for that."""
+        return self.cause is CauseType.LEND and self.lent_to is None and self.given != self.baseline
+
     def with_need(self, need: int, why: str, *, has: int) -> Self:
         """A copy with another need. What the workload `has` of the earlier need becomes spare."""
         with_spare = max(self.with_spare, min(self.need, has))

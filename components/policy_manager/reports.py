@@ -143,7 +143,7 @@ def on_demand(state: State, retained: WorkloadDemand, work: Work) -> None:
 def on_loans(state: State, retained: NodeLoans, _work: Work) -> None:
     """Note retained loans, so that they are deleted if they have ended."""
     if (node := state.node(retained.node)) and not node.loans:
-        node.loans = retained.loans
+        node.loans = NodeLoans(node=node.name, loans=retained.loans, background=retained.background)
         state.changed.add(node.name)
 
 

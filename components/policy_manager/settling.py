@@ -6,7 +6,7 @@ from typing import Final
 
 from components.common.component import Output
 from components.common.repeater import request_id
-from components.policy_manager import dependencies, episodes, law, memory_growth, spare, verdict
+from components.policy_manager import background, dependencies, episodes, law, memory_growth, spare, verdict
 from components.policy_manager.claims import is_idle_lender
 from components.policy_manager.diagnosis import diagnose
 from components.policy_manager.facts import Facts
@@ -29,6 +29,7 @@ ANSWER_S: Final = 1.0
 """How long an event waits for the agent to say what lenders need."""
 ASK_AGAIN_S: Final = 5.0
 _RULES: Final = (
+    background.drop_need,
     verdict.reconsider,
     law.remember_peaks,
     law.next_need,
@@ -53,6 +54,7 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
             involved[workload] = replace(facts, outweighed_by=weighted.name) if weighted and outranks else facts
     if involved and informed:
         node.calibrate(work.at)
+    node.use_of_others = background.use_of_others(node, involved, work.at)
     plans = reconcile(node, involved, work.at) if involved else []
     asking = _ask_lenders(node, plans, work)
     for plan in sorted(plans, key=lambda one: (_rises(one), -one.facts.policy.priority)):
@@ -188,7 +190,9 @@ def retained(node: Node, plans: Sequence[Plan], now_ms: int) -> Iterator[Output]
     yield from (one for name, one in demands.items() if one != node.demands.get(name))
     for name in sorted(node.demands.keys() - demands.keys()):
         yield Cleared(WorkloadDemand, {"node": node.name, "workload_id": name})
-    loans = loans_of(plans, node.loans, now_ms)
+    lent = loans_of(plans, node.loans.loans if node.loans else (), now_ms)
+    borrowers = tuple(sorted(plan.facts.name for plan in plans if plan.facts.yields and plan.facts.may_borrow))
+    loans = NodeLoans(node=node.name, loans=lent, background=borrowers or None) if lent or borrowers else None
     if loans != node.loans:
-        yield NodeLoans(node=node.name, loans=loans) if loans else Cleared(NodeLoans, {"node": node.name})
+        yield loans or Cleared(NodeLoans, {"node": node.name})
     node.demands, node.loans = demands, loans

@@ -49,7 +49,7 @@ def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
     waits = cpu.waits and not cpu.throttled and has_application_metric(event)
     by_weight = CPU_LIMIT not in facts.limits or (short and facts.overcommitted and has_application_metric(event))
     crowded = by_weight and (event.node_cpu_percent or 0) >= NODE_BUSY_PERCENT
-    if about_cpu and WEIGHT in facts.limits and (waits or crowded):
+    if about_cpu and WEIGHT in facts.limits and not facts.yields and (waits or crowded):
         text = f"its node is {event.node_cpu_percent or 0:.0f} % busy"
         if waits:
             text = f"it waits for a processor {strain.cpu_pressure_percent:.0f} % of the time"

@@ -4,7 +4,7 @@ import logging
 import math
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
@@ -13,6 +13,7 @@ from components.common.labelled import named_uses, policy_for, stable_name, thre
 from components.common.pauses import Pause, pause_of
 from components.common.repeater import Repeater
 from components.common.settings import Settings
+from components.policy_manager.background import why_not_yielding
 from components.policy_manager.exposition import Counts
 from components.policy_manager.facts import Facts
 from components.policy_manager.fleet import Node, Workload
@@ -184,7 +185,7 @@ class State:
         node, policy = self.nodes[workload.node], workload.policy
         if (priority := workload.priority) != policy.priority:
             policy = policy.model_copy(update={"priority": priority})
-        return Facts(
+        facts = Facts(
             name=workload.name,
             now=at,
             running_s=at - self.journal.stopped_s,
@@ -204,7 +205,10 @@ class State:
             high_memory_is_short=workload.high_memory_is_short,
             neighbourhood=partial(node.neighbourhood, workload),
             waits_for_extra=workload.waits_for_extra,
+            may_borrow=workload.reported is not None and workload.reported.state.cpu_baseline is not None,
         )
+        yields = policy.background and why_not_yielding(workload, facts) is None
+        return replace(facts, yields=True) if yields else facts
 
     def decided(self, event_id: str) -> Decided | None:
         """The decision on an event; None: there is none yet."""

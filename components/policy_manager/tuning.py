@@ -34,6 +34,13 @@ HEADROOM_S: Final = 3600.0
 PEAK_SLOTS: Final = 10
 """Peaks are stored in so many slots of time. So a steady load is written ten times in `restore_after_s`."""
 
+IDLE_MEAN_S: Final = 20.0
+"""Background jobs borrow what was idle in a mean of this time. A shorter one would follow each peak, too late."""
+LOAN_PERIOD_S: Final = 10.0
+"""A loan changes at most this often. Nobody waits for it, and each scaling costs CPU."""
+LOAN_DEADBAND: Final = 0.05
+"""A loan changes by at least this share of the node: half of what is reserved by default."""
+
 DRAIN_S: Final = 20.0
 """After its last raise a workload has this long to work off its queue. Then the episode is judged."""
 RETRY_S: Final = 300.0

@@ -1,7 +1,7 @@
 """What a container has lately used, from its agent's samples."""
 
 import math
-from typing import Final
+from typing import Final, NamedTuple, Self
 
 from components.common.peaks import Peaks
 from components.common.signs import Signs
@@ -12,6 +12,19 @@ GROWS_BY: Final = 1.02
 """Memory that stays below this multiple of an earlier value is steady."""
 CACHE_HEADROOM: Final = 1.2
 """A limit of this multiple of the working set does not count as full."""
+
+
+class MovingMean(NamedTuple):
+    """A mean in which old values fade."""
+
+    since: float
+    at: float
+    value: float
+
+    def with_value(self, value: float, now: float, over_s: float) -> Self:
+        """The mean after `value` has held until now. While it is younger than `over_s`, nothing fades."""
+        weight = min(1.0, (now - self.at) / min(over_s, now - self.since)) if now > self.at else 0.0
+        return self._replace(at=max(now, self.at), value=self.value + weight * (value - self.value))
 
 
 class Usage:
