@@ -6597,7 +6597,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: a background job's CPU limit above its baseline, which is not allocated, millicores
+          description: 'its CPU limit that is not allocated, millicores; absent: it asks for no loan'
         not_borrowing:
           maxLength: 4096
           type: string

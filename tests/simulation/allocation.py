@@ -35,6 +35,9 @@ def allocation(record: WorkloadRecord, rows: list[ActionRow], used: Amount | Non
         memory = max(
             memory, use if "memory_limit" in unlimited or (wanted is None and absent_is_use) else wanted or 0
         )
+    if record.borrows_above is not None:  # `background.py` checks that it may
+        asked = [row.target.cpu_limit or 0 for row in rows if not row.action_id.startswith("act-lend-")]
+        cpu = min(cpu, max([record.borrows_above, *asked]))
     return cpu, memory
 
 
@@ -102,6 +105,8 @@ def _beyond(ledger: Any, key: Key, forced: list[Limits]) -> Iterator[str]:
     unlimited = record.unlimited if record else frozenset()
     for row in rows:
         unlimited |= row.rollback_unlimited
+    if record is not None and record.borrows_above is not None:
+        has = allocation(replace(record, cpu_baseline=None), rows)
     for limits in forced:
         cpu, memory = limits.cpu_limit or 0, limits.memory_limit or 0
         short = cpu > has[0] + KINDS["cpu_limit"].rounding(cpu) and "cpu_limit" not in unlimited

@@ -50,7 +50,10 @@ class Grants:
             return
         self.refused[action_id] = max(refused, asked.attempt)
         record = step.records.get((asked.node, reply.workload_id))
-        if reply.reason in _SHORTAGES and asked.attempt > refused and record is not None and not record.withheld:
+        short = (
+            reply.reason in _SHORTAGES and reply.verdict is None
+        )  # a verdict is RECORD's, which knows the weight
+        if short and asked.attempt > refused and record is not None and not record.withheld:
             cpu, memory = allocation(record, rows_of(step.ledger, record.key))
             if (asked.requested_cpu or 0) <= cpu and (asked.requested_memory or 0) <= memory:
                 raise Violation("1 (what does not rise needs no room)", f"{asked.id}: {reply.reason}")

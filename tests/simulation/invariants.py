@@ -120,6 +120,8 @@ class Monitor:
             self._record_changed(record.key, old, record, item)
         for before, row in step.changed_rows:
             self._row_changed(before, row)
+        for text in self.system.background.unbacked(self.ledger):
+            self.fail("2 (only a job that yields borrows)", text)
         self.grants.take(step)
         while self._returned:
             for text in overfull(self.ledger, self.system.settings, self._returned.pop()):

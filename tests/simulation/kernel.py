@@ -178,7 +178,7 @@ class Kernel(ContainerRuntime):
             raise NotRunningError(f"{container.name} does not run, or is another process by now")
         self._meter(truth)
         used = truth.usage.memory * BYTES_PER_MIB
-        return Enforced(truth.limits, memory_bytes=used, cpu_time_us=int(truth.cpu_time_us))
+        return Enforced(truth.limits, memory_bytes=used, cpu_time_us=int(truth.cpu_time_us), cpu_place=truth.place)
 
     def _meter(self, truth: Truth) -> None:
         truth.cpu_time_us += (self.world.now - truth.metered_at) * truth.usage.cpu * 1000

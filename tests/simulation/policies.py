@@ -8,6 +8,7 @@ from schemas.codec import Cleared
 from schemas.enums import SyncState
 from schemas.limits import Amount, Limits
 from schemas.scaling import VehicleMode
+from tests.simulation.background import JOB
 from tests.simulation.bus import once
 
 MODES = {"parking": {"max": Limits(cpu_limit=700)}, "driving": {"min": Limits(cpu_limit=650)}}
@@ -40,6 +41,7 @@ class Policies:
                 startup=BOOST if self._boosts and name != "*" else None,
                 restore_after_s=RESTORE_AFTER_S,
                 **MODES.get(mode, {}),
+                **{"class": "background" if name == JOB and self._system.background.plays else None},
             )
             for mode in (None, *(MODES if self.has_modes else ()))
             for name, priority in PRIORITIES.items()
@@ -100,8 +102,8 @@ class Policies:
                 yield f"21: {node}/{name} has {cpu}m in the mode {self.mode}"
             plan = self._plan(node, name)
             lacks = plan is not None and (plan.demand.cpu_limit or 0) > cpu + free
-            released = any((node, one) in system.monitor.released for one in (name, *truth.names))
-            if cpu not in (most, least, *self._chosen(node, truth)) and not (lacks or released or self.forgotten):
+            cpu = min(cpu, record.borrows_above or cpu)
+            if cpu not in (most, least, *self._chosen(node, truth)) and not (lacks or self.forgotten):
                 yield f"22: {node}/{name} has {cpu}m, which nobody chose; its plan: {plan}"
 
     def _plan(self, node, name):
@@ -114,6 +116,6 @@ class Policies:
         yield truth.born_with.cpu_limit
         names = {truth.name, truth.id, *kernel.former_names[truth.name]}
         yield from (cpu for name in names for cpu in kernel.released_with[name])
-        yield from (value for _, limit, value in kernel.given if limit == "cpu_limit")
+        yield from (value for who, limit, value in kernel.given if limit == "cpu_limit" and who in names)
         asked = (one for one in self._system.requester.asked.values() if one.node == node and not one.dry_run)
         yield from (one.target.cpu_limit for one in asked if one.workload_id in names)

@@ -34,6 +34,7 @@ def unrest(system: "System") -> Iterator[str]:
     yield from _present(system)
     yield from _loans(system)
     yield from system.policies.unrest()
+    yield from system.background.unrest()
 
 
 def _open(system: "System") -> Iterator[str]:
@@ -66,7 +67,9 @@ def _workload(system: "System", key: Key, record: WorkloadRecord) -> Iterator[st
         yield f"11: a reconcile of {key} is under way"
     total = system.kernels[key[0]].total
     for name, most in (("cpu_limit", total.cpu), ("memory_limit", total.memory)):
-        drifts = record.sync_state is SyncState.DRIFT_DETECTED and name in truth.by_hand  # it counts as it is
+        # Counted by its use, a drifted limit would free the capacity that its desired value returns to.
+        drifts = record.sync_state is SyncState.DRIFT_DETECTED and name in truth.by_hand
+        drifts = drifts and 0 < (record.desired_limits.number(name) or 0) < most
         if (getattr(truth.limits, name) or 0) >= most and name not in record.unlimited and not drifts:
             yield f"2: {key} has all of {name}, which binds nothing, and counts whole"
     if record.managed:

@@ -94,6 +94,7 @@ def _run(system: System, scene: Scene | None) -> None:
     if scene is None:
         faults.plan()
         system.policies.plan(faults.until)
+        system.background.plan(faults.until)
         system.world.run(faults.until)
     else:
         Stage(faults).play(scene)

@@ -29,6 +29,7 @@ from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import ScalingAction
 from schemas.topics import Role
 from tests.fixtures.store import MemoryStore
+from tests.simulation.background import USUAL, Background
 from tests.simulation.bus import Broker, once
 from tests.simulation.disk import Disk
 from tests.simulation.invariants import Monitor
@@ -73,6 +74,7 @@ class System:
         ledger = self.settings.resource_manager.model_copy(update={"drift": drift})
         agent = self.settings.node_agent.model_copy(update={"settle_s": rng.choice((8.0, 8.0, 25.0))})
         self.settings = self.settings.model_copy(update={"resource_manager": ledger, "node_agent": agent})
+        self.background = Background(self)
         self.policies = Policies(self)
         self.settings = self.settings.model_copy(update=self.policies.settings())
         for number in range(1, 2 if staged else rng.randint(2, 3)):
@@ -242,6 +244,8 @@ class System:
                 born_with = BORN_WITH
             elif rng.random() < 0.15:
                 born_with = born_with.only({rng.choice(("cpu_limit", "memory_limit", ""))})
+            if self.background.plays:
+                born_with = born_with.merged(Limits(cpu_shares=USUAL))
             kernel.create(f"w{number}", "image-a", born_with, Amount(cpu=rng.choice((100, 300)), memory=100))
         store = MemoryStore()
         machine = Machine(node)

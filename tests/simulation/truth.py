@@ -6,6 +6,7 @@ from typing import Any
 
 from components.node_agent.runtime import Container, ContainerState
 from schemas.limits import Amount, Limits
+from schemas.node import CpuPlace
 
 
 class Mood(StrEnum):
@@ -40,6 +41,7 @@ class Truth:
     """Limits that somebody else gave it since it started."""
     names: set[str] = field(default_factory=set)
     """Which it had before."""
+    place: CpuPlace = field(default_factory=CpuPlace)
     cpu_time_us: float = 0.0
     metered_at: float = 0.0
     ours: dict[str, int] = field(default_factory=dict)

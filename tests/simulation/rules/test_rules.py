@@ -57,6 +57,13 @@ RULES = {
         "sources.append(_counted_amounts(row.rollback, record, row.rollback_unlimited))",
         "pass",
     ),
+    "borrower-yields": Rule(
+        "a background job borrows though its weight does not count",
+        "resource_manager/borrowing.py",
+        "_why_not",
+        "_is_promised(work, one)",
+        "False",
+    ),
     "lease-ends": Rule(
         "a reservation never ends",
         "resource_manager/ending.py",
