@@ -2551,7 +2551,7 @@ components:
       x-messagepack-hex: 8aa17601a26964a56d73672d38a27473cf0000019e70448808a6736f75726365b66d6f6e69746f72696e675f7365727665722f6d61696ea46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6eaa657069736f64655f6964a765702d35316330a573696e6365cf0000019e70448800aa696e64696361746f72739183a66d6574726963aa6c6174656e63795f6d73a576616c7565cb407c200000000000a97468726573686f6c64cb4072c00000000000a76d657373616765bd6c6174656e63795f6d73203435302c207468726573686f6c6420333030
     WorkloadHealth:
       name: WorkloadHealth
-      summary: How a workload is watched, and its OOM kills. Only a workload with a threshold or a kill has one.
+      summary: How a workload is watched, and its OOM kills. One that is unwatched and well has none.
       payload:
         $ref: '#/components/schemas/WorkloadHealth'
       examples:
@@ -4842,6 +4842,9 @@ components:
           default: DEGRADED
           type: string
           description: always this value
+        starting:
+          type: boolean
+          description: 'true: it has just started, and has not answered its source'
       type: object
       required:
       - event_id
@@ -6609,7 +6612,7 @@ components:
       - demand
       - extra
     WorkloadHealth:
-      description: How a workload is watched, and its OOM kills. Only a workload with a threshold or a kill has one.
+      description: How a workload is watched, and its OOM kills. One that is unwatched and well has none.
       properties:
         v:
           const: 1
@@ -6660,4 +6663,14 @@ components:
           maxLength: 4096
           type: string
           description: 'what a person should do about it; absent: nothing'
+        watched_by:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: 'what judges it without a metric: kernel (a service), use, or caller; absent: nothing'
+        starving:
+          type: boolean
+          description: 'true: it is throttled for long, and nothing watches its CPU'
+        takes_all:
+          type: boolean
+          description: 'true: a service has taken all the CPU it can for minutes'
       type: object

@@ -13,7 +13,9 @@ from schemas.metrics import Measure, Strain
 
 LOWER_IS_WORSE: Final = frozenset({"throughput"})
 """For all other metrics, higher is worse, unless an indicator says `below`."""
-USE_METRICS: Final = frozenset({"cpu_percent", "throttled_percent", "memory_percent"})
+HELD_BACK: Final = "held_back_percent"
+"""The kernel's word that a service is late: its throttled periods, or else its time behind others."""
+USE_METRICS: Final = frozenset({"cpu_percent", "throttled_percent", "memory_percent", HELD_BACK})
 NEEDLESS: Final = "; the raise was needless"
 """Ends the message of an effect whose metric became better by itself."""
 
@@ -71,6 +73,11 @@ class Indicator(Frozen):
         return self.metric not in USE_METRICS
 
     @property
+    def tells_lateness(self) -> bool:
+        """Whether somebody waits while it is over its threshold."""
+        return self.is_app_metric or self.metric == HELD_BACK
+
+    @property
     def own(self) -> bool:
         """The released name of `is_app_metric`."""
         return self.is_app_metric
@@ -101,6 +108,7 @@ class PerfDegraded(PerfEvent):
     """A workload performs worse than its thresholds allow."""
 
     status: Literal[PerfStatus.DEGRADED] = PerfStatus.DEGRADED
+    starting: bool | None = Field(None, description="true: it has just started, and has not answered its source")
 
 
 class PerfRecovered(PerfEvent):
@@ -149,8 +157,17 @@ class Watched(Frozen):
     reaction_s: Measure | None = Field(None, description="time to an event at this pace; less at the CPU limit")
 
 
+class WatchedBy(StrEnum):
+    """What judges a workload while it has no metric of its own."""
+
+    KERNEL = "kernel"
+    USE = "use"
+    CALLER = "caller"
+    """A service depends on it, or is in its pod."""
+
+
 class WorkloadHealth(Message):
-    """How a workload is watched, and its OOM kills. Only a workload with a threshold or a kill has one."""
+    """How a workload is watched, and its OOM kills. One that is unwatched and well has none."""
 
     node: Name
     workload_id: Name
@@ -158,6 +175,11 @@ class WorkloadHealth(Message):
     oom_kills: Count = Field(0, description="processes that were lately killed for lack of memory")
     killed_at: Count | None = Field(None, description="when the last one was killed, UTC epoch ms")
     attention: Text | None = Field(None, description="what a person should do about it; absent: nothing")
+    watched_by: Name | None = Field(
+        None, description="what judges it without a metric: kernel (a service), use, or caller; absent: nothing"
+    )
+    starving: bool | None = Field(None, description="true: it is throttled for long, and nothing watches its CPU")
+    takes_all: bool | None = Field(None, description="true: a service has taken all the CPU it can for minutes")
 
 
 class PerfEffect(Message):

@@ -6,14 +6,17 @@ from dataclasses import replace
 from typing import Final
 
 from components.common.aliases import Aliases
+from components.common.labelled import stable_name
 from components.common.metrics import counter
 from components.common.pullpiri.labels import labels_of
 from components.common.settings import Settings
+from components.common.settings_lookup import names_workload
+from components.monitoring_server.held_back import rivals_of
 from components.monitoring_server.pace import NEVER
 from components.monitoring_server.rules import Rules, rules_of
 from components.monitoring_server.workload import KILL_PENDING_S, Workload
 from schemas.labels import OwnPolicy
-from schemas.metrics import NodeMetrics
+from schemas.metrics import ContainerUse, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
 
 _log = logging.getLogger(__name__)
@@ -48,6 +51,12 @@ class Node:
         """When the containers among them went. Their labels are kept, because a kill may be reported later."""
         self.paused: set[str] = set()
         """The containers that are frozen. No threshold applies to them: they are not meant to answer."""
+        self.groups: dict[str, str] = {}
+        """The pod or model of each container that has one."""
+
+    def rivals_of(self, use: ContainerUse) -> float:
+        """The millicores of those who can keep one of its containers waiting."""
+        return rivals_of(use, filter(None, (one.shown_use for one in self.workloads.values())), self.metrics)
 
     def learn_id(self, workload: Workload) -> bool:
         """Make the id in a workload's samples its alias. False: it has none, or a container has it as its name."""
@@ -98,7 +107,7 @@ class Fleet:
                 _log.warning(text, node.name, len(node.workloads))
             return None
         self.workloads += 1
-        found = node.workloads[name] = Workload(node.name, name, self._rules(node, name), now)
+        found = node.workloads[name] = Workload(node.name, name, self._rules(node, name), now, node.rivals_of)
         return found
 
     def _rules(self, node: Node, name: str) -> Rules:
@@ -135,6 +144,21 @@ class Fleet:
         found = self.nodes.get(node)
         return found.workloads.get(name) if found else None
 
+    def called(self, node: Node) -> set[str]:
+        """The services of a node, and all that they depend on. Those are helped while a service is late."""
+        found = [name for name, one in node.workloads.items() if one.app_windows or one.rules.service]
+        rest = node.workloads.keys() - found
+        for name in found:  # the list grows meanwhile
+            patterns, group = node.workloads[name].rules.depends_on, node.groups.get(name)
+            direct = {one for one in rest if node.groups.get(one) == group} if group else set()
+            for pattern in patterns:
+                direct |= {
+                    one for one in rest if names_workload(pattern, one, stable_name(node.policies.get(one)))
+                }
+            found += direct
+            rest -= direct
+        return set(found)
+
     def compare(self, node: Node, snapshot: NodeSnapshot, now: float) -> None:
         """Learn the aliases in a snapshot, and forget the workloads whose container is gone.
 
@@ -148,6 +172,7 @@ class Fleet:
             elif (workload.use or workload.runtime_id) and not snapshot.truncated:
                 self._remove(node, workload)
         node.aliases.learn(snapshot)
+        node.groups = {name: one.group for name, one in there.items() if one.group}
         for workload in node.workloads.values():
             node.learn_id(workload)
 

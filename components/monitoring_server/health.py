@@ -1,4 +1,4 @@
-"""The retained WorkloadHealth: how each own metric arrives, and the OOM kills of any container."""
+"""The retained WorkloadHealth: how a workload is watched, and what any container suffers unhelped."""
 
 import logging
 import math
@@ -6,14 +6,17 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from components.common.component import Instant, Output
+from components.common.labels import LABEL_OF
 from components.monitoring_server.episodes import TAKE_OVER_S, Key
 from components.monitoring_server.fleet import WORKLOADS_MAX, Fleet
+from components.monitoring_server.lasting import GREEDY_S
 from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER
 from components.monitoring_server.window import Window
 from components.monitoring_server.workload import Workload
 from schemas.codec import Cleared
+from schemas.labels import OwnPolicy
 from schemas.metrics import ContainerUse, OomCause
-from schemas.performance import Watched, WorkloadHealth
+from schemas.performance import Watched, WatchedBy, WorkloadHealth
 
 _log = logging.getLogger(__name__)
 
@@ -28,6 +31,15 @@ MESSAGES_PER_STEP: Final = 50
 PACE_CHANGE: Final = 1.5
 PACE_KEPT_S: Final = 30.0
 """Another interval is published if it differs by `PACE_CHANGE`, and at most once in this time."""
+_NO_EFFECT_ALONE: Final = (
+    *("priority", "factor", "reclaim", "depends_on", "scale_unit", "probe", "prometheus", "metric"),
+    *("cpu_min", "cpu_max", "memory_min", "memory_max"),
+)
+"""Whoever sets one of these labels expects scaling, but none of them has the container watched."""
+_TAKES_ALL: Final = (
+    f"it has taken all the CPU that it can get for {GREEDY_S / 60:g} minutes, so it may hang or be overloaded: "
+    "give it a metric of its own, or piriscale.class=background if nobody waits for it"
+)
 
 
 @dataclass(frozen=True)
@@ -47,6 +59,9 @@ class _Facts(NamedTuple):
     """Metric, threshold, direction, whether samples arrive, whether the interval is known."""
     silent: tuple[str, ...]
     kills: _Kills | None
+    watched_by: WatchedBy | None = None
+    starving: bool = False
+    takes_all: bool = False
 
 
 class _Published(NamedTuple):
@@ -66,6 +81,8 @@ class Health:
         """For Prometheus. A total outlives its container while the kills need attention: a kill often ends it."""
         self._published: dict[Key, _Published] = {}
         self._round: list[Key] = []
+        self._called: dict[str, set[str]] = {}
+        """By node, as of this round's beginning."""
         self._round_at = self._step_at = NEVER
 
     def killed(self, node: str, use: ContainerUse, now: Instant) -> None:
@@ -110,7 +127,12 @@ class Health:
             return []
         self._step_at = now
         if not self._round and now - self._round_at >= ROUND_S:
-            watched = ((one.node, one.name) for one in self._fleet if one.app_windows)
+            self._called = {name: self._fleet.called(node) for name, node in self._fleet.nodes.items()}
+            watched = (
+                (one.node, one.name)
+                for one in self._fleet
+                if one.windows or self._watched_by(one) or _starving(one)
+            )
             keys = (*self._published, *watched, *self._kills, *self.kill_totals)
             self._round, self._round_at = list(dict.fromkeys(keys)), now
         out: list[Output] = []
@@ -127,18 +149,35 @@ class Health:
         if workload is None and key not in self._kills:
             self.kill_totals.pop(key, None)
         app_windows = workload.app_windows if workload is not None and workload.runs else ()
-        if not app_windows and key not in self._kills:
+        silent = _silent(workload, now) if workload and app_windows else ()
+        facts = _Facts(tuple(_state(window, now) for window in app_windows), silent, self._kills.get(key))
+        if workload is not None and workload.runs:
+            by, greedy = self._watched_by(workload), bool(workload.greedy and workload.greedy.lasts)
+            facts = facts._replace(
+                watched_by=by, starving=by is not WatchedBy.CALLER and _starving(workload), takes_all=greedy
+            )
+        if not any(facts):
             if last is None or (last.facts is None and now - last.at < TAKE_OVER_S):
                 return []
             del self._published[key]
             return [Cleared(WorkloadHealth, {"node": key[0], "workload_id": key[1]})]
-        silent = _silent(workload, now) if workload and app_windows else ()
-        facts = _Facts(tuple(_state(window, now) for window in app_windows), silent, self._kills.get(key))
         intervals = tuple(window.interval_s or 0.0 for window in app_windows)
         if last is not None and last.facts == facts and not _pace_changed(last, intervals, now):
             return []
         self._published[key] = _Published(facts, intervals, now)
-        return [_message(key, workload, app_windows, facts, now)]
+        labels = self._fleet.nodes[key[0]].policies.get(key[1]) if workload else None
+        return [_message(key, workload, labels, app_windows, facts, now)]
+
+    def _watched_by(self, workload: Workload) -> WatchedBy | None:
+        if workload.rules.service:
+            return WatchedBy.KERNEL
+        if not workload.app_windows and workload.name in self._called.get(workload.node, ()):
+            return WatchedBy.CALLER
+        return WatchedBy.USE if len(workload.windows) > len(workload.app_windows) else None
+
+
+def _starving(workload: Workload) -> bool:
+    return workload.starving is not None and workload.starving.lasts
 
 
 def _state(window: Window, now: float) -> tuple[str, float, bool, bool, bool]:
@@ -162,11 +201,18 @@ def _pace_changed(last: _Published, intervals: tuple[float, ...], now: float) ->
 
 
 def _message(
-    key: Key, workload: Workload | None, app_windows: tuple[Window, ...], facts: _Facts, now: float
+    key: Key,
+    workload: Workload | None,
+    labels: OwnPolicy | None,
+    app_windows: tuple[Window, ...],
+    facts: _Facts,
+    now: float,
 ) -> WorkloadHealth:
     kills = facts.kills
     needs = [_of_kills(kills, workload)] if kills else []
     needs += [_of_silence(workload, facts.silent)] if workload and facts.silent else []
+    needs += _of_idle_labels(labels) if labels and facts.starving else []
+    needs += [_TAKES_ALL] if facts.takes_all else []
     return WorkloadHealth(
         node=key[0],
         workload_id=key[1],
@@ -174,7 +220,19 @@ def _message(
         oom_kills=kills.number if kills else 0,
         killed_at=kills.epoch_ms if kills else None,
         attention="; ".join(needs)[:2048] or None,
+        watched_by=facts.watched_by,
+        starving=facts.starving or None,
+        takes_all=facts.takes_all or None,
     )
+
+
+def _of_idle_labels(labels: OwnPolicy) -> list[str]:
+    idle = " and ".join(LABEL_OF[name] for name in _NO_EFFECT_ALONE if getattr(labels, name) is not None)
+    if not idle or labels.untouchable or labels.workload_class:
+        return []
+    return [
+        f"its CPU limit keeps it throttled, and with only {idle} nothing watches it: add piriscale.class=service"
+    ]
 
 
 def _watched(window: Window, now: float) -> Watched:

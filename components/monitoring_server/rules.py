@@ -3,12 +3,14 @@
 from dataclasses import dataclass
 from typing import Final
 
-from components.common.labelled import named_uses, policy_for, thresholds_for, thresholds_of_lender
+from components.common.labelled import named_uses, policy_for, stable_name, thresholds_for, thresholds_of_lender
 from components.common.monitoring_settings import MonitoringSettings, ThresholdSettings
 from components.common.settings import Settings
+from components.common.settings_lookup import names_workload
 from components.common.signs import Signs
+from schemas.enums import WorkloadClass
 from schemas.labels import OwnPolicy
-from schemas.performance import USE_METRICS
+from schemas.performance import HELD_BACK, USE_METRICS
 
 CPU: Final = "cpu_percent"
 THROTTLED: Final = "throttled_percent"
@@ -37,24 +39,42 @@ class Rules:
     """Whether use at the CPU limit confirms a bad sample of the application. Else `needed` of them must come."""
     startup: bool
     """Whether the workload gets a start-up boost."""
+    service: bool = False
+    """Whether the kernel says when it is late, while it has no metric of its own."""
+    asked: bool = False
+    """Whether a source asks it for its metric. Its start then lasts until the first sample."""
+    depends_on: tuple[str, ...] = ()
 
 
 def rules_of(settings: Settings, workload: str, labels: OwnPolicy | None, *, lends: bool) -> Rules:
     """The rules of a workload with the labels `labels`. One bad sample of any kind degrades a lender."""
     policy = policy_for(settings, workload, labels)
     found = (thresholds_of_lender if lends else thresholds_for)(settings, workload, labels)
-    confirms = bool(found and found.app_thresholds) and not settings.monitoring.model_fields_set & {
-        "window",
-        "needed",
-    }
+    named = USE_METRICS if lends else named_uses(settings, workload, labels)
+    thresholds, has_metric = thresholds_of(found) if found else [], bool(found and found.app_thresholds)
+    service = policy.workload_class is WorkloadClass.SERVICE
+    asked = has_metric and _is_asked(settings, workload, labels)
+    if service or (asked and policy.startup is None and any(one.metric == CPU for one in thresholds)):
+        thresholds.append(Threshold(HELD_BACK, min(policy.throttled_percent, policy.pressure_percent)))
+    if service and CPU not in named:  # a service that is only busy is not late
+        thresholds = [one for one in thresholds if one.metric != CPU]
     return Rules(
         settings.monitoring.model_copy(update={"needed": 1}) if lends else settings.monitoring,
-        tuple(thresholds_of(found)) if found else (),
-        USE_METRICS if lends else named_uses(settings, workload, labels),
+        tuple(thresholds),
+        named,
         Signs.of(policy),
-        confirms,
+        (has_metric or service) and not settings.monitoring.model_fields_set & {"window", "needed"},
         policy.startup is not None,
+        service,
+        asked,
+        policy.depends_on,
     )
+
+
+def _is_asked(settings: Settings, workload: str, labels: OwnPolicy | None) -> bool:
+    patterns = (one.workload for one in settings.source if one.probe or one.prometheus)
+    labelled = bool(labels and (labels.probe or labels.prometheus))
+    return labelled or any(names_workload(one, workload, stable_name(labels)) for one in patterns)
 
 
 def thresholds_of(found: ThresholdSettings) -> list[Threshold]:

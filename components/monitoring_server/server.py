@@ -239,7 +239,9 @@ class MonitoringServer(Component):
 
     def _degraded(self, workload: Workload, episode: Episode, now: Instant) -> list[Output]:
         self._schedule(workload, episode, now.monotonic + self._settings.repeat_s)
-        event = self._publish_event(PerfDegraded, workload, episode, now)
+        event = self._publish_event(
+            PerfDegraded, workload, episode, now, starting=workload.starting(now.monotonic) or None
+        )
         episode.event_id, episode.reported_values = (
             event.event_id,
             {one.metric: one.value for one in event.indicators},

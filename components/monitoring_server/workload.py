@@ -7,6 +7,8 @@ from components.common.signs import cache_is_short
 from components.monitoring_server.confirmation import Confirmation
 from components.monitoring_server.episode import Episode
 from components.monitoring_server.evidence import Grade, Recent
+from components.monitoring_server.held_back import HeldBack, Rivals
+from components.monitoring_server.lasting import GREEDY_S, STARVING_S, Stretch, starves, takes_all
 from components.monitoring_server.memory import Growth, fills
 from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER, Pace
 from components.monitoring_server.rules import CPU, MEMORY, THROTTLED, Rules
@@ -15,12 +17,14 @@ from schemas.enums import PerfStatus
 from schemas.limits import SCALED, Amount
 from schemas.metrics import AppMetrics, ContainerUse, Strain
 from schemas.node import ContainerReport
-from schemas.performance import USE_METRICS, Ending, Indicator
+from schemas.performance import HELD_BACK, USE_METRICS, Ending, Indicator
 
 EPISODES_SOON: Final = 10
 """This many episodes may begin in a burst; after that, one per second."""
 KILL_PENDING_S: Final = 30.0
 """How long a kill waits for its event. The labels that give the threshold may come after it."""
+START_MAX_S: Final = 120.0
+"""A container that has not answered its source by then is taken to run."""
 NAMES_KEPT: Final = 8
 """Of the values without a threshold, this many are remembered, to tell what an application does publish."""
 _is_calm: Final = attrgetter("calm")
@@ -42,7 +46,8 @@ class Workload:
     The application's own metrics decide while they are fresh. The container's CPU use decides otherwise.
     """
 
-    def __init__(self, node: str, name: str, rules: Rules, now: float) -> None:
+    def __init__(self, node: str, name: str, rules: Rules, now: float, rivals: Rivals) -> None:
+        self._rivals = rivals
         self.node = node
         self.name = name
         self.runtime_id = ""
@@ -91,7 +96,12 @@ class Workload:
         self._cpu, self._throttled, self._memory = uses.get(CPU), uses.get(THROTTLED), uses.get(MEMORY)
         self._uses = tuple(uses.values())
         self.windows = (*self.app_windows, *self._uses)
-        self._without_cpu = tuple(one for one in self.windows if one is not self._cpu or CPU in rules.named)
+        held = uses.get(HELD_BACK)
+        self._held = HeldBack(held, rules, self._rivals) if held else None
+        self._awaiting = tuple(one for one in self.windows if one is not self._cpu or CPU in rules.named)
+        self._without_cpu = tuple(one for one in self._awaiting if one is not held)
+        self.starving = Stretch(STARVING_S) if all(one is self._memory for one in self.windows) else None
+        self.greedy = Stretch(GREEDY_S) if rules.service else None
         self._confirmation = Confirmation(rules.signs, rules.settings.stale_s) if rules.confirms else None
         self._recent: Recent | None = None
         """Container samples are kept only from the first bad sample on. Most workloads never have one."""
@@ -123,17 +133,14 @@ class Workload:
             # Older agents add kills to an ordinary sample. If that spans a change, either limit may have killed.
             spans = before is not None and before.limits.memory_limit != limits.memory_limit
             self.add_kills(use, now, proof=not spans or use.memory_limit_hits is None)
+        if self.starving is not None:
+            self.starving.add(now, span, shown=starves(use))
         if not self.windows:
             return False
         if changed:
             self.reset(now)  # this sample spans the change, so it is skipped too
             return self.pending_kills is not None
-        if self._cpu is not None and limits.cpu_limit:
-            self._cpu.add(100 * use.usage.cpu / limits.cpu_limit, now)
-        if self._throttled is not None and use.cpu_throttled_percent is not None:
-            self._throttled.add(use.cpu_throttled_percent, now)
-        if self._confirmation is not None:
-            self._confirmation.add_use(use, now, span)
+        self._add_cpu(use, span, now)
         if self._memory is not None and limits.memory_limit:
             self._add_memory(self._memory, before, use, span, now)
         if self.episode is None and self.pending_kills is None and all(map(_is_calm, self.windows)):
@@ -147,6 +154,20 @@ class Workload:
         self._recent.add(use, now, span_s)
         if self.episode is not None and self.episode.load is not None:
             self.episode.load.add(use, now - span_s)
+
+    def _add_cpu(self, use: ContainerUse, span_s: float, now: float) -> None:
+        if self._cpu is not None and use.limits.cpu_limit:
+            self._cpu.add(100 * use.usage.cpu / use.limits.cpu_limit, now)
+        if self._throttled is not None and use.cpu_throttled_percent is not None:
+            self._throttled.add(use.cpu_throttled_percent, now)
+        if self._confirmation is not None:
+            self._confirmation.add_use(use, now, span_s)
+        if self._held is not None and self._kernel_decides(now):
+            self._held.add(use, now, span_s)
+        elif self._held is not None:
+            self._held.reset()
+        if self.greedy is not None:
+            self.greedy.add(now, span_s, shown=takes_all(use) and self._kernel_decides(now))
 
     def _add_memory(
         self, window: Window, before: ContainerUse | None, use: ContainerUse, span_s: float, now: float
@@ -242,13 +263,24 @@ class Workload:
 
     # Judgement
 
+    def starting(self, now: float) -> bool:
+        """Whether the container was seen to start, and its source has had no answer since."""
+        age_s = self.use.age_ms / 1000 if self.use and self.use.age_ms is not None else START_MAX_S
+        young = age_s < min(START_MAX_S, now - self.began_at + FIRST_SAMPLE_S)
+        return self.rules.asked and young and all(pace.at < self.began_at for pace in self._paces.values())
+
+    def _kernel_decides(self, now: float) -> bool:
+        return self.starting(now) or (self.rules.service and not any(one.arrives(now) for one in self.app_windows))
+
     def _deciding_windows(self, now: float) -> tuple[Window, ...]:
         """The metrics that count now. CPU use does not while an own metric arrives, or is still awaited."""
         awaited = bool(self.app_windows) and now - self.began_at < FIRST_SAMPLE_S
         awaited = awaited and all(pace.at < self.began_at for pace in self._paces.values())
         if awaited or any(window.arrives(now) for window in self.app_windows):
-            return self._without_cpu
-        return self._uses if any(window.fresh(now) for window in self._uses) else self.windows
+            return self._awaiting if self._kernel_decides(now) else self._without_cpu
+        unused = self._held.window if self._held and not self._kernel_decides(now) else None
+        found = self._uses if any(window.fresh(now) for window in self._uses) else self.windows
+        return tuple(one for one in found if one is not unused)
 
     def _breached_windows(self, now: float) -> list[Window]:
         return [window for window in self._deciding_windows(now) if window.over and window.fresh(now)]

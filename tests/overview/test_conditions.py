@@ -99,7 +99,7 @@ def test_a_degraded_one_is_not_shown_as_good() -> None:
 def test_nobody_manages_what_was_never_asked_for() -> None:
     unmanaged = ResourceState(node="hpc-1", workload_id="cam", sync_state=SyncState.UNKNOWN, actual=OTHER)
 
-    assert stands(seen(unmanaged)) == Condition("not managed", Level.QUIET)
+    assert stands(seen(unmanaged)) == Condition("unwatched", Level.QUIET)
 
 
 @pytest.mark.parametrize("role", [Role.NODE_AGENT, Role.RESOURCE_MANAGER, Role.DEBUG_TAP])

@@ -3,7 +3,7 @@
 import json
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Annotated, Final
 
 import typer
@@ -19,7 +19,7 @@ from components.tools.cli.journals import add_journals
 from components.tools.cli.options import Configured, Json, Needs, Scope
 from components.tools.cli.policies import show_policies
 from components.tools.cli.screen import ROOM_HEADS, STYLE_OF_LEVEL, ago, console, printable, show_table, styled
-from components.tools.overview.attention import Need, attention, grouped
+from components.tools.overview.attention import Need, all_clear, attention, grouped, notes
 from components.tools.overview.conditions import presence_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
@@ -97,8 +97,13 @@ def show(overview: Overview, screen: Console, settings: Settings, selection: Sel
     """Print what needs attention first, then nodes and workloads. Returns whether the selected part is well."""
     wrong = [need for need in attention(overview, now_ms()) if selection.has(need.node, need.workload)]
     verdict = f"✗ {len(wrong)} {'things need' if len(wrong) > 1 else 'thing needs'} attention"
-    screen.print(verdict if wrong else "✓ all is well", style="bold red" if wrong else "bold green")
-    _needs(wrong if selection.needs else grouped(wrong)[:ATTENTION_MAX], len(wrong), screen)
+    noted = [
+        replace(one, text=f"note: {one.text}") for one in notes(overview) if selection.has(one.node, one.workload)
+    ]
+    colour = "red" if wrong else "yellow" if noted else "green"
+    screen.print(verdict if wrong else f"✓ {all_clear(noted)}", style=f"bold {colour}")
+    told = wrong + noted
+    _needs(told if selection.needs else grouped(told)[:ATTENTION_MAX], len(told), screen)
     brief = screen.is_terminal and selection == Selection() and len(overview.workloads) > WORKLOADS_MAX
     listed = {(need.node, need.workload) for need in wrong} if selection.needs or brief else overview.workloads
     keys = in_order(key for key in overview.workloads if selection.has(*key) and key in listed)

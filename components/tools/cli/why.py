@@ -1,6 +1,7 @@
 """`why`: what holds a workload back now, or held it back in its last episode."""
 
 import json
+import time
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 from difflib import get_close_matches
@@ -22,9 +23,11 @@ from components.tools.cli.journals import as_kept, belongs_to_broker, kept_pause
 from components.tools.cli.options import Configured, Data, Json, Node, Workload
 from components.tools.cli.past import Until, incomplete, no_history, read_episodes, read_file, read_kills, remark
 from components.tools.cli.screen import console, printable
+from components.tools.cli.status import MEASURED_WITHIN_S
 from components.tools.episodes.episode import Change, Episode, EpisodeState
 from components.tools.episodes.explanation import Line, advise, document_of, headline, lines_of, utc
-from components.tools.episodes.remedies import NO_SAMPLES, NO_THRESHOLD, Remedy, remedy_for
+from components.tools.episodes.kernel import evidence_of, fitting_label, hindrance_of
+from components.tools.episodes.remedies import NO_SAMPLES, Remedy, remedy_for
 from components.tools.episodes.store import Filter, read_workloads
 from components.tools.episodes.tracker import Tracker
 from components.tools.overview.conditions import condition_of, remarks_on
@@ -32,10 +35,16 @@ from components.tools.overview.diagnoses import some_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.words import describe_threshold, listed
-from schemas.performance import WorkloadHealth
+from schemas.metrics import ContainerMetrics, ContainerUse
+from schemas.node import ContainerReport
+from schemas.performance import WatchedBy, WorkloadHealth
 from schemas.wording import for_people
 
 INDENT: Final = 12
+_WITHOUT_THRESHOLD: Final[dict[str | None, str]] = {
+    WatchedBy.USE: "it is watched by its use alone, as a job, so it gets no weight and no headroom",
+    WatchedBy.CALLER: "it is helped as a service only while one that depends on it is late",
+}
 
 
 @dataclass
@@ -77,7 +86,7 @@ def why(
     """
     settings = as_kept(settings, data)
     path: Path | None = settings.history_file
-    overview = _present(settings) if data is None and until is None else None
+    overview = _present(settings, workload) if data is None and until is None else None
     if overview is not None and not belongs_to_broker(
         settings, settings.history.database or settings.policy_manager.database
     ):
@@ -120,13 +129,16 @@ def answer(key: Key, overview: Overview | None, last: Episode | None) -> Answer:
     present = _present_answer(overview, key) if overview is not None else None
     if last is None:
         return present or Answer(key, f"no episode of {key[1]} on {key[0]} is kept for that time")
+    if overview is not None and present and key in overview.health and overview.health[key].starving:
+        return present
     found = Answer(key, headline(last), [*lines_of(last)], document_of(last)["cause"], remedy_for(last), last)
     if (
         overview is not None
         and present is not None
         and (last.state is not EpisodeState.OPEN or not _is_seen(overview, key))
     ):
-        found.lines.insert(0, ("now", present.headline.removeprefix(f"{key[1]} on {key[0]} ")))
+        now = present.headline.removeprefix(f"{key[1]} on {key[0]} ")
+        found.lines.insert(0, ("now", listed(now, dict(present.lines).get("kernel"))))
     return found
 
 
@@ -169,16 +181,28 @@ def show(found: Answer, screen: Console) -> None:
         screen.print(Text.assemble((f"  {label}".ljust(INDENT), "dim"), (body, style)), soft_wrap=True)
 
 
-def _present(settings: Settings) -> Overview | None:
-    """The retained picture; None: there is no broker, but a history. Raises CliError if there is neither."""
+def _present(settings: Settings, workload: str) -> Overview | None:
+    """The present picture; None: there is no broker, but a history. Raises CliError if there is neither."""
     try:
-        with Session(settings.broker, subscriptions_to(*RETAINED)) as session:
-            return session.overview()
+        with Session(
+            settings.broker, (*subscriptions_to(*RETAINED), *subscriptions_to(ContainerMetrics, qos=0))
+        ) as session:
+            overview = session.overview()
+            samples = session.until(time.monotonic() + MEASURED_WITHIN_S)
+            while _awaits_sample(overview, workload) and (sample := next(samples, None)) is not None:
+                overview.update(sample.decoded, now_ms())
+            return overview
     except CliError as error:
         if not read_file(settings.history_file, lambda: True):
             raise CliError(f"{error}. And {no_history(settings.history_file)}", error.code) from error
         remark(f"the broker is not reached, so this is from {settings.history_file} alone")
         return None
+
+
+def _awaits_sample(overview: Overview, name: str) -> bool:
+    """Whether the kernel's evidence is still to come. An open episode has its own."""
+    keys = {(node, overview.measures.name_of(node, name)) for node in overview.nodes} - overview.degraded.keys()
+    return any(isinstance(overview.measures.uses.get(key), ContainerReport) for key in keys)
 
 
 def _find(name: str, node: str | None, overview: Overview | None, path: Path | None, settings: Settings) -> Key:
@@ -262,16 +286,25 @@ def _present_answer(overview: Overview, key: Key) -> Answer:
         return Answer(key, f"{who} is not looked after: {absent} does not run", advise(remedy), None, remedy)
     if absence := _absence(overview, key):
         return Answer(key, f"{who} is not measured: {absence}", notes)
+    use = overview.measures.uses.get(key)
+    sample = use if isinstance(use, ContainerUse) else None
+    notes = [("kernel", evidence_of(sample)), *notes] if sample else notes
     if not watched:
-        lines = [
-            ("cause", "no threshold, so piriscale cannot see whether it is late"),
-            *notes,
-            *advise(NO_THRESHOLD),
-        ]
-        return Answer(key, f"{who} has no threshold on a metric of its own", lines, "NO_THRESHOLD", NO_THRESHOLD)
+        return _without_metric(overview, key, sample, notes)
     thresholds = ("metric", f"late with {' or '.join(map(describe_threshold, watched))}")
     if silent := [one.metric for one in watched if not one.fresh]:
         cause = ("cause", "no samples, so piriscale cannot see whether it is late")
         lines = [thresholds, cause, *notes, *advise(NO_SAMPLES)]
         return Answer(key, f"{who} sends no samples of {some_of(silent)}", lines, "NO_SAMPLES", NO_SAMPLES)
     return Answer(key, f"{who} is in time", [thresholds, *notes])
+
+
+def _without_metric(overview: Overview, key: Key, sample: ContainerUse | None, notes: list[Line]) -> Answer:
+    who, watched_by = f"{key[1]} on {key[0]}", overview.health[key].watched_by if key in overview.health else None
+    if watched_by == WatchedBy.KERNEL:
+        metric = ("metric", "late when its limit throttles it, it waits for a processor, or its memory runs out")
+        return Answer(key, f"{who} is a service that the kernel does not hold back", [metric, *notes])
+    cause = _WITHOUT_THRESHOLD.get(watched_by, "no threshold, so piriscale cannot see whether it is late")
+    remedy = fitting_label(overview.workloads[key].policy)
+    lines = [("cause", listed(hindrance_of(sample) if sample else "", cause)), *notes, *advise(remedy)]
+    return Answer(key, f"{who} has no threshold on a metric of its own", lines, "NO_THRESHOLD", remedy)

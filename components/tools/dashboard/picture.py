@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from components.common.http_settings import FormUse
 from components.tools.dashboard import first_release
-from components.tools.overview.attention import attention, grouped
+from components.tools.overview.attention import all_clear, attention, grouped, notes
 from components.tools.overview.conditions import presence_of
 from components.tools.overview.decisions import changed, for_whom, result_of, why_of, would
 from components.tools.overview.newest import Key
@@ -73,7 +73,9 @@ def sections_of(overview: Overview, timelines: Timelines, form_use: FormUse, now
                 **first_release.of_page(overview, form_use),
             }
         },
-        "attention": {"all": {"count": len(needs), "items": groups}},
+        "attention": {
+            "all": {"count": len(needs), "items": groups, "clear": all_clear(notes(overview)).capitalize()}
+        },
         "nodes": {row.node: vars(row) | first_release.of_node(overview, row.node) for row in node_rows(overview)},
         "stacks": stacks_of(overview),
         "workloads": {

@@ -40,7 +40,7 @@ def headline(episode: Episode) -> str:
 
 def how_long(episode: Episode) -> str:
     """Such as "late for 3 s". Without a metric of its own, a workload is only known to be near its limit."""
-    what = "late" if episode.worst is None or episode.worst.is_app_metric else "near its limit"
+    what = "late" if episode.worst is None or episode.worst.tells_lateness else "near its limit"
     partly = episode.resumed or episode.state is EpisodeState.INTERRUPTED
     return f"{what} for {'at least ' * partly}{lasting(episode.late_ms)}"
 

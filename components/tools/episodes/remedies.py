@@ -18,10 +18,6 @@ class Remedy(NamedTuple):
     paste: str
 
 
-NO_THRESHOLD: Final = Remedy(
-    "create it with your threshold, and a port and path to probe",
-    "--label piriscale.latency-ms=300 --label piriscale.probe=:8080/",
-)
 NO_SAMPLES: Final = Remedy("see what its source reads, or let it publish its metric", "piriscale sources")
 
 

@@ -2,12 +2,12 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sized
 from dataclasses import dataclass
 from typing import Final
 
 from components.common.presence import CONTROL_PLANE, at_odds, away
-from components.tools.overview.conditions import condition_of, presence_of, remarks_on
+from components.tools.overview.conditions import condition_of, note_on, presence_of, remarks_on
 from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
 from components.tools.overview.overview import Overview
 from components.tools.overview.words import dotted, in_order, joined, natural
@@ -47,7 +47,7 @@ class Need:
 
 
 def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
-    """What needs attention, the gravest first; empty: all is well.
+    """What needs attention, the gravest first.
 
     `now_ms` is the listener's clock, as given to `Overview.update`.
     """
@@ -63,6 +63,26 @@ def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
         *_dead_letters(overview, now_ms),
     ]
     return sorted(found, key=lambda need: need.level is not Level.BAD)
+
+
+def notes(overview: Overview) -> list[Need]:
+    """What needs no attention, but forbids saying that all is well."""
+    starving = in_order(key for key, health in overview.health.items() if health.starving)
+    return [
+        Need(
+            dotted(name, node, text), Level.QUIET, f"starving {node}/{name}", node, name, "throttled and unwatched"
+        )
+        for node, name in starving
+        if (text := note_on(overview, (node, name)))
+    ]
+
+
+def all_clear(noted: Sized) -> str:
+    """The verdict when nothing needs attention, with these `notes`."""
+    if not noted:
+        return "all is well"
+    who = f"{len(noted)} containers are" if len(noted) > 1 else "1 container is"
+    return f"nothing needs attention, but {who} throttled"
 
 
 def grouped(needs: Iterable[Need]) -> list[Need]:

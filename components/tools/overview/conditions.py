@@ -34,6 +34,8 @@ ASKED_TO_END: Final = (0, 130, 137, 143)
 """Exit codes of success, and of SIGINT, SIGKILL and SIGTERM. An OOM kill is told by the workload's health."""
 BY_SIGNAL: Final = 128
 """Exit codes above this tell of a signal."""
+_SILENT_ON_USE: Final = ("0.1.", "0.2.", "0.3.")
+"""A MonitoringServer of these releases does not tell whom it watches by use alone."""
 
 
 @dataclass(frozen=True)
@@ -83,7 +85,8 @@ def condition_of(overview: Overview, key: Key, now_ms: int) -> Condition:
         ABSENCES.get(state.reason) if state.actual is None else ""
     ):
         return _absent(overview, key, absence)
-    found = _of_state(state, now_ms) if managed else Condition("not managed", Level.QUIET)
+    found = _of_state(state, now_ms) if managed else Condition(_care_of(overview, key), Level.QUIET)
+    found = replace(found, note=note_on(overview, key) or found.note)
     if key in overview.degraded:
         return _degraded(overview, key, found, now_ms)
     if found.trouble:
@@ -97,6 +100,27 @@ def condition_of(overview: Overview, key: Key, now_ms: int) -> Condition:
     return found
 
 
+def _care_of(overview: Overview, key: Key) -> str:
+    """The word for a container that was never scaled."""
+    own, health = overview.workloads[key].policy, overview.health.get(key)
+    if own is not None and own.untouchable:
+        return "protected"
+    if health is not None and (health.watched or health.watched_by):
+        return "watched"
+    server = overview.components.get((Role.MONITORING_SERVER, "main"))
+    return "not scaled" if server and server.version.startswith(_SILENT_ON_USE) else "unwatched"
+
+
+def note_on(overview: Overview, key: Key) -> str:
+    """Why all is not well with a workload that needs no attention: a limit may be meant to throttle."""
+    state, health = overview.workloads.get(key), overview.health.get(key)
+    if state is None or health is None or not health.starving or (health.attention and not health.oom_kills):
+        return ""
+    if state.policy is not None and state.policy.untouchable:
+        return "its CPU limit keeps it throttled, and it is protected"
+    return "its CPU limit keeps it throttled, and nothing watches it: piriscale.class=service would"
+
+
 def remarks_on(overview: Overview, key: Key) -> Iterator[Remark]:
     """What the components ask a person to do about a workload. Its container may be gone."""
     health, demand, state = overview.health.get(key), overview.demands.get(key), overview.workloads.get(key)
@@ -105,6 +129,8 @@ def remarks_on(overview: Overview, key: Key) -> Iterator[Remark]:
     if health is not None and health.oom_kills:
         kills = f"{health.oom_kills} OOM kill{'s' * (health.oom_kills > 1)}: raise its memory limit"
         yield Remark("kills", for_people(health.attention or kills), "OOM kills")
+    elif health is not None and health.attention and (health.starving or health.takes_all):
+        yield Remark("cpu", health.attention, "throttled and unwatched" if health.starving else "takes all CPU")
     elif health is not None and health.attention and not broken:  # the source's error has the better remedy
         yield Remark("samples", for_people(health.attention), "a threshold without samples")
     if _crashed(overview, key) and not overview.measures.absence_of(key):
@@ -113,7 +139,8 @@ def remarks_on(overview: Overview, key: Key) -> Iterator[Remark]:
     if demand is not None and demand.attention:
         yield Remark("demand", for_people(demand.attention), "its demand needs attention")
     for source in broken:
-        text = f"its {source.kind} source {source.address} gives no {source.metric}: {source.error}"
+        gives = "gives no reliable" if source.kind == "probe" and source.value is not None else "gives no"
+        text = f"its {source.kind} source {source.address} {gives} {source.metric}: {source.error}"
         yield Remark(f"source {source.metric} {source.address}", text, "a source gives no value")
     unit = overview.measures.unit_of(key)
     if state and unit and unit.scaled and (remedy := override_remedy(unit, state.desired)):
@@ -136,7 +163,8 @@ def _crashed(overview: Overview, key: Key) -> bool:
     state, code = overview.workloads.get(key), overview.measures.exit_code_of(key)
     if state is None or code is None or code in ASKED_TO_END:
         return False
-    return code > BY_SIGNAL or key in overview.health or state.policy is not None
+    health = overview.health.get(key)
+    return code > BY_SIGNAL or bool(health and (health.watched or health.oom_kills)) or state.policy is not None
 
 
 def _absent(overview: Overview, key: Key, absence: str) -> Condition:

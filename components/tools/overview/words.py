@@ -18,6 +18,7 @@ _MEASURE: Final = {
     "fps": ("", " fps"),
     "cpu_percent": ("CPU ", " %"),
     "memory_percent": ("memory ", " %"),
+    "held_back_percent": ("held back ", " %"),
     "throttled_percent": ("throttled ", " %"),
 }
 """What stands before and after the value of a metric."""

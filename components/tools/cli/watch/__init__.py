@@ -17,7 +17,7 @@ from components.tools.cli.errors import EXIT_OK
 from components.tools.cli.options import Configured, Json
 from components.tools.cli.screen import printable
 from components.tools.cli.watch.live import LiveOverview
-from components.tools.overview.attention import CONNECTION, Need, attention
+from components.tools.overview.attention import CONNECTION, Need, all_clear, attention, notes
 from components.tools.overview.events import Event, Level
 from components.tools.overview.overview import SUBSCRIBED
 
@@ -52,7 +52,7 @@ def watch(settings: Configured, as_json: Json = False) -> int:
 def follow_lines(live: LiveOverview, *, as_json: bool) -> NoReturn:
     """Print what needs attention, and then each change, until interrupted."""
     lines = Lines(as_json=as_json)
-    lines.begin(attention(live.overview, now_ms()), now_ms())
+    lines.begin(attention(live.overview, now_ms()), now_ms(), notes(live.overview))
     while True:
         for event in live.take(JUDGE_EVERY_S):
             lines.event(event)
@@ -66,10 +66,10 @@ class Lines:
         self._json = as_json
         self._needs: dict[str, Need] = {}
 
-    def begin(self, needs: list[Need], now_ms: int) -> None:
+    def begin(self, needs: list[Need], now_ms: int, noted: list[Need] | None = None) -> None:
         """How things are at the start."""
         if not needs:
-            self.event(Event(now_ms, Level.GOOD, "attention", "all is well"))
+            self.event(Event(now_ms, Level.GOOD, "attention", all_clear(noted or ())))
         self.needs(needs, now_ms)
 
     def needs(self, needs: list[Need], now_ms: int) -> None:

@@ -32,7 +32,7 @@ from components.tools.cli.watch.texts import (
     node_list,
     problems,
 )
-from components.tools.overview.attention import attention
+from components.tools.overview.attention import all_clear, attention, notes
 from components.tools.overview.newest import Key
 from components.tools.overview.rows import node_rows, workload_row
 from components.tools.overview.words import compared, dotted, joined, lasting, measure, natural
@@ -162,7 +162,9 @@ class Fleet(View):
         rows = [row for row in rows if row.trouble or not self._only_needs]
         rows.sort(key=lambda row: (GRAVEST_FIRST.index(row.level), natural(row.workload), natural(row.node)))
         shown = "" if len(rows) == len(overview.workloads) else f"{len(rows)} of "
-        state = f"{len(needs)} need{'s' * (len(needs) == 1)} attention" if needs else "✓ all is well"
+        state = (
+            f"{len(needs)} need{'s' * (len(needs) == 1)} attention" if needs else f"✓ {all_clear(notes(overview))}"
+        )
         self.query_one("#head", Static).update(self.head(f"{state} · {shown}{len(overview.workloads)} workloads"))
         self.query_one("#problems", Static).update(problems(needs, overview.workloads))
         self.query_one("#nodes", Static).update(node_list(node_rows(overview), width))

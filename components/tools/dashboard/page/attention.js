@@ -7,11 +7,11 @@ import { clock } from './words.js';
 const SIGNS = { bad: '✗', warn: '▲', busy: '◐', good: '●', quiet: '○' };
 
 export function drawAttention() {
-  const { items = [] } = sections.attention.all ?? {};
+  const { items = [], clear = '' } = sections.attention.all ?? {};
   const count = about().needs;
   document.title = count ? `(${count}) piriscale` : 'piriscale';
   setText(byId('attention-title'), count ? `What needs attention (${count})` : 'What needs attention');
-  setText(byId('well'), '✓ All is well');
+  setText(byId('well'), `✓ ${clear}`);
   show(byId('well'), !items.length);
   keyed(byId('need-list'), items, (item) => item.key, makeNeed, updateNeed);
 }

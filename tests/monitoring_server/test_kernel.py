@@ -1,0 +1,147 @@
+"""What the kernel alone tells: a late service, a slow start, and a container that starves unwatched."""
+
+import pytest
+
+from components.common.settings import ThresholdSettings
+from schemas.labels import OwnPolicy
+from schemas.limits import Amount, Limits
+from schemas.metrics import ContainerMetrics, ContainerUse, NodeMetrics
+from schemas.node import ContainerReport
+from schemas.performance import HELD_BACK, PerfDegraded, PerfRecovered
+from tests.monitoring_server.driver import MonitorDriver
+
+SERVICE = {"workload_class": "service"}
+PROBED = {"latency_ms": 100, "probe": ":80"}
+
+
+def report(name="nav", group=None, **labels):
+    return ContainerReport(workload_id=name, running=True, group=group, policy=OwnPolicy(**labels))
+
+
+def labelled(**labels):
+    monitor = MonitorDriver(ThresholdSettings(workload="other"))
+    monitor.report(report(**labels))
+    return monitor
+
+
+def run(monitor, samples, cpu, throttled=0, *, limit=300, shares=1024, every_s=1.0, **more):
+    events = []
+    for _ in range(samples):
+        limits = Limits(cpu_limit=limit, cpu_shares=shares)
+        events += monitor.use(cpu, limits=limits, after_s=every_s, cpu_throttled_percent=throttled, **more)
+        monitor.tick()
+    return events
+
+
+def beside(monitor, name, cpu, shares=1024):
+    use = ContainerUse(workload_id=name, usage=Amount(cpu=cpu), limits=Limits(cpu_shares=shares))
+    monitor.hear(ContainerMetrics(node="hpc-1", containers=(use,)))
+
+
+def test_a_saturated_service_is_late_after_two_fast_samples_and_recovers_when_it_is_only_busy():
+    monitor = labelled(**SERVICE)
+    assert run(monitor, 20, 280) + run(monitor, 1, 300, 100, every_s=0.1) == []
+    (event,) = run(monitor, 1, 300, 100, every_s=0.1)
+    assert [(one.metric, one.value) for one in event.indicators] == [(HELD_BACK, 100)] and not event.starting
+    assert [type(one) for one in run(monitor, 5, 280)] == [PerfRecovered]
+    assert monitor.health.watched_by == "kernel"
+
+
+def test_a_service_whose_bursts_are_throttled_is_late_at_any_use():
+    assert len(run(labelled(**SERVICE), 3, 60, 30)) == 1
+
+
+@pytest.mark.parametrize(
+    ("waits", "shares", "neighbour", "host", "late"),
+    [
+        pytest.param(30, 1024, (1500, 1024), 0, True, id="behind a neighbour"),
+        pytest.param(30, 1024, (0, 1024), 1500, True, id="behind the host"),
+        pytest.param(90, 1024, (0, 1024), 50, False, id="behind its own threads"),
+        pytest.param(90, 1024, (1500, 2), 50, False, id="beside background work"),
+        pytest.param(30, 4096, (1500, 1024), 0, False, id="a little, with a raised weight"),
+        pytest.param(60, 4096, (1500, 1024), 0, True, id="mostly, with a raised weight"),
+    ],
+)
+def test_a_service_that_waits_for_a_processor(waits, shares, neighbour, host, late):
+    monitor, percent = labelled(**SERVICE), (200 + neighbour[0] + host) / 20
+    monitor.hear(NodeMetrics(node="hpc-1", cpu_usage=percent, cpu_count=2, used_memory=1, total_memory=2))
+    beside(monitor, "job", *neighbour)
+    assert bool(run(monitor, 5, 200, limit=None, shares=shares, cpu_pressure_percent=waits)) == late
+
+
+def test_a_service_is_late_when_its_memory_runs_out():
+    (event,) = labelled(**SERVICE).use(10, 1000, oom_kills=1)
+    assert event.strain.oom_kills == 1
+
+
+def test_a_fresh_metric_of_its_own_decides_and_the_kernel_when_that_is_stale():
+    monitor = labelled(**SERVICE, latency_ms=100)
+    for _ in range(130):
+        assert monitor.latency(20) + run(monitor, 1, 300, 100, every_s=0.1) == []
+    assert monitor.health.attention is None
+    assert [one.indicators[0].metric for one in run(monitor, 12, 300, 100)] == [HELD_BACK]
+
+
+@pytest.mark.parametrize(
+    ("cpu", "throttled", "limit", "told"),
+    [(300, 100, 300, True), (995, 0, 1300, True), (600, 0, 1300, False), (1400, 0, 2000, False)],
+)
+def test_a_service_that_takes_all_it_can_get_for_minutes_needs_attention(cpu, throttled, limit, told):
+    monitor = labelled(**SERVICE)
+    run(monitor, 100, cpu, throttled, limit=limit)
+    assert monitor.health.attention is None
+    run(monitor, 25, cpu, throttled, limit=limit)
+    assert ("all the CPU" in (monitor.health.attention or "")) == told
+    run(monitor, 7, 10, limit=limit)
+    assert monitor.health.attention is None
+
+
+def test_a_start_that_is_saturated_before_the_first_answer_is_helped_until_that_comes():
+    monitor = labelled(**PROBED)
+    assert run(monitor, 8, 300, 100, every_s=0.1, age_ms=500) == [], "a short start needs no help"
+    (event,) = run(monitor, 5, 300, 100, every_s=0.1, age_ms=1000)
+    assert isinstance(event, PerfDegraded) and event.starting
+    monitor.answer(event)
+    assert [type(one) for one in monitor.latency(5) + run(monitor, 5, 300, 100, age_ms=4000)] == [PerfRecovered]
+
+
+@pytest.mark.parametrize(
+    ("labels", "age_ms"),
+    [
+        pytest.param(PROBED, 60_000, id="only the server is new"),
+        pytest.param(PROBED | {"startup_cpu": 300}, 1000, id="it has a boost"),
+        pytest.param({"latency_ms": 100}, 1000, id="it may just publish seldom"),
+    ],
+)
+def test_no_other_workload_is_judged_before_its_first_sample(labels, age_ms):
+    assert run(labelled(**labels), 20, 300, 100, age_ms=age_ms) == []
+
+
+@pytest.mark.parametrize(
+    ("labels", "attention"),
+    [({}, False), ({"name": "cam"}, False), ({"priority": 0}, True), ({"priority": 9, "enabled": False}, False)],
+)
+def test_a_container_that_starves_unwatched_is_told_but_not_scaled(labels, attention):
+    monitor = labelled(**labels)
+    assert run(monitor, 4, 300, 99) == [] and monitor.health is None
+    assert run(monitor, 60, 300, 99) == [] and monitor.health.starving and len(monitor.health_messages) == 1
+    assert ("only piriscale.priority" in (monitor.health.attention or "")) == attention
+    run(monitor, 7, 10)
+    assert monitor.health is None
+
+
+def test_a_burst_now_and_then_is_no_starving():
+    monitor = labelled()
+    for _ in range(30):
+        run(monitor, 3, 10)
+        run(monitor, 1, 300, 100)
+    assert monitor.health_messages == []
+
+
+@pytest.mark.parametrize("caller", [{"depends_on": ("na*",)}, {"group": "pod"}])
+def test_what_a_service_depends_on_is_watched_through_it(caller):
+    monitor = labelled()
+    monitor.report(report(group="pod", priority=9), report("proxy", **SERVICE, **caller))
+    beside(monitor, "proxy", 10)
+    run(monitor, 20, 300, 99)
+    assert (monitor.health.watched_by, monitor.health.starving, monitor.health.attention) == ("caller", None, None)

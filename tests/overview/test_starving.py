@@ -1,0 +1,74 @@
+"""`status` and `why` about containers without a metric of their own."""
+
+import pytest
+
+from components.tools.cli.why import answer
+from components.tools.overview.attention import attention
+from components.tools.overview.rows import workload_row
+from schemas.enums import SyncState
+from schemas.labels import OwnPolicy
+from schemas.limits import Amount, Limits
+from schemas.metrics import ContainerMetrics, ContainerUse
+from schemas.performance import WorkloadHealth
+from schemas.resources import ResourceState
+from schemas.topics import Role
+from tests.cli.fleet import NOW_MS, component, picture, well
+from tests.cli.test_status import printed
+from tests.overview.shared_node import NODE, about
+
+CAM = (NODE, "cam")
+LIMITS = Limits(cpu_limit=100)
+THROTTLED = ContainerUse(workload_id="cam", usage=Amount(cpu=100), limits=LIMITS, cpu_throttled_percent=99)
+
+
+def seen(labels=(), server="0.4.0", **health):
+    own = OwnPolicy(**dict(labels))
+    return picture(
+        [
+            *well(NODE),
+            component(Role.MONITORING_SERVER).model_copy(update={"version": server}),
+            ResourceState(sync_state=SyncState.UNKNOWN, actual=LIMITS, policy=own, **about("cam")),
+            ContainerMetrics(node=NODE, containers=(THROTTLED,)),
+            WorkloadHealth(**health, **about("cam")),
+        ]
+    )
+
+
+def test_a_starving_container_is_a_note_and_all_is_not_called_well():
+    verdict, note, *_ = printed(overview := seen(starving=True))
+    assert verdict == "✓ nothing needs attention, but 1 container is throttled"
+    assert "note: cam" in note and "piriscale.class=service" in note
+    assert attention(overview, NOW_MS) == []
+
+
+def test_with_a_label_that_does_nothing_it_needs_attention_and_is_told_once():
+    lines = printed(seen(starving=True, attention="add the class"))
+    assert lines[0] == "✗ 1 thing needs attention" and "add the class" in lines[1] and "note" not in lines[2]
+
+
+@pytest.mark.parametrize(
+    ("word", "how"),
+    [
+        ("unwatched", {}),
+        ("watched", {"watched_by": "use"}),
+        ("protected", {"labels": {"enabled": False}, "watched_by": "use"}),
+        ("not scaled", {"server": "0.3.0"}),
+    ],
+)
+def test_the_word_for_a_container_that_was_never_scaled(word, how):
+    assert workload_row(seen(**how), CAM, NOW_MS).state == word
+
+
+@pytest.mark.parametrize(
+    ("labels", "fits"), [({"priority": 100}, "class=service"), ({"probe": ":80"}, "latency-ms=300")]
+)
+def test_why_gives_the_kernels_evidence_and_the_label_that_fits(labels, fits):
+    found = answer(CAM, seen(labels), None)
+    assert "throttles it" in dict(found.lines)["cause"]
+    assert "CPU 0.1 of 0.1" in dict(found.lines)["kernel"] and "throttled in 99 %" in dict(found.lines)["kernel"]
+    assert (found.cause, found.remedy.paste) == ("NO_THRESHOLD", f"--label piriscale.{fits}")
+
+
+def test_a_service_needs_no_further_label():
+    found = answer(CAM, seen(watched_by="kernel"), None)
+    assert (found.cause, found.remedy) == (None, None) and "kernel" in dict(found.lines)
