@@ -6347,6 +6347,9 @@ components:
           description: 'how the action ended; absent: it has not'
           allOf:
           - $ref: '#/components/schemas/Verdict'
+        fits_in_headroom:
+          type: boolean
+          description: 'true: only CPU that services do not use stands in the way, and they would give it up'
       type: object
       required:
       - in_reply_to

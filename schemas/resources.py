@@ -67,6 +67,9 @@ class ValidateReply(Reply):
     available: Amount | None = None
     generation: Count = 0
     verdict: Verdict | None = Field(None, description="how the action ended; absent: it has not")
+    fits_in_headroom: bool | None = Field(
+        None, description="true: only CPU that services do not use stands in the way, and they would give it up"
+    )
 
 
 class DesiredRequest(Request):

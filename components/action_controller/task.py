@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from components.common.component import Instant
-from schemas.enums import ActionOutcome, CauseType, Phase, Reason, TaskState
+from schemas.enums import ActionOutcome, CauseType, OnShortage, Phase, Reason, TaskState
 from schemas.limits import Limits
 from schemas.resources import DesiredRequest, Reconcile
 from schemas.scaling import AGEING_S, PRIORITY_DEFAULT, Cause, ScalingAction, ScalingStatus
@@ -25,6 +25,8 @@ Key = tuple[str, str]
 """Node and workload."""
 ATTEMPT_BY_TIME_MAX: Final = 500_000
 """Seconds; more than an action may wait, and half of the attempts a message can carry."""
+HEADROOM_FREED_S: Final = 5.0
+"""How long a person's action waits for services to give up headroom, although it did not ask to wait."""
 
 
 class IllegalMoveError(RuntimeError):
@@ -67,6 +69,8 @@ class Task:
     message: str = ""
     request_id: str | None = None
     """The id of the request whose answer the task waits for."""
+    awaits_headroom: bool = False
+    """Whether only the headroom of services stood in the way of a validation."""
     due: float | None = None
     """When the task continues by itself: at a retry, or at the timeout for an agent's answer."""
     entered: float = 0.0
@@ -90,7 +94,8 @@ class Task:
     @property
     def wait_until(self) -> float:
         """Until when the task may wait for capacity, monotonic seconds."""
-        return self.accepted.monotonic + self.action.wait_s
+        waits = self.action.on_shortage is OnShortage.WAIT
+        return self.accepted.monotonic + (self.action.wait_s if waits else HEADROOM_FREED_S)
 
     @property
     def waits_for_turn(self) -> bool:

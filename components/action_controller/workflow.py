@@ -14,7 +14,16 @@ from components.action_controller.task import Task
 from components.common.component import Instant
 from components.common.repeater import FIRST_REPEAT_S, Repeater, request_id
 from components.common.settings import ActionControllerSettings
-from schemas.enums import ActionOutcome, DesiredOperation, OnShortage, Phase, Reason, UpdateResult, Verdict
+from schemas.enums import (
+    ActionOutcome,
+    CauseType,
+    DesiredOperation,
+    OnShortage,
+    Phase,
+    Reason,
+    UpdateResult,
+    Verdict,
+)
 from schemas.limits import SHORTAGES
 from schemas.message import Message, Request
 from schemas.node import UpdateReply, UpdateRequest
@@ -90,15 +99,24 @@ class Workflow:
             return self.validate_again(task, now)  # an earlier process run had reached a higher attempt
         if reply.reason in TEMPORARY:
             return self._validate_later(task, now)
-        if reply.reason in SHORTAGES and task.action.on_shortage is OnShortage.WAIT and not task.action.dry_run:
-            return self._wait_for_capacity(task, now)
-        return self._reject_action(task, now)
+        return self._on_shortage(task, reply, now) if reply.reason in SHORTAGES else self._reject_action(task, now)
+
+    def _on_shortage(self, task: Task, reply: ValidateReply, now: Instant) -> Step:
+        """Headroom never blocks a person: PolicyManager frees it for each action that waits."""
+        by_hand = task.action.cause.type in (CauseType.CLI, CauseType.EXTERNAL)
+        task.awaits_headroom |= by_hand and bool(reply.fits_in_headroom)
+        if task.action.dry_run:
+            return self._end_dry_run(task, reply, now) if task.awaits_headroom else self._reject_action(task, now)
+        waits = task.awaits_headroom or task.action.on_shortage is OnShortage.WAIT
+        return self._wait_for_capacity(task, now) if waits else self._reject_action(task, now)
 
     def _end_dry_run(self, task: Task, reply: ValidateReply, now: Instant) -> ScalingStatus:
         free = reply.available
         text = f"would be granted on {task.action.node}: {task.action.target}"
         if free is not None:
             text += f"; available now: {free}"
+        if task.awaits_headroom:
+            text += "; services would give up headroom for it"
         task.desired, task.generation = task.action.target, reply.generation
         return task.final(ActionOutcome.COMPLETED, None, text, now)
 
@@ -117,6 +135,8 @@ class Workflow:
         """Wait for capacity without holding any: freed capacity wakes the task, its deadline ends it."""
         self.cancel_request(task)
         if now.monotonic >= task.wait_until:
+            if task.action.on_shortage is not OnShortage.WAIT:
+                return self._reject_action(task, now)
             text = f"no capacity became free within {task.action.wait_s:g} s: {task.message}"
             return task.final(ActionOutcome.REJECTED, Reason.EXPIRED, text, now)
         task.enter(Phase.WAITING, now.monotonic)

@@ -30,6 +30,11 @@ def spends_quota(used: float, limit: int | None) -> bool:
     return limit is not None and 100 * used >= SATURATED_PERCENT * limit
 
 
+def exhausts_limit(used: float, limit: int | None, *, throttled: bool) -> bool:
+    """Whether a container has used all that it may, and wanted more. If that lasts, it is saturated."""
+    return throttled and spends_quota(used, limit)
+
+
 class CpuSigns(NamedTuple):
     """How a container shows that it gets too little CPU."""
 
@@ -76,7 +81,7 @@ class Signs:
     def saturated(self, used: float, limit: int | None, throttled_percent: float) -> bool:
         """Whether a container spends its whole quota and wants more. Its use then hides its need."""
         throttled = throttled_percent >= max(SATURATED_PERIODS_PERCENT, self.throttled_percent)
-        return spends_quota(used, limit) and throttled and self.near_limit(used, limit)
+        return exhausts_limit(used, limit, throttled=throttled) and self.near_limit(used, limit)
 
     def memory(self, strain: Strain) -> bool:
         """Whether a container reached its memory limit, or waited for memory."""

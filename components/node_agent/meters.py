@@ -12,7 +12,7 @@ from schemas.units import BYTES_PER_MIB
 
 SHORTEST_SPAN_S: Final = 0.08
 """Readings closer together are useless: the kernel counts CPU time in steps of a few milliseconds."""
-PERIOD_S: Final = 0.2
+TWO_PERIODS_S: Final = 0.2
 """A busy container completes a CPU period (usually 0.1 s) within this time. Periods are counted at their end."""
 YOUNGEST_AGE_MS: Final = 2000
 """A younger container's average reflects only its start, and can exceed what the machine has."""
@@ -157,7 +157,7 @@ class StrainMeter:
         changed = last is not None and last.memory_limit != memory_limit
         if last is not None and last.pid == container.pid:
             span_s, counts = at - last.at, counters.cpu_periods != last.counters.cpu_periods
-            too_soon = span_s < SHORTEST_SPAN_S or (span_s < PERIOD_S and not counts)
+            too_soon = span_s < SHORTEST_SPAN_S or (span_s < TWO_PERIODS_S and not counts)
             if too_soon:
                 return _without(last.rates, _OF_MEMORY) if changed else last.rates
             strain = _since(counters, last.counters, span_s * 1_000_000)

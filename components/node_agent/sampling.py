@@ -17,11 +17,11 @@ from typing import Final, NamedTuple
 from components.common.component import Instant, Output
 from components.common.peaks import Peaks
 from components.common.settings import NodeAgentSettings
-from components.common.signs import spends_quota
+from components.common.signs import exhausts_limit
 from components.node_agent.fast_sampling import (
-    CALM_S,
     CPU_LONGEST_S,
     MEMORY_LONGEST_S,
+    QUIET_S,
     FastPeriods,
     cpu_is_short,
     memory_is_short,
@@ -29,7 +29,7 @@ from components.node_agent.fast_sampling import (
 from components.node_agent.meters import REMEMBERED_S
 from components.node_agent.observe import Observation, Observer
 from components.node_agent.reporter import Reporter
-from components.node_agent.runtime import Container, ContainerRuntimeError, OomKills, QuickReading
+from components.node_agent.runtime import NO_LIMITS, Container, ContainerRuntimeError, OomKills, QuickReading
 from components.node_agent.work import Poller, Take, next_period
 from schemas.limits import Limits
 from schemas.metrics import ContainerMetrics, ContainerUse, NodeMetrics
@@ -47,6 +47,11 @@ USUAL_MAX_S: Final = 10.0
 """A metrics interval longer than this turns fast sampling off."""
 
 
+def _millicores(cpu_time_us: int, seconds: float) -> int:
+    """The CPU use between two quick readings. The highest of them is the size of a container's bursts."""
+    return round(cpu_time_us / seconds / 1000)
+
+
 class _Check(NamedTuple):
     at: float
     readings: Mapping[str, QuickReading]
@@ -60,8 +65,8 @@ class _Checked(NamedTuple):
     reading: QuickReading
     ran_at: float
     """When a check last found that it had run."""
-    saturated_at: float = -math.inf
-    """When a check last found the container saturated."""
+    exhausted_at: float = -math.inf
+    """When a check last found that it had exhausted its CPU limit."""
 
 
 @dataclass(slots=True)
@@ -241,18 +246,18 @@ class Sampler:
             last = self._checked.get(key) or _Checked(check.at, reading, check.at)
             before, memory, millicores = last.reading, self._memory.get(key), 0
             if 0 < before.cpu_time_us < reading.cpu_time_us and check.at - last.at >= FAST_S:
-                millicores = round((reading.cpu_time_us - before.cpu_time_us) / (check.at - last.at) / 1000)
+                millicores = _millicores(reading.cpu_time_us - before.cpu_time_us, check.at - last.at)
                 self._cpu_peaks[key] = max(millicores, self._cpu_peaks.get(key, 0))
             throttled = reading.throttled > before.throttled and key in self._limits
-            saturated = throttled and spends_quota(millicores, self._limits[key].cpu_limit)
-            if saturated and check.at - last.saturated_at > CALM_S:
+            exhausted = exhausts_limit(millicores, self._limits.get(key, NO_LIMITS).cpu_limit, throttled=throttled)
+            if exhausted and check.at - last.exhausted_at > QUIET_S:
                 self._for_cpu.restart(key, at)
             elif throttled:
                 self._for_cpu.note_shortage(key, at)
             if memory is not None and memory.fills(before.memory_bytes, reading.memory_bytes):
                 self._for_memory.note_shortage(key, at)
             ran_at = last.ran_at if reading == before else check.at
-            self._checked[key] = _Checked(check.at, reading, ran_at, check.at if saturated else last.saturated_at)
+            self._checked[key] = _Checked(check.at, reading, ran_at, check.at if exhausted else last.exhausted_at)
             if reading != before:
                 self._check_at, self._all_sleep = min(self._check_at, at + CHECK_S), False
 
@@ -319,7 +324,7 @@ class Bursts:
             if known is None or 0 < cpu_time_us < known.cpu_time_us:
                 self._seen[run] = _Burst(at, cpu_time_us, at)
             elif cpu_time_us and at - known.at >= FAST_S / 2:
-                millicores = round((cpu_time_us - known.cpu_time_us) / (at - known.at) / 1000)
+                millicores = _millicores(cpu_time_us - known.cpu_time_us, at - known.at)
                 known.cpu_time_us, known.at = cpu_time_us, at
                 known.most = known.highest.add(millicores, at)
         return []

@@ -7,7 +7,7 @@ take the whole second under that limit. If the limit held a burst back, the thro
 from dataclasses import dataclass
 from typing import Final
 
-from components.common.signs import DEFAULT_SIGNS, spends_quota
+from components.common.signs import DEFAULT_SIGNS, exhausts_limit
 from components.policy_manager.tuning import CFS_PERIOD_S, PEAK_PERIODS
 from schemas.metrics import ContainerUse
 
@@ -75,7 +75,7 @@ class Span:
         if self.limit is None or not (throttled or self.unfinished):
             return
         quota, whole = self.limit * CFS_PERIOD_S, seconds > FAST_S
-        if throttled == 1 or (throttled and whole and spends_quota(use.usage.cpu, self.limit)):
+        if throttled == 1 or (whole and exhausts_limit(use.usage.cpu, self.limit, throttled=throttled > 0)):
             self.unfinished += work
             self.overloaded |= self.unfinished > BURST_PERIODS_MAX * quota
             return

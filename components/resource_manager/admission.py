@@ -46,6 +46,7 @@ def validate(work: UnitOfWork, request: ValidateRequest) -> None:
     record = found if isinstance(found, WorkloadRecord) else None
     available = work.available(request.node)
     result = _refuse_reservation(request) or _grant(work, request, found)
+    lacks_cpu = result.reason is Reason.INSUFFICIENT_CPU
     work.send(
         ValidateReply(
             in_reply_to=request.id,
@@ -58,8 +59,16 @@ def validate(work: UnitOfWork, request: ValidateRequest) -> None:
             reason=result.reason,
             message=result.message,
             verdict=verdict_of(result),
+            fits_in_headroom=(lacks_cpu and record is not None and _fits_in_headroom(work, record, request.wanted))
+            or None,
         )
     )
+
+
+def _fits_in_headroom(work: UnitOfWork, record: WorkloadRecord, wanted: Limits) -> bool:
+    others = (one for one in work.ledger.workloads_of(record.node) if one.key != record.key)
+    freed = sum(work.live.reclaimable.get(one.key, 0) for one in others)
+    return freed > 0 and why_no_capacity(work, record, wanted, freed_cpu=freed) is None
 
 
 def _awaits_first_report(work: UnitOfWork, name: str) -> bool:
@@ -206,7 +215,7 @@ def unmeasured_workloads(work: UnitOfWork, node: str) -> tuple[str, ...]:
 
 
 def why_no_capacity(
-    work: UnitOfWork, record: WorkloadRecord, wanted: Limits, action_id: str = ""
+    work: UnitOfWork, record: WorkloadRecord, wanted: Limits, action_id: str = "", freed_cpu: int = 0
 ) -> Refusal | None:
     """Why there is no capacity for `wanted` on top of what the workload has; None: there is."""
     node = work.node(record.node)
@@ -220,8 +229,9 @@ def why_no_capacity(
     maximum = work.policy(record).max
     kept, room = _kept_for_others(work, record), work.capacity(node)
     taken = work.capacity(node, {record.name: share(counted, rows)}).allocated + kept
-    room = room.model_copy(update={"allocated": room.allocated + kept})
-    return why_refused(room, work.allocated(record), allocated(counted, rows), taken, maximum, wanted)
+    freed = Amount(cpu=freed_cpu)
+    room = room.model_copy(update={"allocated": (room.allocated + kept).less(freed)})
+    return why_refused(room, work.allocated(record), allocated(counted, rows), taken.less(freed), maximum, wanted)
 
 
 def _keep_capacity(

@@ -22,11 +22,19 @@ GONE_MAX: Final = 1000
 
 
 def note_demand(work: UnitOfWork, plan: WorkloadDemand) -> None:
-    """Note what PolicyManager would give to a late workload if there were capacity."""
+    """Note what PolicyManager would give to a late workload if there were capacity, and what it would take."""
     key, bottlenecks = (plan.node, plan.workload_id), {one.bottleneck for one in plan.diagnoses or ()}
-    work.live.late.pop(key, None)
+    drop_demand(work, key)
+    if plan.reclaimable and key in work.ledger.workloads:
+        work.live.reclaimable[key] = plan.reclaimable
     if Bottleneck.NODE_FULL in bottlenecks and not plan.observe and key in work.ledger.workloads:
         work.live.late[key] = amount_of(plan.demand.only(ROOMS).numbers)
+
+
+def drop_demand(work: UnitOfWork, key: tuple[str, str]) -> None:
+    """Forget PolicyManager's plan for a workload."""
+    work.live.late.pop(key, None)
+    work.live.reclaimable.pop(key, None)
 
 
 def yield_to_late(work: UnitOfWork) -> None:

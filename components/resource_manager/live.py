@@ -169,6 +169,8 @@ class Live:
     """Until when an absent or stopped workload is held."""
     late: Table[Key, Amount] = field(default_factory=Table)
     """The demand of each workload that is late."""
+    reclaimable: Table[Key, int] = field(default_factory=Table)
+    """The millicores that each service would give up for a person's action."""
     borrowers: Table[Key, WorkloadDemand] = field(default_factory=Table)
     """The plan of each job that PolicyManager wants to borrow."""
     missing: Tally[Key] = field(default_factory=Tally)

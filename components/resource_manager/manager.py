@@ -220,7 +220,7 @@ class ResourceManager(Durable):
         if cleared.message is VehicleMode:
             self._settings = self._configured
         elif cleared.message is WorkloadDemand:
-            work.live.late.pop((cleared.values["node"], cleared.values["workload_id"]), None)
+            holds.drop_demand(work, (cleared.values["node"], cleared.values["workload_id"]))
             borrowing.drop_plan(work, cleared.values["node"], cleared.values["workload_id"])
         retained.on_cleared(work, cleared)
 

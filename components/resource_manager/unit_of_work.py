@@ -157,7 +157,16 @@ class UnitOfWork:
     def forget(self, key: Key) -> None:
         """Forget a workload; its generation stays remembered."""
         live = self.live
-        for about in (live.absent, live.missing, live.retry_at, live.backoff, live.kept, live.late, live.policies):
+        for about in (
+            live.absent,
+            live.missing,
+            live.retry_at,
+            live.backoff,
+            live.kept,
+            live.late,
+            live.reclaimable,
+            live.policies,
+        ):
             about.pop(key, None)
         self.ledger.remove(key)
 

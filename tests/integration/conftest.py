@@ -1,9 +1,19 @@
 """A vehicle with default settings, as people get it."""
 
+from contextlib import ExitStack, closing
+
 import pytest
 
 from schemas.limits import Amount
+from tests.integration.queues import QueueVehicle
 from tests.integration.vehicle import Vehicle
+
+
+@pytest.fixture
+def queues():
+    """Makes a node whose services work off queues."""
+    with ExitStack() as made:
+        yield lambda *size, **sections: made.enter_context(closing(QueueVehicle(*size, **sections)))
 
 
 @pytest.fixture

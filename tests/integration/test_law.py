@@ -1,7 +1,5 @@
 """The control law, case by case, on queues under a CFS quota."""
 
-from contextlib import ExitStack, closing
-
 import pytest
 
 from schemas.diagnosis import Bottleneck
@@ -11,16 +9,9 @@ from schemas.metrics import AppMetrics, Strain
 from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfOutcome
 from schemas.scaling import ScalingControl
 from tests.fixtures.simulated import Fault
-from tests.integration.queues import QueueVehicle
 from tests.integration.vehicle import NODE
 
 FIRST = {"priority": "100"}
-
-
-@pytest.fixture
-def queues():
-    with ExitStack() as made:
-        yield lambda *size, **sections: made.enter_context(closing(QueueVehicle(*size, **sections)))
 
 
 def verdicts(vehicle, name):

@@ -140,6 +140,11 @@ class Vehicle:
         for _ in self.run(seconds, 0.25):
             pass
 
+    def idle(self, seconds):
+        """Let a long time pass, in coarse steps."""
+        for _ in Vehicle.run(self, seconds, 1):
+            pass
+
     def changed(self):
         """Have the runtime tell that containers have changed."""
         agent = self.components[-1]
