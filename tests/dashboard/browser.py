@@ -108,6 +108,13 @@ class Watched:
         )
 
 
+def unfold(page: Page) -> None:
+    """Open the parts that open on request."""
+    for summary in page.locator("section > details > summary, .more > summary").all():
+        if not summary.evaluate("(one) => one.parentElement.open"):
+            summary.click()
+
+
 @contextlib.contextmanager
 def chromium() -> Iterator[Browser]:
     """The installed Chromium, without a screen."""

@@ -20,7 +20,7 @@ from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from schemas.topics import Role
 from tests.cli.fleet import use
 from tests.cli.system import publish
-from tests.dashboard.browser import PHONE, watched
+from tests.dashboard.browser import PHONE, unfold, watched
 from tests.dashboard.desk import capacity, state
 from tests.dashboard.gallery import MARKUP
 from tests.dashboard.served import serving
@@ -201,6 +201,7 @@ def test_a_shared_node_is_a_stacked_bar_and_a_workload_shows_its_share(browser: 
             )
             expect(page.locator("#past-list")).to_contain_text("indexer · hpc-1 · CPU 1.6 → 1, for camera")
             expect(page.locator("#past-list .line").first).to_have_text(f"radar · hpc-1 · {shared_node.WOULD}")
+            unfold(page)
             expect(page.locator("#no-refusals")).to_be_visible()
 
             while "queue 12" not in page.locator("#chart-legend").text_content():

@@ -7,7 +7,7 @@ from playwright.sync_api import Browser, Page, Route, expect
 
 from schemas.enums import ActionOutcome, Phase, Reason, TaskState
 from schemas.scaling import ScalingStatus
-from tests.dashboard.browser import watched
+from tests.dashboard.browser import unfold, watched
 from tests.dashboard.desk import NODE, state
 from tests.dashboard.served import Site, serving
 
@@ -25,6 +25,7 @@ def site() -> Iterator[Site]:
 def page(site: Site, browser: Browser) -> Iterator[Page]:
     with watched(browser, f"http://127.0.0.1:{site.port}/") as one:
         choose(one.page, "cam")
+        unfold(one.page)
         yield one.page
 
 

@@ -9,7 +9,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, expect
 
-from tests.dashboard.browser import DESK, PHONE, SCHEMES, Scheme, Watched, watched
+from tests.dashboard.browser import DESK, PHONE, SCHEMES, Scheme, Watched, unfold, watched
 from tests.dashboard.desk import capacity, state
 from tests.dashboard.gallery import LONG, MARKUP, everything, measures
 from tests.dashboard.served import Site, serving
@@ -41,6 +41,7 @@ def seen(site: Site, browser: Browser) -> Iterator[Watched]:
         expect(one.page.locator("#timeline-steps > li").first).to_be_visible()
         one.page.get_by_role("button", name="app-synchronized", exact=True).click()
         expect(one.page.locator("#chart-legend")).to_contain_text("limit 1 CPU")
+        unfold(one.page)
         yield one
 
 
@@ -94,6 +95,8 @@ def test_the_whole_page_works_by_keyboard_alone(seen: Watched) -> None:
     for _ in range(60):
         page.keyboard.press("Tab")
         order.append(seen.focused)
+        if order[-1]["id"] == "form-title":
+            page.keyboard.press("Enter")
         if order[-1]["id"] == "scale":
             break
     ids = [one["id"] for one in order]
@@ -117,7 +120,9 @@ def test_the_whole_page_works_by_keyboard_alone(seen: Watched) -> None:
     page.keyboard.press("Tab")
     page.keyboard.press("ArrowRight")
     expect(page.get_by_role("radio", name="Memory")).to_be_checked()
-    page.keyboard.press("Tab")
+    for stop in ("share-title", "form-title", "form-cpu"):
+        page.keyboard.press("Tab")
+        assert seen.focused["id"] == stop
     page.keyboard.type("2")
     page.keyboard.press("Enter")
     expect(page.locator("#form-result")).to_contain_text("Sent", use_inner_text=True)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from tests.dashboard.browser import Watched, watched
+from tests.dashboard.browser import Watched, unfold, watched
 from tests.dashboard.stage import Application, Stage, staged
 from tests.system.bench import NODE
 
@@ -33,6 +33,7 @@ def page(seen: Watched) -> Page:
 def open_workload(page: Page, name: str) -> None:
     page.get_by_role("button", name=name, exact=True).click()
     expect(page.locator("#detail-title")).to_have_text(f"One workload: {name}")
+    unfold(page)
 
 
 def test_a_slow_application_is_seen_becoming_fast_from_the_metric_to_the_verified_limit(
@@ -75,7 +76,7 @@ def test_a_slow_application_is_seen_becoming_fast_from_the_metric_to_the_verifie
         page.get_by_role("radio", name="Memory").check()
         expect(legend).to_contain_text("limit 256 MiB")
         row = page.locator("#workload-list tr", has_text="sim-1")
-        expect(row).to_contain_text("SYNCHRONIZED")
+        expect(row.locator(".pill")).to_have_text("in time")
         expect(row).to_contain_text("0.25 of 1")
 
 

@@ -3,11 +3,12 @@
 from schemas.allocation import WorkloadDemand
 from schemas.enums import ActionOutcome, CauseType, EventOutcome, Phase, Reason, SyncState, TaskState
 from schemas.limits import Amount, Limits
+from schemas.metrics import NodeMetrics
 from schemas.performance import Indicator, PerfDegraded, PerfOutcome, PerfState, Watched, WorkloadHealth
 from schemas.resources import ResourceState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from schemas.sizing import Recommendation
-from tests.cli.fleet import NOW_MS, capacity, well
+from tests.cli.fleet import NOW_MS, capacity, use, well
 
 NODE = "hpc-1"
 SLOW = (Indicator(metric="latency_ms", value=450, threshold=300),)
@@ -68,6 +69,21 @@ def observed(event_id="e1", episode_id="p1"):
         outcome,
         *scaling(f"act-{event_id}", "radar", 200, 400, cause, dry_run=True),
         PerfState(episode_id=episode_id, since=NOW_MS, indicators=SLOW, message=message, **about("radar")),
+    ]
+
+
+def between_peaks():
+    """Camera keeps its headroom, and indexer runs in it."""
+    return [
+        *well(NODE),
+        capacity(NODE, Amount(cpu=2400, memory=1024)),
+        holds("camera", 2000),
+        holds("indexer", 7000),
+        demand("camera", 500, 1500, 2000, phase="READY", peak_need=2000, headroom=1800),
+        demand("indexer", 400, 6600, 7000, borrowed=6600),
+        health("camera"),
+        use(NODE, camera=200, indexer=6400),
+        NodeMetrics(node=NODE, cpu_usage=90, cpu_count=8, used_memory=2**32, total_memory=2**34),
     ]
 
 

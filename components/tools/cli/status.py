@@ -25,7 +25,7 @@ from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.rows import node_rows, workload_row
 from components.tools.overview.sharing import share_of
-from components.tools.overview.words import describe_pace, describe_threshold, in_order, joined
+from components.tools.overview.words import describe_pace, describe_threshold, dotted, in_order, joined
 from schemas.limits import ROOMS
 from schemas.metrics import ContainerMetrics, NodeMetrics
 from schemas.operations import DeadLetter
@@ -158,6 +158,7 @@ def _workload_lines(overview: Overview, screen: Console, keys: Sequence[Key]) ->
         row = workload_row(overview, key, now)
         rooms = [cell for name, part in row.rooms.items() for cell in (part.text, row.need.get(name, ""))]
         note = row.holds or ("being scaled" if overview.actions.on(key) else "")
+        note = dotted(row.share.cpu_note, row.share.refusal, note)
         rows.append((row.node * several, row.workload, Text(row.state, STYLE_OF_LEVEL[row.level]), *rooms, note))
     heads = [head for room in ROOM_HEADS for head in (room, "NEED")]
     show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", *heads, "NOTE"), rows)
@@ -211,7 +212,7 @@ def _sharing(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
                     *key,
                     str(one.priority),
                     one.own,
-                    one.extra,
+                    dotted(one.extra, one.cpu_note),
                     describe(need) if need and not need.empty else "",
                     one.demand,
                     one.why,

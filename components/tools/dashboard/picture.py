@@ -12,7 +12,7 @@ from components.tools.overview.decisions import changed, for_whom, result_of, wh
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
 from components.tools.overview.rows import node_rows, workload_row
-from components.tools.overview.sharing import stacks_of
+from components.tools.overview.sharing import cpu_stacks_of, stacks_of
 from components.tools.overview.timeline import Timeline, Timelines
 from components.tools.overview.words import describe_indicators, dotted
 from schemas.enums import Reason, SyncState
@@ -78,6 +78,7 @@ def sections_of(overview: Overview, timelines: Timelines, form_use: FormUse, now
         },
         "nodes": {row.node: vars(row) | first_release.of_node(overview, row.node) for row in node_rows(overview)},
         "stacks": stacks_of(overview),
+        "cpu": cpu_stacks_of(overview),
         "workloads": {
             "/".join(key): vars(workload_row(overview, key, now_ms)) | first_release.of_workload(overview, key)
             for key in _shown(overview)
@@ -140,6 +141,7 @@ def timeline_row(line: Timeline) -> dict[str, Any]:
         "dry_run": line.dry_run,
         "scaled": line.action_id is not None and not line.dry_run,
         "change": done,
+        "judged_episode": line.effect and line.effect.episode_id,
         "text": text,
         "steps": len(line.steps),
         **first_release.of_timeline(line),

@@ -2,13 +2,14 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import Final
 
 from components.common.presence import away
-from components.tools.overview.conditions import DEGRADED, condition_of, presence_of, remarks_on
+from components.tools.overview.conditions import DEGRADED, Condition, condition_of, presence_of, remarks_on
 from components.tools.overview.events import Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
-from components.tools.overview.sharing import Share, share_of
+from components.tools.overview.sharing import Share, busy_millicores, share_of
 from components.tools.overview.words import (
     describe_loans,
     describe_pace,
@@ -21,6 +22,7 @@ from components.tools.overview.words import (
     number,
     within,
 )
+from schemas.enums import SyncState, WorkloadClass
 from schemas.kinds import Kind
 from schemas.limits import ROOMS, Amount, Limits
 from schemas.metrics import AppMetrics, NodeMetrics, Strain
@@ -28,6 +30,15 @@ from schemas.resources import NodeCapacity
 from schemas.topics import Role
 from schemas.units import BYTES_PER_MIB
 from schemas.wording import describe, describe_actual, for_people
+
+_PLAIN_TROUBLE: Final[dict[str, str]] = {
+    SyncState.UNKNOWN: "limits differ",
+    SyncState.PENDING: "being scaled",
+    SyncState.APPLYING: "being scaled",
+    SyncState.SYNCHRONIZED: "limits differ",
+    SyncState.DRIFT_DETECTED: "drifted",
+    SyncState.FAILED: "scaling failed",
+}
 
 
 @dataclass(frozen=True)
@@ -88,6 +99,8 @@ class WorkloadRow:
     """For the kinds in `ROOMS` whose need is measured: the limit at which it is just not held back."""
     holds: str
     """Why it is not scaled automatically, such as "paused" or "only observed"; empty: it is."""
+    plain_state: str
+    """Its state without the protocol's terms: "late", "in time", "background"."""
 
 
 def node_rows(overview: Overview) -> Iterator[NodeRow]:
@@ -107,7 +120,7 @@ def node_rows(overview: Overview) -> Iterator[NodeRow]:
 
 def _load(load: NodeMetrics) -> dict[str, str]:
     parts = {
-        "cpu": (round(min(load.cpu_usage, 100) * load.cpu_count) * 10, load.cpu_count * 1000),
+        "cpu": (busy_millicores(load), load.cpu_count * 1000),
         "memory": (load.used_memory // BYTES_PER_MIB, load.total_memory // BYTES_PER_MIB),
     }
     return {name: kind.portion(*parts[kind.part]) for name, kind in ROOMS.items()}
@@ -151,7 +164,7 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
         },
         f"{number(app.latency_ms)} ms" if app is not None and app.latency_ms is not None else "",
         dotted(condition.trouble, *remarks),
-        dotted(condition.note, share.brief, done, loans, strain, holds),
+        dotted(condition.note, share.brief, done, loans, strain, holds, share.refusal),
         describe(state.desired),
         describe_actual(actual, state.desired),
         share,
@@ -160,7 +173,26 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
         listed(describe(advice.recommended), for_people(advice.message)) if advice else "",
         {name: ROOMS[name].plain(value) for name, value in need.numbers.items() if name in ROOMS},
         holds,
+        _plain_state(overview, key, condition, has_remarks=bool(remarks)),
     )
+
+
+def _plain_state(overview: Overview, key: Key, condition: Condition, *, has_remarks: bool) -> str:
+    own, demand = overview.workloads[key].policy, overview.demands.get(key)
+    watched = overview.health[key].watched if key in overview.health else ()
+    service = own is not None and own.workload_class is WorkloadClass.SERVICE
+    if condition.word == DEGRADED:
+        late = service or any(one.is_app_metric for one in overview.degraded[key].indicators)
+        return "late" if late else "held back"
+    if condition.trouble or not condition.in_force:
+        return _PLAIN_TROUBLE.get(condition.word, condition.word.lower().replace("_", " "))
+    if not all(one.fresh for one in watched):
+        return "no samples"
+    if has_remarks:
+        return "needs attention"
+    if watched and not all(map(away, overview.instances(Role.MONITORING_SERVER).values())):
+        return "in time"
+    return "background" if demand and demand.borrowed is not None else "running"
 
 
 def _measured(app: AppMetrics, thresholds: dict[str, float]) -> str:

@@ -1,17 +1,16 @@
 """How nodes are shared: each workload's own limits, its extra and its demand, and each node as one stack."""
 
 from collections import defaultdict
-from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Final, Literal
+from typing import Final, Literal, NamedTuple
 
-from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
-from components.tools.overview.words import listed, natural
+from components.tools.overview.words import dotted, listed, natural
 from schemas.allocation import WorkloadDemand
 from schemas.kinds import Kind
-from schemas.limits import KINDS, ROOMS, Limits
-from schemas.resources import NodeCapacity, ResourceState
+from schemas.limits import CPU, KINDS, ROOMS, Limits
+from schemas.metrics import NodeMetrics
+from schemas.resources import NodeCapacity
 from schemas.wording import describe, describe_actual, for_people
 
 STACKED_MAX: Final = 24
@@ -31,13 +30,24 @@ class Share:
     """All that differs from its own limits: "own 0.5 CPU + 0.5 extra, demand 2"; empty: nothing."""
     priority: int | None = None
     observed: bool = False
+    cpu_note: str = ""
+    """What a part of its CPU limit is: "headroom 0.6" or "borrowed 1.2"."""
+    peak_need: str = ""
+    """With the state of the law: "0.7 CPU · ready"."""
+    not_borrowing: str = ""
+    """Why a background job is treated as an ordinary one."""
+
+    @property
+    def refusal(self) -> str:
+        """`not_borrowing` as a note."""
+        return self.not_borrowing and f"does not borrow: {self.not_borrowing}"
 
 
 @dataclass(frozen=True)
 class Slice:
     """A part of a node's CPU or memory."""
 
-    kind: Literal["own", "extra", "other", "reserved", "free"]
+    kind: Literal["own", "extra", "other", "reserved", "free", "headroom", "borrowed"]
     workload: str | None
     amount: int
     """Millicores or MiB."""
@@ -48,7 +58,7 @@ def share_of(demand: WorkloadDemand | None, actual: Limits | None) -> Share:
     """Without a demand, the limits in force are the workload's own, and all that it wants."""
     if demand is None:
         return Share(describe_actual(actual), demand=describe_actual(actual))
-    extras = {name: value for name, kind in ROOMS.items() if (value := kind.room(demand.extra))}
+    extras = {name: value for name, kind in ROOMS.items() if (value := _extra(kind, demand))}
     return Share(
         describe_actual(demand.baseline, demand.demand),
         ", ".join(ROOMS[name].words(value) for name, value in extras.items()) or "none",
@@ -57,7 +67,26 @@ def share_of(demand: WorkloadDemand | None, actual: Limits | None) -> Share:
         listed(*(_brief(name, demand, actual) for name in demand.baseline.merged(demand.demand).numbers)),
         demand.priority,
         demand.observe,
+        _cpu_note(demand),
+        dotted(CPU.words(demand.peak_need), (demand.phase or "").lower().replace("_", " "))
+        if demand.peak_need
+        else "",
+        for_people(demand.not_borrowing or ""),
     )
+
+
+def _borrowed(kind: Kind, demand: WorkloadDemand) -> int:
+    return (demand.borrowed or 0) if kind is CPU else 0
+
+
+def _extra(kind: Kind, demand: WorkloadDemand) -> int:
+    """What is allocated above its own limit. What it borrows is not."""
+    return max(0, kind.room(demand.extra) - _borrowed(kind, demand))
+
+
+def _cpu_note(demand: WorkloadDemand) -> str:
+    parts = {"headroom": demand.headroom, "borrowed": demand.borrowed}
+    return ", ".join(f"{word} {CPU.plain(millicores)}" for word, millicores in parts.items() if millicores)
 
 
 def _brief(name: str, demand: WorkloadDemand, actual: Limits | None) -> str:
@@ -65,46 +94,106 @@ def _brief(name: str, demand: WorkloadDemand, actual: Limits | None) -> str:
     extra, held = kind.room(demand.extra), actual.number(name) if actual else None
     if own is None:
         return f"demand {kind.words(wanted)}"
+    if _borrowed(kind, demand):
+        return f"own {kind.words(own)}, {_cpu_note(demand)}"
     below = held is not None and held < own and not kind.same(own, held)
     if not (extra or below or wanted not in (None, own)):
         return ""
     has = f" + {kind.plain(extra)} extra" if extra else f", has {kind.plain(held)}" if below else ""
+    has += f", {_cpu_note(demand)}" if kind is CPU and demand.headroom else ""
     return f"own {kind.words(own)}{has}, demand {kind.plain(wanted or own)}"
+
+
+class _Held(NamedTuple):
+    """The parts of a limit in force that are allocated."""
+
+    own: int
+    extra: int
+    headroom: int = 0
+
+    def with_headroom(self, headroom: int) -> "_Held":
+        """Headroom is the top of the limit."""
+        rest = max(0, self.own + self.extra - headroom)
+        return _Held(min(self.own, rest), max(0, rest - self.own), self.own + self.extra - rest)
 
 
 def stacks_of(overview: Overview) -> dict[str, dict[str, list[Slice]]]:
     """The slices of each node, for each kind in `ROOMS`. They add up to what the node has, with its overcommit."""
-    on_node: defaultdict[str, list[ResourceState]] = defaultdict(list)
-    for (node, _), state in overview.workloads.items():
-        on_node[node].append(state)
+    held = {name: _held(overview, name) for name in ROOMS}
     return {
-        node: {name: _stack(kind, capacity, _held(overview, name, on_node[node])) for name, kind in ROOMS.items()}
+        node: {name: _stack(kind, capacity, held[name][node]) for name, kind in ROOMS.items()}
         for node, capacity in overview.nodes.items()
     }
 
 
-def _held(overview: Overview, name: str, states: Iterable[ResourceState]) -> dict[str, tuple[int, int]]:
-    """How much of its limit in force is each workload's own, and how much is extra."""
-    held = {}
-    for state in states:
-        key: Key = (state.node, state.workload_id)
+def cpu_stacks_of(overview: Overview) -> dict[str, dict[str, list[Slice]]]:
+    """Each node's CPU twice: as it is allocated, with headroom, and as it is used, with what is borrowed."""
+    held = _held(overview, "cpu_limit")
+    for (node, name), demand in overview.demands.items():
+        if demand.headroom and name in held[node]:
+            held[node][name] = held[node][name].with_headroom(demand.headroom)
+    uses: defaultdict[str, dict[str, int]] = defaultdict(dict)
+    for node, name in overview.workloads:
+        if use := overview.measures.uses.get((node, name)):
+            uses[node][name] = use.usage.cpu
+    return {
+        node: {"allocated": _stack(CPU, capacity, held[node]), "used": _used(overview, node, uses[node])}
+        for node, capacity in overview.nodes.items()
+    }
+
+
+def _used(overview: Overview, node: str, uses: dict[str, int]) -> list[Slice]:
+    if (load := overview.measures.loads.get(node)) is None:
+        return []
+    slices = []
+    for name in sorted(sorted(uses, key=lambda name: -uses[name])[:STACKED_MAX], key=natural):
+        demand, use = overview.demands.get((node, name)), uses[name]
+        own = min(use, demand.baseline.cpu_limit or 0) if demand and demand.borrowed else use
+        slices += [
+            Slice("own", name, own, f"{name} {CPU.plain(own)}"),
+            Slice("borrowed", name, use - own, f"{name} borrows {CPU.plain(use - own)}"),
+        ]
+    named = sum(one.amount for one in slices)
+    other = max(0, busy_millicores(load) - named)
+    idle = max(0, load.cpu_count * 1000 - named - other)
+    slices += [
+        Slice("other", None, other, f"others {CPU.plain(other)}"),
+        Slice("free", None, idle, f"idle {CPU.plain(idle)}"),
+    ]
+    return [one for one in slices if one.amount]
+
+
+def busy_millicores(load: NodeMetrics) -> int:
+    """What the whole machine uses."""
+    return round(min(load.cpu_usage, 100) * load.cpu_count) * 10
+
+
+def _held(overview: Overview, name: str) -> defaultdict[str, dict[str, _Held]]:
+    """By node and workload."""
+    kind = ROOMS[name]
+    held: defaultdict[str, dict[str, _Held]] = defaultdict(dict)
+    for key, state in overview.workloads.items():
         if limit := state.actual and state.actual.number(name):
-            extra = min(limit, ROOMS[name].room(overview.demands[key].extra)) if key in overview.demands else 0
-            held[state.workload_id] = (limit - extra, extra)
+            demand = overview.demands.get(key)
+            if demand and _borrowed(kind, demand):
+                limit = min(limit, demand.baseline.number(name) or limit)
+            extra = min(limit, _extra(kind, demand)) if demand else 0
+            held[state.node][state.workload_id] = _Held(limit - extra, extra)
     return held
 
 
-def _stack(kind: Kind, node: NodeCapacity, held: dict[str, tuple[int, int]]) -> list[Slice]:
+def _stack(kind: Kind, node: NodeCapacity, held: dict[str, _Held]) -> list[Slice]:
     allocated, reserved, free = map(kind.room, (node.allocated, node.reserved, node.available))
-    shown = sorted(held, key=lambda name: (not held[name][1], -held[name][0], name))[:STACKED_MAX]
+    shown = sorted(held, key=lambda name: (held[name].own == sum(held[name]), -held[name].own, name))[:STACKED_MAX]
     limits = sum(sum(held[name]) for name in shown)
     counted = min(1.0, allocated / (limits or 1))  # a pod's members count as the pod's limit at most
     slices = []
     for name in sorted(shown, key=natural):
-        own, extra = held[name]
+        own, extra, headroom = held[name]
         slices += [
             Slice("own", name, round(own * counted), f"{name} {kind.plain(own)}"),
             Slice("extra", name, round(extra * counted), f"{name} +{kind.plain(extra)}"),
+            Slice("headroom", name, round(headroom * counted), f"{name} headroom {kind.plain(headroom)}"),
         ]
     other = max(0, allocated - limits)  # smaller workloads, those without a limit, and reservations
     slices += [

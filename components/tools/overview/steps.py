@@ -44,24 +44,14 @@ from schemas.scaling import ScalingAction, ScalingControl, ScalingStatus, Vehicl
 from schemas.topics import Role, topic_of
 from schemas.wording import describe, describe_actual, describe_amount, for_people
 
-ChainMessage = (
-    PerfDegraded
-    | PerfRecovered
-    | PerfOutcome
-    | PerfEffect
-    | ScalingAction
-    | ScalingStatus
-    | ValidateRequest
-    | ValidateReply
-    | DesiredRequest
-    | DesiredReply
-    | UpdateRequest
-    | UpdateReply
-    | ActualReport
-    | ActualReply
-    | Reconcile
-    | ResourceState
-)
+_Words = tuple[str, str, Level]
+"""The title, text and level of a step."""
+
+_Performance = PerfDegraded | PerfRecovered | PerfOutcome | PerfEffect
+_Action = ScalingAction | ScalingStatus | Reconcile
+_Admission = ValidateRequest | ValidateReply | DesiredRequest | DesiredReply
+_Update = UpdateRequest | UpdateReply | ActualReport | ActualReply | ResourceState
+ChainMessage = _Performance | _Action | _Admission | _Update
 CHAIN: Final[tuple[type[Message], ...]] = get_args(ChainMessage)
 """The messages that a time line is folded from: subscribe to these."""
 
@@ -186,9 +176,18 @@ def step_of(message: ChainMessage) -> Step:
     return Step(topic.template, who, title, for_people(text)[:TEXT_MAX], level, mark)
 
 
-def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 - a table: a row for each message
-    """Title, text and level, in the order of a scaling."""
+def _words(one: ChainMessage) -> _Words:
     why = joined(getattr(one, "reason", None), getattr(one, "message", None))
+    if isinstance(one, _Performance):
+        return _of_performance(one)
+    if isinstance(one, _Action):
+        return _of_action(one, why)
+    if isinstance(one, _Admission):
+        return _of_admission(one, why)
+    return _of_update(one, why)
+
+
+def _of_performance(one: _Performance) -> _Words:
     match one:
         case PerfDegraded() | PerfRecovered():
             use = f"uses {describe_amount(within(one.usage, one.limits))}" if one.usage else ""
@@ -198,6 +197,15 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
                 return "degraded", text, Level.WARN
             ending = one.ending or Ending.RECOVERED
             return ending.words, text, Level.GOOD if ending.in_time else Level.QUIET
+        case PerfOutcome():
+            text = joined(one.reason or one.outcome, one.message)
+            return "outcome reported" if one.action_id else "no scaling", text, LEVEL_OF_OUTCOME[one.outcome]
+        case PerfEffect():
+            return verdict_of(one), one.message or result_of(one), level_of_effect(one)
+
+
+def _of_action(one: _Action, why: str) -> _Words:
+    match one:
         case ScalingAction():
             before = f"{describe(one.current.only(set(one.target.by_name)))} →" if one.current else ""
             waits = f", waits up to {one.wait_s:g} s for capacity" if one.on_shortage is OnShortage.WAIT else ""
@@ -207,6 +215,16 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
         case Reconcile():
             text = f"{describe(one.desired)} again, generation {one.generation} ({one.cause})"
             return "reconcile requested", text, Level.WARN
+        case ScalingStatus() if one.outcome is not None:
+            now = f"now {describe_actual(one.actual, one.desired)}" if one.actual and not one.dry_run else ""
+            return f"{one.outcome}{' (dry run)' * one.dry_run}", listed(why, now), LEVEL_OF_OUTCOME[one.outcome]
+        case ScalingStatus():
+            by = f"for {one.asked_by}" if one.asked_by and one.phase is Phase.ACCEPTED else ""
+            return str(one.phase), joined(why, by), Level.WARN if one.phase is Phase.WAITING else Level.BUSY
+
+
+def _of_admission(one: _Admission, why: str) -> _Words:
+    match one:
         case ValidateRequest():
             return "capacity requested", joined(describe(one.wanted), _again(one.attempt)), Level.BUSY
         case ValidateReply():
@@ -226,6 +244,10 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
             )
         case DesiredReply():
             return "not recorded", joined(why, one.verdict), Level.WARN
+
+
+def _of_update(one: _Update, why: str) -> _Words:
+    match one:
         case UpdateRequest():
             return "update sent", joined(describe(one.limits), _again(one.attempt)), Level.BUSY
         case UpdateReply():
@@ -239,17 +261,6 @@ def _words(one: ChainMessage) -> tuple[str, str, Level]:  # noqa: C901, PLR0912 
             return title, joined(one.verdict, why), LEVEL_OF_VERDICT[one.verdict]
         case ResourceState():
             return str(one.sync_state), why, LEVEL_OF_STATE[one.sync_state]
-        case ScalingStatus() if one.outcome is not None:
-            now = f"now {describe_actual(one.actual, one.desired)}" if one.actual and not one.dry_run else ""
-            return f"{one.outcome}{' (dry run)' * one.dry_run}", listed(why, now), LEVEL_OF_OUTCOME[one.outcome]
-        case ScalingStatus():
-            by = f"for {one.asked_by}" if one.asked_by and one.phase is Phase.ACCEPTED else ""
-            return str(one.phase), joined(why, by), Level.WARN if one.phase is Phase.WAITING else Level.BUSY
-        case PerfOutcome():
-            text = joined(one.reason or one.outcome, one.message)
-            return "outcome reported" if one.action_id else "no scaling", text, LEVEL_OF_OUTCOME[one.outcome]
-        case PerfEffect():
-            return verdict_of(one), one.message or result_of(one), level_of_effect(one)
 
 
 def level_of_effect(effect: PerfEffect) -> Level:

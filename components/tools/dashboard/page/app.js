@@ -7,7 +7,7 @@ import { drawEpisodes, startEpisodes } from './episodes.js';
 import { drawForm, formFor, startForm } from './form.js';
 import { about, connect, liveness, rooms, rows, sections } from './live.js';
 import { drawNodes } from './nodes.js';
-import { drawPast, drawRefusals, markScaling, scalings, startScalings } from './scalings.js';
+import { drawPast, drawRefusals, markScaling, startScalings } from './scalings.js';
 import { drawTimeline, showTimeline } from './timeline.js';
 import { ago, count, zone } from './words.js';
 import { drawWorkloads, keyOf, mark, startWorkloads } from './workloads.js';
@@ -17,7 +17,7 @@ const FLEET = 60; // with more workloads something always changes, so cards keep
 const DRAWN_WITH = [
   [drawAttention, ['attention', 'about']],
   [drawCounts, ['about', 'nodes', 'workloads']],
-  [drawNodes, ['nodes', 'stacks']],
+  [drawNodes, ['nodes', 'stacks', 'cpu']],
   [drawWorkloads, ['workloads', 'about']],
   [drawDetail, ['workloads']],
   [drawForm, ['about', 'requested']],
@@ -32,7 +32,7 @@ const DRAWN_WITH = [
 
 let workload = null; // key of the chosen one
 let chosen = false; // whether somebody chose it, or followed a link to it
-let scaling = null; // key of the one whose steps are shown: the first that is known, until somebody chooses
+let scaling = null; // key of the one whose steps are shown
 
 function drawCounts() {
   const parts = [count(rows('nodes').length, 'node'), count(about().workloads ?? 0, 'workload')];
@@ -52,17 +52,17 @@ function drawDetail() {
   if (!row) return;
   setText(byId('detail-title'), `One workload: ${row.workload}`);
   byId('detail-facts').replaceChildren(
-    h('span', { class: 'pill', 'data-level': row.level }, row.state),
-    h('span', { class: 'muted' }, `on ${row.node} for ${ago(row.since)}`),
-    h('span', { class: 'why', 'data-level': row.level }, row.trouble || row.note || 'nothing needs attention'),
-    h('span', { class: 'muted' }, `in force ${row.in_force}`),
-    h('span', { class: 'muted' }, row.desired === '–' ? '' : `desired ${row.desired}`),
+    h('span', { class: 'pill', 'data-level': row.level }, row.plain_state),
+    h('span', { class: 'muted' }, [`on ${row.node}`, row.share.cpu_note, row.holds].filter(Boolean).join(' · ')),
+    h('span', { class: 'why', 'data-level': row.level }, row.trouble),
+    h('span', { class: 'why' }, row.share.not_borrowing && `does not borrow: ${row.share.not_borrowing}`),
   );
   const { own, extra, demand, why } = row.share;
   const need = rooms().filter((room) => row.need[room.name]).map((room) => `${row.need[room.name]} ${room.noun}`);
-  const lines = [['Own limits', own], ['Extra', extra], ['Need', need.join(', ')],
+  const lines = [['State', `${row.state} for ${ago(row.since)}`], ['In force', row.in_force], ['Desired', row.desired],
+    ['Own limits', own], ['Extra', extra], ['Need', need.join(', ')], ['Peak need', row.share.peak_need],
     ['Demand', [demand, why].filter(Boolean).join(' · ')],
-    ['Watched', row.watched], ['Recommended', row.recommended]].filter(([, text]) => text);
+    ['Watched', row.watched], ['Recommended', row.recommended], ['Notes', row.note]].filter(([, text]) => text);
   const make = ([term]) => {
     const text = h('dd');
     return { text, element: h('div', {}, h('dt', {}, term), text) };
@@ -75,13 +75,11 @@ function drawDetail() {
 /** Without a choice: one that is degraded, or measures itself, or the first. */
 function firstChoice() {
   const all = rows('workloads');
-  const found = all.find((row) => row.state === 'degraded') ?? all.find((row) => row.measured) ?? all[0];
+  const found = all.find((row) => row.state === 'degraded') ?? all.find((row) => row.measured || row.share.peak_need) ?? all[0];
   return found ? keyOf(found) : null;
 }
 
 function drawScaling() {
-  const known = scalings();
-  if (!sections.timelines[scaling]) scaling = (known.find((row) => row.cause !== 'RECONCILE') ?? known[0])?.key ?? null;
   markScaling(scaling);
   showTimeline(scaling);
 }
@@ -140,6 +138,12 @@ startScalings((key) => {
   remember();
   drawScaling();
   goTo('timeline-title');
+});
+byId('timeline-close').addEventListener('click', () => {
+  byId('past-list').querySelector('[aria-pressed="true"]')?.focus();
+  scaling = null;
+  remember();
+  drawScaling();
 });
 for (const button of byId('views').children) button.addEventListener('click', () => showView(button.value));
 startEpisodes();

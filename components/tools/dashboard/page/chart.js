@@ -154,7 +154,7 @@ function options(at, [, label, unit], kind) {
   };
 }
 
-/** A thin line where each scaling began; above, what it changed. */
+/** A thin line where each scaling came into force, or else began; above, what it changed. */
 function drawMarks(plot, colour, labelled) {
   const { ctx, bbox } = plot;
   const unit = devicePixelRatio;

@@ -6,9 +6,11 @@ const QUIET_MS = 12_000; // the server sends something every 5 s
 const SILENT_BUS_MS = 15_000; // agents publish every second or so
 const AGAIN_MS = 3_000;
 
+export const CPU = 'cpu_limit'; // its name among the rooms
+
 export const sections = {
   about: {}, attention: {}, nodes: {}, stacks: {}, workloads: {}, timelines: {}, events: {}, components: {},
-  requested: {}, episodes: {}, history: {},
+  requested: {}, episodes: {}, history: {}, cpu: {},
 };
 
 let lastMs = 0;

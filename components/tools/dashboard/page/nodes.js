@@ -1,7 +1,7 @@
-// Each node's CPU and memory as a stacked bar: own limits and extra of each workload, then reserved and free.
+// Each node as stacked bars: who uses its CPU now, and to whom its CPU and memory are allocated.
 
 import { byId, h, keyed, set, setText } from './dom.js';
-import { rooms, rows, sections } from './live.js';
+import { CPU, rooms, rows, sections } from './live.js';
 import { middle, natural } from './words.js';
 
 const FEW = 3; // up to so many nodes get a line each, with names in their bars
@@ -13,9 +13,10 @@ export function drawNodes() {
 }
 
 function make(row) {
-  const parts = { agent: h('span', { class: 'agent' }), bars: rooms().map(bar) };
+  const parts = { agent: h('span', { class: 'agent' }), use: bar({ title: 'CPU use' }), bars: rooms().map(bar) };
+  parts.use.element.classList.add('use');
   const name = h('strong', { title: row.node }, middle(row.node, 16));
-  return { ...parts, element: h('li', { class: 'card' }, h('span', { class: 'name' }, name, parts.agent), ...parts.bars.map((one) => one.element)) };
+  return { ...parts, element: h('li', { class: 'card' }, h('span', { class: 'name' }, name, parts.agent), ...[parts.use, ...parts.bars].map((one) => one.element)) };
 }
 
 function bar(room) {
@@ -31,19 +32,26 @@ function update(made, row) {
   set(made.element, 'title', [row.node, `agent ${row.agent}`, row.runtime,
     ...made.bars.map(({ room }) => row.used[room.name] && `${room.noun} in use: ${row.used[room.name]}`)].filter(Boolean).join(', '));
   setText(made.agent, row.agent === 'ready' ? (row.simulated ? 'simulated' : '') : row.agent);
+  const cpu = sections.cpu[row.node];
+  setText(made.use.text, row.used[CPU] ? `${row.used[CPU]} in use` : 'not known');
+  fill(made.use.track, row.used[CPU] ? (cpu?.used ?? []) : [], `Use of the processors of ${row.node}`);
   for (const { room, text, used, track } of made.bars) {
     const free = row.rooms[room.name]?.text;
-    const slices = sections.stacks[row.node]?.[room.name] ?? [];
-    const whole = slices.reduce((sum, slice) => sum + slice.amount, 0);
+    const slices = room.name === CPU ? cpu?.allocated : sections.stacks[row.node]?.[room.name];
     setText(text, free ?? '–');
-    setText(used, row.used[room.name] ? ` left · ${row.used[room.name]} in use` : '');
-    keyed(track, slices, (slice) => `${slice.kind} ${slice.workload}`, makeSlice, (one, slice) => {
-      one.element.style.width = `${(100 * slice.amount) / whole}%`;
-      set(one.element, 'title', titleOf(slice));
-      setText(one.text, slice.text);
-    });
-    set(track, 'aria-label', [`${room.title} of ${row.node}: ${free ?? 'unknown'} free`, ...slices.map(titleOf)].join('; '));
+    setText(used, room.name !== CPU && row.used[room.name] ? ` left · ${row.used[room.name]} in use` : ' left to allocate');
+    fill(track, slices ?? [], `${room.title} of ${row.node}: ${free ?? 'unknown'} free`);
   }
+}
+
+function fill(track, slices, label) {
+  const whole = slices.reduce((sum, slice) => sum + slice.amount, 0);
+  keyed(track, slices, (slice) => `${slice.kind} ${slice.workload}`, makeSlice, (one, slice) => {
+    one.element.style.width = `${(100 * slice.amount) / whole}%`;
+    set(one.element, 'title', titleOf(slice));
+    setText(one.text, slice.text);
+  });
+  set(track, 'aria-label', [label, ...slices.map(titleOf)].join('; '));
 }
 
 const titleOf = (slice) => (slice.kind === 'extra' ? `${slice.text} extra` : slice.text);

@@ -21,20 +21,28 @@ export function markScaling(key) {
   drawPast();
 }
 
+const timeOf = (row) => row.in_force ?? row.began;
+
 /** Time lines, the latest first; the ends of degradations are no scalings. */
-const past = () => rows('timelines').filter((row) => row.cause !== 'RECOVERED').sort((a, b) => b.began - a.began);
+const past = () => rows('timelines').filter((row) => row.cause !== 'RECOVERED').sort((a, b) => timeOf(b) - timeOf(a));
 
 /** Those of which something was changed, or is to be; a refusal that repeats would push them away. */
-export const scalings = () => past().filter((row) => row.scaled || row.dry_run).slice(0, LISTED_MAX);
+const scalings = () => past().filter((row) => row.scaled || row.dry_run).slice(0, LISTED_MAX);
+
+/** All raises of an episode get the same verdict. Only the latest shows it. */
+function withOneVerdict(row, place, all) {
+  const same = (one) => one.judged_episode === row.judged_episode && one.workload === row.workload;
+  return row.judged_episode && row.change && all.findIndex(same) < place ? { ...row, text: row.change } : row;
+}
 
 export function drawPast() {
-  const lines = scalings();
+  const lines = scalings().map(withOneVerdict);
   show(byId('no-past'), !lines.length);
   keyed(byId('past-list'), lines, (row) => row.key, makePast, updatePast);
 }
 
 function makePast(row) {
-  const parts = { text: h('span', { class: 'text' }), since: h('span', { class: 'since', 'data-since': row.began, 'data-suffix': ' ago' }) };
+  const parts = { text: h('span', { class: 'text' }), since: h('span', { class: 'since', 'data-suffix': ' ago' }) };
   const name = h('b', { title: `${row.workload} on ${row.node}` }, middle(row.workload, 24));
   const button = h('button', { type: 'button', onclick: () => onChoose(row.key) }, h('span', { class: 'line' }, name, parts.text), parts.since);
   return { ...parts, button, element: h('li', {}, button) };
@@ -50,7 +58,8 @@ function updatePast(made, row) {
     : [row.node, row.dry_run && 'dry run', row.text, ended, row.why, cause];
   set(made.button, 'title', row.because || null);
   setText(made.text, ` · ${parts.filter(Boolean).join(' · ')}`);
-  setText(made.since, `${ago(row.began)} ago`);
+  set(made.since, 'data-since', timeOf(row));
+  setText(made.since, `${ago(timeOf(row))} ago`);
 }
 
 /** One group for each reason, with its number, that opens. */
@@ -64,6 +73,7 @@ export function drawRefusals() {
     const key = `${row.node}/${row.workload}`;
     if (!group.about.has(key)) group.about.set(key, { key, text: `${row.workload} · ${row.node} · ${row.message}` });
   }
+  setText(byId('refusals-title'), `What was not done, and why${groups.size ? ` (${groups.size})` : ''}`);
   show(byId('no-refusals'), !groups.size);
   keyed(byId('refusal-list'), [...groups.values()], (group) => group.reason, makeRefusal, updateRefusal);
 }

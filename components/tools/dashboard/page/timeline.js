@@ -10,7 +10,7 @@ let key = null;
 let steps = -1; // how many the last answer had
 let fetching = false;
 
-/** Show another scaling. */
+/** Show another scaling; null: none. */
 export function showTimeline(wanted) {
   if (wanted === key) return;
   key = wanted;
@@ -21,6 +21,7 @@ export function showTimeline(wanted) {
 /** Ask again if the scaling went on. */
 export async function drawTimeline() {
   const row = key === null ? undefined : sections.timelines[key];
+  show(byId('timeline'), key !== null);
   show(byId('timeline-none'), !row);
   if (!row) show(byId('timeline-body'), false);
   if (!row || fetching || row.steps === steps) return;
@@ -45,6 +46,7 @@ function draw(line) {
   const distinct = line.steps.map((step, number) => ({ ...step, number }));
   keyed(byId('timeline-steps'), distinct, (step) => `${line.key} ${step.number}`, makeStep, () => {});
   const notes = [`began ${clock(line.began)}. On the right: the time since the previous message`];
+  if (line.action_id) notes.unshift(`action ${line.action_id}`);
   if (line.left_out) notes.push(`${line.left_out} steps left out`);
   setText(byId('timeline-note'), notes.join(', '));
 }

@@ -1,7 +1,7 @@
-// The table of workloads: who is in need first, with the reason; filtered, sorted, one of them chosen.
+// The table of workloads: who is in need first; filtered, sorted, one of them chosen.
 
 import { byId, h, keyed, set, setText, show } from './dom.js';
-import { about, rooms, rows, sections } from './live.js';
+import { CPU, about, rooms, rows, sections } from './live.js';
 import { middle, natural } from './words.js';
 
 const SHOWN_MAX = 200;
@@ -38,7 +38,7 @@ export function drawWorkloads() {
   keyed(byId('workload-heads'), ['Workload', 'State', ...rooms().map((room) => room.title)], String, head, () => {});
   const words = byId('filter').value.toLowerCase().split(/\s+/).filter(Boolean);
   const found = rows('workloads').filter((row) => {
-    const text = `${row.workload} ${row.node} ${row.state} ${row.trouble}`.toLowerCase();
+    const text = `${row.workload} ${row.node} ${row.state} ${row.plain_state} ${row.trouble}`.toLowerCase();
     return words.every((word) => text.includes(word));
   });
   if (Date.now() - arrangedMs > ARRANGE_MS || found.some((row) => !places.has(keyOf(row)))) {
@@ -99,7 +99,8 @@ function make(row) {
   const name = { type: 'button', class: 'plain', title: row.workload, onclick: () => onChoose(key) };
   const parts = {
     pill: h('span', { class: 'pill' }),
-    why: h('span', { class: 'why' }),
+    measured: h('span', { class: 'note' }),
+    cpuNote: h('span', { class: 'note' }),
     meters: rooms().map(meter),
     button: h('button', name, row.workload),
   };
@@ -107,8 +108,8 @@ function make(row) {
   const element = h(
     'tr', { role: 'row' },
     cell('Workload', parts.button, h('span', { class: 'sub', title: row.node }, middle(row.node, 26))),
-    cell('State', h('span', { class: 'state' }, parts.pill, ' ', parts.why)),
-    ...parts.meters.map(({ room, text, bar }) => cell(room.title, text, bar)),
+    cell('State', parts.pill, parts.measured),
+    ...parts.meters.map(({ room, text, bar }) => cell(room.title, text, bar, room.name === CPU ? parts.cpuNote : null)),
   );
   return { ...parts, element };
 }
@@ -122,10 +123,10 @@ function update(made, row) {
   set(made.element, 'data-level', row.level);
   set(made.element, 'data-chosen', keyOf(row) === chosen ? 'true' : null);
   set(made.button, 'aria-pressed', keyOf(row) === chosen ? 'true' : 'false');
-  setText(made.pill, row.state);
-  setText(made.why, (row.trouble ? [row.trouble, row.share.brief] : [row.measured, row.note]).filter(Boolean).join(' · '));
-  set(made.why, 'title', [row.trouble, row.note, row.share.why].filter(Boolean).join(' · '));
-  set(made.why, 'data-quiet', !row.trouble);
+  setText(made.pill, row.plain_state);
+  set(made.pill, 'title', row.trouble || null);
+  setText(made.measured, row.holds || row.measured);
+  setText(made.cpuNote, row.share.cpu_note);
   for (const { room, text, fill, bar } of made.meters) {
     const part = row.rooms[room.name];
     setText(text, part.text);

@@ -1,0 +1,49 @@
+"""The first screen answers: is anything late, who has the CPU, and what was done. The rest opens on request."""
+
+import pytest
+from playwright.sync_api import expect
+
+from schemas.enums import CauseType
+from schemas.performance import PerfEffect, PerfState
+from schemas.scaling import Cause
+from tests.dashboard.browser import watched
+from tests.dashboard.served import serving
+from tests.overview.shared_node import SLOW, about, between_peaks, holds, scaling
+
+pytestmark = pytest.mark.slow
+
+
+def search():
+    for limit in (500, 1000):
+        event_id, action_id = f"e-{limit}", f"act-{limit}"
+        yield from scaling(action_id, "camera", limit, 2 * limit, Cause(type=CauseType.PERF, event_id=event_id))
+        verdict = {"metric": "latency_ms", "before": 450, "after": 90, "helped": True}
+        yield PerfEffect(event_id=event_id, action_id=action_id, episode_id="p", **verdict, **about("camera"))
+
+
+@pytest.mark.parametrize(("count", "height"), [(2, 1100), (50, 1400)])
+def test_three_answers_need_no_scrolling(browser, tmp_path, count, height):
+    others = [f"service-{number}" for number in range(count - 2)]
+    with serving() as site:
+        site.say(*between_peaks(), *(holds(name, 10) for name in others))
+        site.say(*(PerfState(episode_id=name, since=1, indicators=SLOW, **about(name)) for name in others[:3]))
+        site.say(*search())
+        with watched(browser, f"http://127.0.0.1:{site.port}/") as seen:
+            page = seen.page
+            seen.resize({"width": 1280, "height": 720}, "light")
+            latest = page.locator("#past-list button").first
+            expect(latest).to_contain_text("CPU 1 → 2 · helped")
+            cpu = map(page.get_by_text, ("camera headroom 1.8", "indexer borrows 6"))
+            for answer in (page.locator("#needs"), *cpu, latest):
+                expect(answer).to_be_in_viewport()
+            page.screenshot(path=tmp_path / "page.png", full_page=True)
+            assert page.evaluate("document.documentElement.scrollHeight") < height
+            text = page.locator("main").inner_text()
+            assert [text.count(word) for word in ("helped", "SYNCHRONIZED", "act-", "What if?")] == [1, 0, 0, 0]
+            assert seen.faint == []
+
+            latest.click()
+            expect(page.get_by_text("action act-1000")).to_be_visible()
+            page.get_by_role("button", name="Close").click()
+            expect(page.locator("#timeline")).to_be_hidden()
+            expect(latest).to_be_focused()

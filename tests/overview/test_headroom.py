@@ -1,0 +1,82 @@
+"""Headroom and borrowed CPU are shown as such, and a workload has one plain state."""
+
+import io
+
+import pytest
+from rich.console import Console
+
+from components.common.settings import Settings
+from components.tools.cli.status import Selection, show
+from components.tools.cli.watch.texts import cells, facts
+from components.tools.overview.sharing import cpu_stacks_of
+from schemas.enums import ConnectionState, SyncState
+from schemas.performance import Indicator, PerfState, Watched, WorkloadHealth
+from tests.cli.fleet import picture, well
+from tests.overview.shared_node import NODE, SLOW, about, between_peaks, demand, health, holds
+from tests.overview.test_sharing import row
+
+
+def status(messages, wide):
+    screen = Console(file=io.StringIO(), width=200)
+    show(picture(messages), screen, Settings(), Selection(wide=wide))
+    return screen.file.getvalue()
+
+
+@pytest.mark.parametrize("wide", [False, True])
+def test_status_names_both_and_says_why_a_job_does_not_borrow(wide):
+    text = status(between_peaks(), wide)
+    assert "headroom 1.8" in text and "borrowed 6.6" in text and "6.6 extra" not in text
+    refused = demand("indexer", 400, 0, 400, not_borrowing="camera depends on it")
+    assert "does not borrow: camera depends on it" in status([*between_peaks(), refused], wide)
+
+
+def test_watch_names_both():
+    camera, indexer = (row(picture(between_peaks()), name) for name in ("camera", "indexer"))
+    assert "headroom 1.8" in cells(camera, 160)[-1].plain
+    assert "peak     2 CPU · ready" in facts(camera).plain
+    assert cells(indexer, 160)[-1].plain == "own 0.4 CPU, borrowed 6.6"
+
+
+def test_headroom_is_allocated_and_unused_and_borrowed_cpu_is_the_reverse():
+    allocated, used = cpu_stacks_of(picture(between_peaks()))[NODE].values()
+    assert [one.text for one in allocated] == [
+        "camera 0.2",
+        "camera headroom 1.8",
+        "indexer 0.4",
+        "reserved 0.8",
+        "free 4.8",
+    ]
+    assert [one.text for one in used] == [
+        "camera 0.2",
+        "indexer 0.4",
+        "indexer borrows 6",
+        "others 0.6",
+        "idle 0.8",
+    ]
+    assert sum(one.amount for one in allocated) == sum(one.amount for one in used) == 8000
+
+
+BUSY = (Indicator(metric="cpu_percent", value=99, threshold=90),)
+SILENT = (Watched(metric="latency_ms", threshold=300, fresh=False),)
+NOBODY_JUDGES = [
+    one.model_copy(update={"state": ConnectionState.LOST})
+    for one in well(NODE)
+    if getattr(one, "component", None) == "monitoring_server"
+]
+
+
+@pytest.mark.parametrize(
+    ("name", "messages", "state"),
+    [
+        ("camera", [], "in time"),
+        ("camera", NOBODY_JUDGES, "running"),
+        ("camera", [WorkloadHealth(watched=SILENT, **about("camera"))], "no samples"),
+        ("camera", [health("camera", oom_kills=1)], "needs attention"),
+        ("camera", [PerfState(episode_id="p", since=1, indicators=SLOW, **about("camera"))], "late"),
+        ("camera", [holds("camera", 2000).model_copy(update={"sync_state": SyncState.FAILED})], "scaling failed"),
+        ("indexer", [], "background"),
+        ("indexer", [PerfState(episode_id="p", since=1, indicators=BUSY, **about("indexer"))], "held back"),
+    ],
+)
+def test_a_workload_is_in_time_only_if_somebody_looked(name, messages, state):
+    assert row(picture([*between_peaks(), *messages]), name).plain_state == state
