@@ -43,17 +43,13 @@ def _release(
 
 
 def _of_unit(record: WorkloadRecord, container: ContainerReport) -> Edits:
-    """A unit's limit that is only a ceiling above the container's own counts if the desired one no longer fits."""
+    """A unit's limit that is only a ceiling above the container's own is left to `_of_parents`."""
     if (unit := container.unit) is None:
         return
     for name, now in unit.stated.items():
-        if (before := record.unit_limits.get(name, now)) == now:
-            continue
-        if name in ROOMS and not unit.scaled and _has_own(record, name):
-            ceiling = _ceiling(container.parents or (), name)
-            if ceiling is None or (record.desired_limits.number(name) or 0) <= ceiling:
-                continue
-        yield name, f"{unit.name} now states {now or f'no {name}'} (before: {before or 'none'})"
+        only_ceiling = name in ROOMS and not unit.scaled and _has_own(record, name)
+        if (before := record.unit_limits.get(name, now)) != now and not only_ceiling:
+            yield name, f"{unit.name} now states {now or f'no {name}'} (before: {before or 'none'})"
 
 
 def _of_options(record: WorkloadRecord, container: ContainerReport) -> Edits:
@@ -66,12 +62,18 @@ def _of_options(record: WorkloadRecord, container: ContainerReport) -> Edits:
 
 
 def _of_parents(record: WorkloadRecord, container: ContainerReport) -> Edits:
-    """A container without a limit has that of its pod or slice. After a loan, that value is the desired one."""
-    if not record.parents or container.actual is None:
+    """A container without a limit has that of its pod or slice. After a loan, that value is the desired one.
+
+    A unit that is no longer scaled becomes a parent.
+    """
+    if container.actual is None or record.parents == (parents := container.parents or ()):
         return
+    unit = [one for one in parents if container.unit and one.id.endswith(container.unit.name)]
     for name, desired in record.desired_limits.only(ROOMS).numbers.items():
-        before, now = _ceiling(record.parents, name), _ceiling(container.parents or (), name)
-        if desired == before != now and not (_has_own(record, name) or record.unit_limits.get(name)):
+        before, now = _ceiling(record.parents, name), _ceiling(parents, name)
+        if (most := _ceiling(unit, name)) and KINDS[name].exceeds(desired, most):
+            yield name, f"its unit now allows only {name} {KINDS[name].show(most)}"
+        elif desired == before != now and not (_has_own(record, name) or record.unit_limits.get(name)):
             shown = f"no {name}" if now is None else f"{name} {KINDS[name].show(now)}"
             yield name, f"its pod or slice now has {shown} (before: {KINDS[name].show(desired)})"
 

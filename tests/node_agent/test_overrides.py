@@ -176,6 +176,7 @@ def test_a_systemd_that_is_out_of_reach_is_told_once(unit, monkeypatch, caplog):
     ("written", "stated"),
     [
         (" CPUQuota = 12.50% \r\n", "CPUQuota=12.5%"),
+        ("X=a\\\\\nCPUQuota=020%\nCPUQuota=\u00a050%\nMemoryMax=512M 1G", "CPUQuota=16%"),
         ("CPUQuota=205‰", "CPUQuota=20.5%"),
         ("CPUQuota=\\\n# why\n 150%", "CPUQuota=150%"),
         ("CPUQuota=20%\nCPUQuota=90\nCPUQuota=0%\nCPUQuota=9% # no\ncpuquota=8%\n;CPUQuota=7%", "CPUQuota=20%"),

@@ -18,7 +18,7 @@ def cam(run, cpu, percent=None, *, own=NONE, ceiling=None, options=None, **unit)
         runtime_id=f"cam-id-{run}",
         created_with=own,
         options=options,
-        parents=ceiling and (Parent(id="/above", limits=Limits(cpu_limit=ceiling)),),
+        parents=ceiling and (Parent(id="/cam.service" if percent else "/pod", limits=Limits(cpu_limit=ceiling)),),
         unit=UnitReport(name="cam.service", stated=stated, scaled=ceiling is None, **unit),
     )
 
@@ -48,6 +48,11 @@ def test_an_edit_is_seen_after_a_time_in_which_the_unit_was_unreadable(bench):
     raised(bench, cam(1, 200, 20))
     bench.snapshot(cam(1, 800), NAV)
     assert sent_at(bench, cam(2, 900, 90), NAV) == []
+
+
+def test_a_unit_that_is_no_longer_scaled_keeps_its_own_limit(bench):
+    raised(bench, cam(1, 200, 20))
+    assert sent_at(bench, cam(2, 200, 20, ceiling=200), NAV) == []
 
 
 def test_the_other_limits_stay_desired(bench):

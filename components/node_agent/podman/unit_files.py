@@ -16,15 +16,24 @@ UNSET: Final = 2**64 - 1
 """A property's value on D-Bus where the unit has no such limit."""
 IDLE: Final = 0
 
-_NUMBER: Final = r"\+?([0-9]+(?:\.[0-9]+)?)"
+_BLANKS: Final = " \t"
 _PARTS_OF: Final = {"%": 100, "‰": 1000, "‱": 10_000}
-_SUFFIXES: Final = "BKMGTPE"
-_SIZE: Final = re.compile(rf"{_NUMBER}\s*([{_SUFFIXES}]|$)\s*")
+_SUFFIXES: Final = {**{suffix: 1024 ** (6 - at) for at, suffix in enumerate("EPTGMKB")}, "": 1}
+_SIZE: Final = re.compile("".join(rf"(?:\+?([0-9]+(?:\.[0-9]*)?) *{suffix} *)?" for suffix in _SUFFIXES))
+"""A sum such as "1G 512M", the largest part first."""
+_CONTINUED: Final = re.compile(r"(?<!\\)(\\\\)*\\\n")
+
+
+def _integer(text: str) -> int:
+    """As in C, a leading zero means octal."""
+    if not re.fullmatch(r"\+?[0-9a-fA-FxX]+", text):
+        raise ValueError(text)
+    return int(text, 8 if re.match(r"\+?0[0-9]", text) else 0)
 
 
 def _share(text: str) -> Fraction:
-    found = re.fullmatch(rf"{_NUMBER}([%‰‱])", text)
-    if not found or not (share := Fraction(found[1]) / _PARTS_OF[found[2]]) or (share * 10_000).denominator > 1:
+    found = re.fullmatch(r"([^.]+)(\.[0-9]{1,2})?([%‰‱])", text)
+    if not found or not (share := (_integer(found[1]) + Fraction(found[2] or 0)) / _PARTS_OF[found[3]]):
         raise ValueError(text)
     return share
 
@@ -38,16 +47,17 @@ def _size(text: str) -> int:
         return UNSET
     if text[-1] in _PARTS_OF and (share := _share(text)) <= 1:
         return int(share * os.sysconf("SC_PHYS_PAGES")) * os.sysconf("SC_PAGE_SIZE")
-    size = sum(int(Fraction(n) * 1024 ** _SUFFIXES.index(suffix)) for n, suffix in _SIZE.findall(text))
-    if _SIZE.sub("", text) or not 0 < size < UNSET:
+    parts = found.groups("0") if (found := _SIZE.fullmatch(text)) else ()
+    size = sum(int(Fraction(part) * factor) for part, factor in zip(parts, _SUFFIXES.values(), strict=False))
+    if not 0 < size < UNSET:
         raise ValueError(text)
     return size
 
 
 def _count(text: str, most: int) -> int:
-    if not 0 < int(text) <= most:
+    if not 0 < (count := _integer(text)) <= most:
         raise ValueError(text)
-    return int(text)
+    return count
 
 
 def _in_mib(size: int) -> str:
@@ -96,12 +106,12 @@ def parse(texts: Iterable[str]) -> Properties:
 def _service_lines(text: str) -> Iterator[tuple[str, str]]:
     lines = (line for line in re.split(r"\r\n?|\n", text) if not line.lstrip().startswith(("#", ";")))
     section = ""
-    for line in map(str.strip, "\n".join(lines).replace("\\\n", " ").split("\n")):
+    for line in (one.strip(_BLANKS) for one in _CONTINUED.sub(" ", "\n".join(lines)).split("\n")):
         key, equals, value = line.partition("=")
         if line.startswith("["):
             section = line
         elif equals and section == "[Service]":
-            yield key.strip(), value.strip()
+            yield key.strip(_BLANKS), value.strip(_BLANKS)
 
 
 def as_line(name: str, value: int) -> str:
