@@ -12,8 +12,8 @@ PATIENCE_S: Final = 1200.0
 LOOK_S: Final = 4.0
 SUDO: Final = 'sudo() { "$@"; }'
 """The machine has none, and root needs none."""
-PATIENT: Final = r"sed -i '/^\[node_agent\]/a call_timeout_s = 60\nmetrics_interval_s = 5'"
-"""For a file of configuration: an emulated Podman needs ten seconds to say what it is, and measuring is slow."""
+PATIENT: Final = r"sed -i '/^\[node_agent\]/a metrics_interval_s = 5'"
+"""For a file of configuration: an emulated machine is slow to measure."""
 BUSY_PID: Final = "$(pgrep -nf '^busybox sh -c while')"
 """Of the one busy container."""
 QUOTA: Final = f"cat /sys/fs/cgroup$(cut -d: -f3 /proc/{BUSY_PID}/cgroup)/cpu.max"

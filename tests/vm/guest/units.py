@@ -166,7 +166,7 @@ def start_quadlets(bench, stack):
 
 
 def start_piriscale(url, folder, port):
-    agent = {"node": NODE, "podman_url": url, "call_timeout_s": 60, "metrics_interval_s": 5}
+    agent = {"node": NODE, "podman_url": url, "metrics_interval_s": 5}
     body = {
         "broker": {"url": f"mqtt://127.0.0.1:{port}"},
         "node_agent": {**agent, "state_dir": str(folder / "agent")},

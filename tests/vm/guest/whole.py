@@ -133,7 +133,6 @@ def drive(bench: Bench, url: str, folder: Path) -> dict[str, Any]:
         "node": NODE,
         "podman_url": url,
         "state_dir": str(folder / "agent"),
-        "call_timeout_s": 60,
         "metrics_interval_s": METRICS_INTERVAL_S,
     }
     body: dict[str, dict[str, Any]] = {
