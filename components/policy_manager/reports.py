@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import replace
 
+from components.common.label_scope import without
 from components.common.pauses import after
 from components.common.pullpiri.labels import labels_of
 from components.common.signs import Signs
@@ -29,7 +30,9 @@ def on_state(state: State, reported: ResourceState, work: Work) -> None:
     node, before = state.mark_changed(workload), workload.reported
     last_seen = before.state.actual or before.last_seen if before else Limits()
     workload.reported, node.state_at = Reported(reported, work.at, last_seen), work.at
-    if before is None or before.state.policy != reported.policy:
+    # A ResourceManager before 0.4.0 drops the class from the labels that the agent has reported.
+    known = workload.report and workload.labels and without(workload.labels, ["workload_class"]) == reported.policy
+    if not known and (before is None or before.state.policy != reported.policy):
         state.resolve_policy(workload, reported.policy)
     if reported.actual is not None and (before is None or before.state.actual is None):
         node.newest, workload.refusals = workload.name, {}

@@ -1,16 +1,19 @@
 """A background job borrows idle CPU while it yields to everybody, and is an ordinary job otherwise."""
 
 from contextlib import closing
+from itertools import pairwise
 
 import pytest
 
 from components.common.component import Refusal
+from components.resource_manager import containers
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.enums import OnShortage, Reason
+from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.node import CpuPlace
-from schemas.performance import PerfDegraded
+from schemas.performance import PerfDegraded, PerfOutcome
 from schemas.resources import ResourceState
 from schemas.scaling import NodeLoans, ScalingControl
 from tests.integration.queues import QueueVehicle
@@ -32,6 +35,10 @@ def allocated(car):
     return car.retained[f"resources/capacity/{NODE}"].allocated.cpu
 
 
+def release(car):
+    car.publish(Cleared(ResourceState, {"node": NODE, "workload_id": "xz"}))
+
+
 def cpu_s(car, name="xz"):
     return car.runtime.read(car.runtime.find(name)).cpu_time_us / 1e6
 
@@ -40,7 +47,9 @@ def cpu_s(car, name="xz"):
 def car(tmp_path):
     """An idle service has 1000m of its own."""
     modes = [{"mode": "parking", "workload": "xz", "class": "service"}, {"mode": "hot", "max": {"cpu": "100m"}}]
-    with closing(QueueVehicle(journal=tmp_path / "journal", policy=modes)) as car:
+    with closing(
+        QueueVehicle(journal=tmp_path / "journal", policy=modes, resource_manager={"absent_hold_s": 5})
+    ) as car:
         car.serve("map", 1000)
         yield car
 
@@ -67,6 +76,7 @@ def test_the_loan_follows_the_use_of_others_and_keeps_the_reserve_free(lent):
     lent.runtime.services["map"].load = 0
     lent.wait(70)
     assert lent.cpu("xz") > CAPACITY - 150
+    assert all(later.ts - one.ts >= 10_000 for one, later in pairwise(lent.actions("xz")[1:]))
 
 
 def test_peaks_cost_a_job_few_scalings_and_no_raise_waits_for_it():
@@ -107,9 +117,9 @@ def test_a_job_without_a_limit_only_gets_the_weight_and_its_use_blocks_nobody(ca
 @pytest.mark.parametrize(
     "event",
     [
-        lambda car: car.publish(Cleared(ResourceState, {"node": NODE, "workload_id": "xz"})),
+        release,
         lambda car: car.restart_policy_manager(),
-        lambda car: car.restart_policy_manager(loses_journal=True),
+        lambda car: (car.restart_policy_manager(loses_journal=True), car.wait(3), release(car)),
         lambda car: (car.runtime.restart("xz"), car.changed()),
         lambda car: car.runtime.set_limits("xz", Limits(cpu_shares=1024)),
         lambda car: car.publish(ScalingControl(paused=True)),
@@ -171,10 +181,14 @@ def test_a_loan_ends_during_a_pause_too(lent):
     lent.until(lambda: lent.cpu("xz") == 200, 1)
 
 
-def test_nothing_is_borrowed_from_a_resource_manager_that_does_not_answer(car):
+def test_nothing_is_borrowed_from_a_resource_manager_that_does_not_answer(car, monkeypatch):
+    monkeypatch.setattr(containers, "labels_of", lambda *_: OwnPolicy())  # it does not know the label either
     car.components[0].handlers[WorkloadDemand] = lambda *_: []
     add_job(car)
-    car.wait(15)
+    car.wait(10)
+    car.restart_policy_manager()
+    car.wait(5)
+    assert car.changes("xz", "cpu_shares") == [2]
     assert max(car.changes("xz")) == CAPACITY - 1000 and "0.4.0 or later" in car.plan("xz").attention
 
 
@@ -199,3 +213,39 @@ def test_a_borrower_still_gets_memory(lent):
     lent.runtime.oom_kill("xz")
     lent.changed()
     lent.until(lambda: lent.changes("xz", "memory_limit") == [512], 5)
+
+
+def test_extra_from_before_becomes_a_part_of_the_loan(lent):
+    lent.enter("parking")
+    lent.until(lambda: lent.cpu("xz") == 800, 15)
+    lent.enter(None)
+    add_job(lent, "gz", priority="9")
+    lent.until(lambda: lent.cpu("xz") == 200, 30)
+
+
+def returns_after_its_hold(car):
+    car.publish(ScalingControl(paused=True, workload="xz"))
+    for change in car.runtime.stop, car.runtime.restart:
+        change("xz")
+        car.changed()
+        car.wait(7)
+
+
+@pytest.mark.parametrize("event", [returns_after_its_hold, lambda car: car.enter("parking")])
+def test_the_end_of_a_loan_neither_frees_nor_takes_capacity(car, event):
+    add_job(car, cpu_max="500m")
+    car.add_job(priority="60", cpu_max="600m" if event is returns_after_its_hold else "2")
+    car.wait(10)
+    began = car.seconds
+    assert (car.cpu("xz"), car.cpu("job")) == (500, 600)
+    event(car)
+    car.wait(3)
+    assert car.cpu("xz") == 200 and not car.actions("job", began), car.history()
+
+
+def test_a_late_background_job_asks_for_no_weight(car):
+    car.serve("xz", None, {"class": "background"}, load=2, threads=2)
+    car.runtime.services["map"].load = 0.7
+    car.wait(10)
+    outcomes = car.all(PerfOutcome, "xz")
+    assert outcomes and not any(one.limit == "cpu_shares" for it in outcomes for one in it.diagnoses or ())
