@@ -12,6 +12,8 @@ _SAFER: Final[Mapping[str, Callable[[Any, Any], Any]]] = {
     "workload_class": max,  # "service"
 }
 """The labels that protect a container, each with the choice of the safer of two values."""
+PROTECTIVE: Final = {"enabled": False, "observe": True, "reclaim": False, "lend": False, "scale_unit": False}
+"""The switches among them, each with the value that protects."""
 _OF_ALL_MEMBERS: Final = frozenset({"enabled", "observe", "from_model"})
 _REMARKS: Final = ("unreadable", "warnings")
 
@@ -36,6 +38,17 @@ def combine(*policies: OwnPolicy | None) -> OwnPolicy | None:
 def protections(own: OwnPolicy) -> OwnPolicy:
     """Only the labels that protect a container. An unreadable bound is one of them."""
     return without(own, OwnPolicy.model_fields.keys() - {*_SAFER, "unreadable"})
+
+
+def restraints(own: OwnPolicy) -> OwnPolicy | None:
+    """Of the protections only those that allow nothing, unlike `lend=true`; None: there are none."""
+    kept = without(protections(own), (name for name, value in PROTECTIVE.items() if getattr(own, name) != value))
+    return kept if kept.held or kept.model_dump(exclude_none=True, exclude={"unreadable"}) else None
+
+
+def of_other_members(own: OwnPolicy) -> OwnPolicy:
+    """What a member's labels say about the rest of its group."""
+    return without(own, OwnPolicy.model_fields.keys() - _OF_ALL_MEMBERS) if own.container else own
 
 
 def without(own: OwnPolicy, fields: Iterable[str]) -> OwnPolicy:

@@ -3,8 +3,10 @@
 import logging
 import math
 
+from components.common.pullpiri.labels import labels_by_name
 from components.common.pullpiri.models import Described, read_models
 from components.common.settings import PolicySettings, Settings
+from schemas.labels import OwnPolicy
 from schemas.limits import SETTINGS, Limits
 
 _log = logging.getLogger(__name__)
@@ -32,7 +34,7 @@ def with_models(settings: Settings) -> Settings:
         for one in found.values()
         if (given := in_mode.policy_of(one.workload, one.labels.name or one.model)).mode == in_mode.mode
     ]
-    labels = {name: one.labels for name, one in found.items()}
+    labels = labels_by_name(found.values())
     return settings.model_copy(update={"policy": (*own, *settings.policy)}).warned(warnings).labelled(labels)
 
 
@@ -50,7 +52,13 @@ def _filled(given: PolicySettings, one: Described, factor: float | None) -> Poli
 
 
 def _unlabelled(bounds: Limits, one: Described, end: str) -> Limits:
-    """The bounds for which the model has no label such as `cpu-max`. In a policy they would override it."""
-    return bounds.only(
-        {name for name, (key, _) in SETTINGS.items() if getattr(one.labels, f"{key}_{end}", None) is None}
-    )
+    """The bounds for which the model has no label such as `cpu-max`. In a policy they would override it.
+
+    A misplaced label may only lower a bound.
+    """
+
+    def labelled(labels: OwnPolicy) -> Limits:
+        return Limits(**{name: getattr(labels, f"{key}_{end}", None) for name, (key, _) in SETTINGS.items()})
+
+    unnamed = SETTINGS.keys() - labelled(one.placed or one.labels).numbers.keys()
+    return bounds.only(unnamed).at_most(labelled(one.labels))

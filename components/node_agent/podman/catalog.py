@@ -15,6 +15,7 @@ from pydantic import ValidationError
 
 from components.common.label_scope import combine
 from components.common.labels import own_policy
+from components.common.pullpiri.labels import of_model
 from components.node_agent.podman.kinds import CGROUP_KINDS
 from components.node_agent.podman.rest import PodmanRest
 from components.node_agent.runtime import (
@@ -28,7 +29,7 @@ from components.node_agent.runtime import (
 )
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits
-from schemas.node import STATED_MAX
+from schemas.node import MODEL_LABEL, STATED_MAX
 
 _log = logging.getLogger(__name__)
 
@@ -241,9 +242,12 @@ class Catalog:
                     _log.warning("cannot inspect %s: %s", container.name, error)
                     inspections_left = 0
             earlier = self._starts.get(container.id)  # labels do not change between runs
-            further = earlier.further_labels if earlier else self._model_labels.get(container.name)
+            further = earlier.further_labels if earlier else self._of_model(container)
             exact.append(known or replace(container, further_labels=further))
         return exact
+
+    def _of_model(self, container: Container) -> OwnPolicy | None:
+        return of_model(self._model_labels, container.name, container.labels.get(MODEL_LABEL, ""))
 
     def inspect(self, workload: str) -> Container:
         """Ask Podman for one container. It replaces any other container with the same name."""
@@ -253,7 +257,7 @@ class Catalog:
         if kind == "container" and container.address is None:  # a pod's members use its infra container's network
             with suppress(UnknownContainerError):
                 container = replace(container, address=_address(self._rest.inspect(owner)))
-        further = combine(container.further_labels, self._pod_labels(body), self._model_labels.get(container.name))
+        further = combine(container.further_labels, self._pod_labels(body), self._of_model(container))
         container = replace(container, further_labels=further)
         with self._lock:
             if first := self._starts.get(container.id):
