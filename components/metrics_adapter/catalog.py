@@ -34,6 +34,10 @@ _STREAMS: Final = {
     ),
     "grpc_service": ("grpc.health.v1.Health",),
 }
+ONE_WAY_STREAMS: Final = frozenset(
+    ("grpc_type", kind) for kind in _STREAMS["grpc_type"] if "bidi" not in kind.lower()
+)
+"""They are the requests of a service that has no others."""
 
 CATALOG: Final = (
     # Proxies

@@ -7,8 +7,16 @@ from typing import Final, NamedTuple, NoReturn
 from urllib.parse import urlsplit
 
 from components.common.source_settings import SourceSettings
-from components.metrics_adapter.catalog import candidates, guessed, known_unit, look_up, own_first, well_known
-from components.metrics_adapter.exclusion import excluded
+from components.metrics_adapter.catalog import (
+    ONE_WAY_STREAMS,
+    candidates,
+    guessed,
+    known_unit,
+    look_up,
+    own_first,
+    well_known,
+)
+from components.metrics_adapter.exclusion import Label, excluded
 from components.metrics_adapter.scrape import Labels, Scrape, Series, lines_about
 from components.metrics_adapter.source import LATENCY, SourceError, Spec, some, unit_named
 
@@ -79,7 +87,7 @@ def select(body: bytes, name: str, settings: SourceSettings, *, as_latency: bool
     if labels and not (values or buckets) and (others := scrape.series(summed, {})):
         there = some(sorted({f"{key}={value}" for series in others for key, value in series}))
         raise SourceError(f"no series of {name} has these labels; there are {there or 'no labels'}")
-    if unwanted := set(_unwanted([*(values or buckets), *counts], name, settings)):
+    if unwanted := _unwanted([*(values or buckets), *counts], name, kind, settings):
         values, counts, buckets = (
             {key: value for key, value in part.items() if unwanted.isdisjoint(key)}
             for part in (values, counts, buckets)
@@ -88,12 +96,19 @@ def select(body: bytes, name: str, settings: SourceSettings, *, as_latency: bool
     return Scraped(name, kind, unit_of(name, scrape), values, counts, buckets, left_out)
 
 
-def _unwanted(series: list[Labels], name: str, settings: SourceSettings) -> Iterator[tuple[str, str]]:
-    """The labels of `exclude`, and those of scrapes and streams unless `labels` asks for them."""
+def _unwanted(series: list[Labels], name: str, kind: str, settings: SourceSettings) -> set[Label]:
+    """The labels by which series are left out. Unasked, that is never all of a gauge or of a streaming service."""
+    every = {label for labels in series for label in labels}
+    unasked = set(_of_no_request(every, name, settings))
+    if not any(map(unasked.isdisjoint, series)):
+        unasked = set() if kind == "gauge" else unasked - ONE_WAY_STREAMS
+    return unasked | excluded(every, settings.exclude)
+
+
+def _of_no_request(every: set[Label], name: str, settings: SourceSettings) -> Iterator[Label]:
+    """The labels of scrapes and streams, unless `labels` asks for them."""
     known = look_up(name)
     own_path = urlsplit(settings.address).path.strip("/")  # empty: a port of its own, and / is the application's
-    every = {label for labels in series for label in labels}
-    yield from excluded(every, settings.exclude)
     for key, value in every:
         scraped = own_path and value.removeprefix("GET ").strip("/") == own_path and _ROUTE_LABEL.search(key)
         no_request = scraped or (known and value in known.exclude.get(key, ()))

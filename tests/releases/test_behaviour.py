@@ -54,6 +54,10 @@ CASES = {
     "the same in a file": case(
         OLD, LATE, histogram("a", 4), source('metric = "a"', 'as = "latency_ms"'), latency_ms=4
     ),
+    "only streams": case(
+        OLD, SCRAPED, histogram("grpc_server_handling_seconds", 0.004, 'grpc_type="server_stream"'), latency_ms=4
+    ),
+    "a label like our path": case(OLD, FRAMES, 'camera_fps{endpoint="metrics"} 9\n', fps=9),
     "a declared unit": case(NEW, f"{SCRAPED} metric=a", "# UNIT a s\n" + histogram("a", 0.004), latency_ms=4),
     "Envoy's connections": case(NEW, SCRAPED, histogram("envoy_http_downstream_cx_length_ms", 9)),
     "running requests": case(NEW, SCRAPED, histogram("http_server_requests_active_seconds", 0.009)),
