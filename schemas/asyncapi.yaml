@@ -2504,7 +2504,7 @@ components:
         location: $message.payload#/action_id
     PerfEffect:
       name: PerfEffect
-      summary: Whether a scaling helped. All raises of an episode get the same verdict.
+      summary: Whether a scaling helped. All raises of an episode get the same verdict. A later one replaces it.
       payload:
         $ref: '#/components/schemas/PerfEffect'
       examples:
@@ -4837,6 +4837,12 @@ components:
           minimum: 0
           type: number
           description: 'CPU in use on its node, %; absent: not known'
+        trends:
+          items:
+            $ref: '#/components/schemas/Trend'
+          maxItems: 64
+          type: array
+          description: 'of the application''s metrics in the episode; absent: not known'
         status:
           const: DEGRADED
           default: DEGRADED
@@ -4852,7 +4858,7 @@ components:
       - node
       - workload_id
     PerfEffect:
-      description: Whether a scaling helped. All raises of an episode get the same verdict.
+      description: Whether a scaling helped. All raises of an episode get the same verdict. A later one replaces it.
       properties:
         v:
           const: 1
@@ -4911,13 +4917,21 @@ components:
           type: number
           description: the metric's threshold
         helped:
-          description: the metric ended good or 10 % better, and the earlier limit was too low
+          description: the metric became better beyond its noise, and the earlier limit was too low
           type: boolean
         message:
           default: ''
           maxLength: 4096
           type: string
           description: an explanation for people, with numbers and units
+        verdict:
+          description: 'absent: the sender tells only `helped`'
+          allOf:
+          - $ref: '#/components/schemas/RaiseVerdict'
+        doubt:
+          maxLength: 4096
+          type: string
+          description: the reason for CANNOT_TELL, in words
       type: object
       required:
       - event_id
@@ -5057,6 +5071,12 @@ components:
           minimum: 0
           type: number
           description: 'CPU in use on its node, %; absent: not known'
+        trends:
+          items:
+            $ref: '#/components/schemas/Trend'
+          maxItems: 64
+          type: array
+          description: 'of the application''s metrics in the episode; absent: not known'
         status:
           const: RECOVERED
           default: RECOVERED
@@ -5153,6 +5173,14 @@ components:
       - updating
       - confirming
       - done
+      type: string
+    RaiseVerdict:
+      description: What the raises of an episode did.
+      enum:
+      - HELPED
+      - DID_NOT_HELP
+      - NEEDLESS
+      - CANNOT_TELL
       type: string
     Reason:
       description: Why something was refused, failed or not done. The `message` next to it has the numbers.
@@ -6012,6 +6040,30 @@ components:
       - SUCCEEDED
       - FAILED
       type: string
+    Trend:
+      description: How an application's metric has moved. It tells the effect of a raise from chance.
+      properties:
+        metric:
+          maxLength: 128
+          minLength: 1
+          type: string
+          description: latency_ms, throughput, fps, a name in `values`, cpu_percent, throttled_percent or memory_percent
+        noise:
+          description: standard deviation of its last samples, without steps and slopes
+          minimum: 0
+          type: number
+        improving_s:
+          description: the longest that it can have been getting better, seconds
+          minimum: 0
+          type: number
+        before_at_limit:
+          type: number
+          description: its median before the episode, if the workload was saturated then, and yet in time
+      required:
+      - metric
+      - noise
+      - improving_s
+      type: object
     UnitReport:
       description: The systemd unit that holds one container alone, as a quadlet's does.
       properties:

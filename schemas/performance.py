@@ -20,6 +20,25 @@ NEEDLESS: Final = "; the raise was needless"
 """Ends the message of an effect whose metric became better by itself."""
 
 
+class RaiseVerdict(StrEnum):
+    """What the raises of an episode did."""
+
+    HELPED = "HELPED"
+    DID_NOT_HELP = "DID_NOT_HELP"
+    NEEDLESS = "NEEDLESS"
+    CANNOT_TELL = "CANNOT_TELL"
+
+    @property
+    def words(self) -> str:
+        """The verdict for people."""
+        return self.lower().replace("_", " ")
+
+    @property
+    def in_vain(self) -> bool:
+        """Whether the raises are known to have done nothing."""
+        return self in (RaiseVerdict.DID_NOT_HELP, RaiseVerdict.NEEDLESS)
+
+
 class Ending(StrEnum):
     """How an episode ended."""
 
@@ -88,6 +107,17 @@ class Indicator(Frozen):
         return self.value < self.threshold if self.lower_is_worse else self.value > self.threshold
 
 
+class Trend(Frozen):
+    """How an application's metric has moved. It tells the effect of a raise from chance."""
+
+    metric: Annotated[str, Field(min_length=1, max_length=128)]
+    noise: Measure = Field(description="standard deviation of its last samples, without steps and slopes")
+    improving_s: Measure = Field(description="the longest that it can have been getting better, seconds")
+    before_at_limit: Annotated[float, Field(allow_inf_nan=False)] | None = Field(
+        None, description="its median before the episode, if the workload was saturated then, and yet in time"
+    )
+
+
 class PerfEvent(Message):
     """The fields of both performance events. An event is repeated until its outcome arrives."""
 
@@ -102,6 +132,9 @@ class PerfEvent(Message):
     limits: Limits | None = Field(None, description="limits in force as last sampled; absent: not known")
     strain: Strain | None = Field(None, description="signs of shortage in the window; absent: not known")
     node_cpu_percent: Measure | None = Field(None, description="CPU in use on its node, %; absent: not known")
+    trends: Annotated[tuple[Trend, ...], Field(max_length=64)] | None = Field(
+        None, description="of the application's metrics in the episode; absent: not known"
+    )
 
 
 class PerfDegraded(PerfEvent):
@@ -183,7 +216,7 @@ class WorkloadHealth(Message):
 
 
 class PerfEffect(Message):
-    """Whether a scaling helped. All raises of an episode get the same verdict."""
+    """Whether a scaling helped. All raises of an episode get the same verdict. A later one replaces it."""
 
     event_id: Id
     episode_id: Id
@@ -196,8 +229,18 @@ class PerfEffect(Message):
     threshold: Annotated[float, Field(allow_inf_nan=False)] | None = Field(
         None, description="the metric's threshold"
     )
-    helped: bool = Field(description="the metric ended good or 10 % better, and the earlier limit was too low")
+    helped: bool = Field(
+        description="the metric became better beyond its noise, and the earlier limit was too low"
+    )
     message: Text = ""
+    verdict: RaiseVerdict | None = Field(None, description="absent: the sender tells only `helped`")
+    doubt: Text | None = Field(None, description="the reason for CANNOT_TELL, in words")
+
+    @property
+    def judged(self) -> RaiseVerdict:
+        """The verdict, also of a sender that tells only `helped`."""
+        in_vain = RaiseVerdict.NEEDLESS if self.message.endswith(NEEDLESS) else RaiseVerdict.DID_NOT_HELP
+        return self.verdict or (RaiseVerdict.HELPED if self.helped else in_vain)
 
 
 class PerfOutcome(Message):

@@ -59,11 +59,11 @@ class Episode:
     killed_at_limit_mib: int = 0
     """The memory limit of a kill that the newest event reported. More kills under it wait for a regular event."""
     load: Load | None = None
-    """None: no metric of the application is bad, or it used next to no CPU."""
+    """None: it is only busy, or it used next to no CPU."""
     untold: Ending | None = None
     """How it ended in silence. Its recovery event follows when good samples come again."""
 
     def note_load(self, cpu: int, memory_limit: int | None) -> None:
-        """Note the use in an event about a metric of the application. The first one counts."""
+        """Note the use in an event that tells it late. The first one counts."""
         if self.load is None and cpu >= LOAD_MILLICORES:
             self.load = Load(cpu, memory_limit)

@@ -233,8 +233,7 @@ class MonitoringServer(Component):
         episode = self._open.inherited(workload, now) or Episode(
             self._new_id(), workload.first_bad_at(now.monotonic)
         )
-        workload.episode = episode
-        workload.new_status(now.monotonic)  # adds the degraded metrics to the episode
+        workload.begin_episode(episode, now.monotonic)
         return self._degraded(workload, episode, now)
 
     def _degraded(self, workload: Workload, episode: Episode, now: Instant) -> list[Output]:
@@ -248,7 +247,8 @@ class MonitoringServer(Component):
         )
         episode.raised_at = workload.acted_at = now.monotonic
         episode.grade = workload.grade(episode, now.monotonic)
-        if event.usage and event.limits and any(one.is_app_metric and one.over for one in event.indicators):
+        late = any(one.tells_lateness and one.over for one in event.indicators)
+        if late and event.usage and event.limits and not workload.starting(now.monotonic):
             episode.note_load(event.usage.cpu, event.limits.memory_limit)
         killed = event.strain and event.strain.oom_kills and event.limits and event.limits.memory_limit
         episode.killed_at_limit_mib, workload.pending_kills = killed or 0, None
@@ -296,6 +296,7 @@ class MonitoringServer(Component):
             node=workload.node,
             workload_id=workload.name,
             indicators=workload.indicators(at),
+            trends=workload.trends(episode, at) or None,
             usage=usage,
             limits=use.limits if use else None,
             strain=strain,

@@ -12,12 +12,13 @@ from components.monitoring_server.lasting import GREEDY_S, STARVING_S, Stretch, 
 from components.monitoring_server.memory import Growth, fills
 from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER, Pace
 from components.monitoring_server.rules import CPU, MEMORY, THROTTLED, Rules
+from components.monitoring_server.trend import TrendMeter
 from components.monitoring_server.window import Window
 from schemas.enums import PerfStatus
 from schemas.limits import SCALED, Amount
 from schemas.metrics import AppMetrics, ContainerUse, Strain
 from schemas.node import ContainerReport
-from schemas.performance import HELD_BACK, USE_METRICS, Ending, Indicator
+from schemas.performance import HELD_BACK, USE_METRICS, Ending, Indicator, Trend
 
 EPISODES_SOON: Final = 10
 """This many episodes may begin in a burst; after that, one per second."""
@@ -25,6 +26,8 @@ KILL_PENDING_S: Final = 30.0
 """How long a kill waits for its event. The labels that give the threshold may come after it."""
 START_MAX_S: Final = 120.0
 """A container that has not answered its source by then is taken to run."""
+SATURATED_BEFORE_S: Final = 3.0
+"""A queue would have made a workload late by then. One that is saturated for longer takes whatever it gets."""
 NAMES_KEPT: Final = 8
 """Of the values without a threshold, this many are remembered, to tell what an application does publish."""
 _is_calm: Final = attrgetter("calm")
@@ -92,6 +95,8 @@ class Workload:
         of_app = [one for one in rules.thresholds if one.metric not in USE_METRICS]
         self._paces = {one.metric: self._paces.get(one.metric) or Pace() for one in of_app}
         self.app_windows = tuple(Window(one, rules.settings, self._paces[one.metric]) for one in of_app)
+        self._meters = {window: TrendMeter(window.threshold) for window in self.app_windows}
+        self._saturated_since: float | None = None
         uses = {one.metric: Window(one, rules.settings) for one in rules.thresholds if one not in of_app}
         self._cpu, self._throttled, self._memory = uses.get(CPU), uses.get(THROTTLED), uses.get(MEMORY)
         self._uses = tuple(uses.values())
@@ -168,6 +173,9 @@ class Workload:
             self._held.reset()
         if self.greedy is not None:
             self.greedy.add(now, span_s, shown=takes_all(use) and self._kernel_decides(now))
+        throttled = use.cpu_throttled_percent
+        saturated = throttled and self.rules.signs.saturated(use.usage.cpu, use.limits.cpu_limit, throttled)
+        self._saturated_since = (self._saturated_since or now) if saturated else None
 
     def _add_memory(
         self, window: Window, before: ContainerUse | None, use: ContainerUse, span_s: float, now: float
@@ -214,6 +222,7 @@ class Workload:
                 self.app[name] = (value, now)
         for window in self.app_windows:
             if (name := window.threshold.metric) in measures:
+                self._meters[window].add(measures[name], now)
                 burst_at = self._paces[name].burst_at
                 window.add(
                     measures[name], now, already_reported=burst_at is not None and burst_at <= self.acted_at
@@ -323,6 +332,14 @@ class Workload:
         self.awaits_first_good_sample = not fresh or not all(window.good or window.clear for window in fresh)
         return not self.awaits_first_good_sample
 
+    def begin_episode(self, episode: Episode, now: float) -> None:
+        """Open an episode about the metrics that are over their threshold."""
+        self.episode = episode
+        episode.windows.update(self._breached_windows(now))
+        saturated_s = episode.first_bad_at - (self._saturated_since or now)
+        for window, meter in self._meters.items():
+            meter.begin_episode(now, was_saturated=saturated_s >= SATURATED_BEFORE_S + (window.interval_s or 0))
+
     def end_episode(self, untold: Ending | None = None) -> None:
         """Close the open episode, if there is one. `untold` is its ending if no event has told that."""
         if self.episode is not None:
@@ -391,6 +408,11 @@ class Workload:
         about = self._reported_windows(now)
         rest = [window for window in self.app_windows if window.fresh(now) and window not in about]
         return tuple(window.indicator for window in (*about, *rest))
+
+    def trends(self, episode: Episode, now: float) -> tuple[Trend, ...]:
+        """How the application's metrics in the episode have moved."""
+        about = (one for one in self.app_windows if one in episode.windows)
+        return tuple(self._meters[one].trend(now, one.interval_s or 0) for one in about)
 
     def _reported_windows(self, now: float) -> list[Window]:
         """The metrics over their threshold. Else those of the episode that are not well yet, else all of them."""

@@ -99,4 +99,4 @@ def test_a_metric_that_became_good_by_itself_says_why_the_raise_did_not_help():
     needless = effect(helped=False).model_copy(
         update={"message": "latency_ms 900, then 95; the raise was needless"}
     )
-    assert result_of(needless) == "did not help: 900 → 95.2 ms; the raise was needless"
+    assert result_of(needless) == "needless: 900 → 95.2 ms"

@@ -110,7 +110,7 @@ class Entry:
         """Whether it was not done, or did not help."""
         done = self.end.outcome == EventOutcome.COMPLETED
         idle = self.end.outcome == EventOutcome.NOT_REQUIRED and self.end.reason is None
-        in_vain = self.effect is not None and self.effect.metric not in USE_METRICS and not self.effect.helped
+        in_vain = self.effect is not None and self.effect.metric not in USE_METRICS and self.effect.judged.in_vain
         return not (done or idle) or in_vain or self.observed
 
     def row(self, times: int = 1) -> tuple[str | Text, ...]:

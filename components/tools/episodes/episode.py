@@ -146,7 +146,7 @@ class Episode(BaseModel):
     def raised_in_vain(self) -> bool:
         """Whether the cause is a limit of its own, and more of that did not help."""
         own_limit = any(one.bottleneck in RELIEVED_BY_A_RAISE for one in self.diagnoses[:1])
-        return own_limit and self.effect is not None and not self.effect.helped
+        return own_limit and self.effect is not None and self.effect.judged.in_vain
 
     def add_sample(self, value: float, offset_ms: int) -> None:
         """Add a value of the episode's metric, measured `offset_ms` after the chart's start."""

@@ -9,7 +9,7 @@ from components.tools.episodes.remedies import Remedy, remedy_for
 from components.tools.overview.decisions import changed, result_of
 from components.tools.overview.diagnoses import name_bottleneck, some_of
 from components.tools.overview.words import lasting, listed, measure
-from schemas.performance import Ending
+from schemas.performance import Ending, RaiseVerdict
 from schemas.wording import describe_actual, for_people
 
 BARS: Final = "▁▂▃▄▅▆▇█"
@@ -59,7 +59,9 @@ def raises_of(episode: Episode) -> str:
 
 def verdict_of(episode: Episode) -> str:
     """Whether the raises helped, and how the episode ended."""
-    verdict = result_of(episode.effect) or ("no verdict" if episode.raised else "")
+    cut_off = episode.state in (EpisodeState.ENDED, EpisodeState.INTERRUPTED)
+    without = RaiseVerdict.CANNOT_TELL.words if cut_off else "no verdict"
+    verdict = result_of(episode.effect) or (without if episode.raised else "")
     ending = episode.ending.words if episode.ending else _WITHOUT_ENDING[episode.state]
     return verdict if verdict.endswith(ending) else listed(verdict, ending)
 

@@ -49,7 +49,10 @@ class Kind(StrEnum):
     """The WorkloadHealth that told of an OOM kill. A workload without a threshold has no episode for it."""
 
 
-_IN_VAIN: Final = "SELECT {} FROM entry WHERE kind = 'effect' AND instr(body, '\"helped\":false')"
+_IN_VAIN: Final = (
+    """SELECT {} FROM entry WHERE kind = 'effect' AND instr(body, '"helped":false')"""
+    """ AND NOT instr(body, '"verdict":"CANNOT_TELL"')"""
+)
 _NOT_COMPLETED: Final = """NOT instr(body, '"outcome":"COMPLETED"')"""
 _MAY_NEED_ATTENTION: Final = {
     Kind.EPISODE: """NOT (instr(body, '"state":"RECOVERED"') AND instr(body, '"helped":true'))""",

@@ -6,7 +6,7 @@ from components.tools.overview.words import compared, joined, measure, number
 from schemas.allocation import WorkloadDemand
 from schemas.enums import CauseType, Reason
 from schemas.limits import KINDS, Limits
-from schemas.performance import NEEDLESS, USE_METRICS, PerfEffect, PerfOutcome, PerfState
+from schemas.performance import USE_METRICS, PerfEffect, PerfOutcome, PerfState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from schemas.wording import describe, for_people
 
@@ -84,7 +84,7 @@ def verdict_of(effect: PerfEffect) -> str:
     """Whether a scaling helped. Only the application's own metric can tell: more use is not yet help."""
     if effect.metric in USE_METRICS:
         return "use afterwards"
-    return "helped" if effect.helped else "did not help"
+    return effect.judged.words
 
 
 def result_of(effect: PerfEffect | None) -> str:
@@ -95,4 +95,4 @@ def result_of(effect: PerfEffect | None) -> str:
         return for_people(effect.message) or f"now {measure(effect.metric, effect.after)}"
     threshold = None if effect.threshold is None else f"(threshold {number(effect.threshold)})"
     result = joined(f"{verdict_of(effect)}:", compared(effect.metric, effect.before, "→", effect.after), threshold)
-    return result + (NEEDLESS if effect.message.endswith(NEEDLESS) else "")
+    return f"{result}, but {effect.doubt}" if effect.doubt else result

@@ -29,7 +29,15 @@ from schemas.limits import Limits
 from schemas.message import Message
 from schemas.node import UpdateReply, UpdateRequest
 from schemas.operations import ComponentStatus, DeadLetter
-from schemas.performance import USE_METRICS, Ending, PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered
+from schemas.performance import (
+    USE_METRICS,
+    Ending,
+    PerfDegraded,
+    PerfEffect,
+    PerfOutcome,
+    PerfRecovered,
+    RaiseVerdict,
+)
 from schemas.resources import (
     ActualReply,
     ActualReport,
@@ -265,7 +273,9 @@ def _of_update(one: _Update, why: str) -> _Words:
 
 def level_of_effect(effect: PerfEffect) -> Level:
     """Use alone is neither good nor bad news."""
-    return Level.QUIET if effect.metric in USE_METRICS else Level.GOOD if effect.helped else Level.WARN
+    if effect.metric in USE_METRICS or effect.judged is RaiseVerdict.CANNOT_TELL:
+        return Level.QUIET
+    return Level.GOOD if effect.helped else Level.WARN
 
 
 def _in_force(actual: Limits | None) -> str:
