@@ -16,6 +16,8 @@ LOWER_IS_WORSE: Final = frozenset({"throughput"})
 HELD_BACK: Final = "held_back_percent"
 """The kernel's word that a service is late: its throttled periods, or else its time behind others."""
 USE_METRICS: Final = frozenset({"cpu_percent", "throttled_percent", "memory_percent", HELD_BACK})
+START_MAX_S: Final = 120.0
+"""A container that has not answered its source by then is taken to run."""
 NEEDLESS: Final = "; the raise was needless"
 """Ends the message of an effect whose metric became better by itself."""
 
@@ -196,7 +198,7 @@ class WatchedBy(StrEnum):
     KERNEL = "kernel"
     USE = "use"
     CALLER = "caller"
-    """A service depends on it, or is in its pod."""
+    """A service with a metric depends on it, or is in its pod."""
 
 
 class WorkloadHealth(Message):

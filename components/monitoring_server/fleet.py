@@ -145,8 +145,8 @@ class Fleet:
         return found.workloads.get(name) if found else None
 
     def called(self, node: Node) -> set[str]:
-        """The services of a node, and all that they depend on. Those are helped while a service is late."""
-        found = [name for name, one in node.workloads.items() if one.app_windows or one.rules.service]
+        """The workloads with a metric, and all that they depend on. Only a metric shows a slow dependency."""
+        found = [name for name, one in node.workloads.items() if one.app_windows]
         rest = node.workloads.keys() - found
         for name in found:  # the list grows meanwhile
             patterns, group = node.workloads[name].rules.depends_on, node.groups.get(name)

@@ -42,34 +42,37 @@ class HeldBack:
 
     def __init__(self, window: Window, rules: Rules, rivals: Rivals) -> None:
         self.window, self._rules, self._rivals = window, rules, rivals
-        self._saturated_s = 0.0
-
-    def add(self, use: ContainerUse, now: float, span_s: float) -> None:
-        """Add a sample. `span_s` is the time since the previous one. Without the class only saturation counts."""
-        rules, throttled = self._rules, use.cpu_throttled_percent
-        saturated = rules.signs.saturated(
-            use.usage.cpu, use.limits.cpu_limit, 100 if throttled is None else throttled
-        )
-        known = span_s <= rules.settings.stale_s
-        self._saturated_s = self._saturated_s + span_s if saturated and known else 0.0
-        if self._saturated_s >= (AFTER_S if rules.service else SLOW_START_S):
-            self.window.add(throttled or 100.0, now)
-            if rules.confirms:
-                self.window.fill()
-        else:
-            self.window.add(self._share(use) if rules.service else 0.0, now)
+        self.reset()
 
     def reset(self) -> None:
         """Forget the samples: another metric decides."""
         self._saturated_s = 0.0
+        """Other samples take their time off it, but no throttled fast one: its use may read low by chance."""
+        self._counts = self._rules.service
+        """Without the class nothing counts until the start has proved slow."""
         self.window.reset()
+
+    def add(self, use: ContainerUse, now: float, span_s: float) -> None:
+        """Add a sample. `span_s` is the time since the previous one."""
+        rules, enough_s = self._rules, AFTER_S if self._counts else SLOW_START_S
+        throttled = 100.0 if use.cpu_throttled_percent is None else use.cpu_throttled_percent
+        saturated = rules.signs.saturated(use.usage.cpu, use.limits.cpu_limit, throttled)
+        if saturated and span_s <= rules.settings.stale_s:
+            self._saturated_s = min(enough_s, self._saturated_s + span_s)
+        elif not use.cpu_throttled_percent or span_s > AFTER_S:
+            self._saturated_s = max(0.0, self._saturated_s - span_s)
+        proved = saturated and self._saturated_s >= enough_s
+        self._counts |= proved
+        self.window.add(throttled if proved else self._share(use) if self._counts else 0.0, now)
+        if proved and rules.confirms:
+            self.window.fill()
 
     def _share(self, use: ContainerUse) -> float:
         """Its throttled periods, or else its time behind others, in percent; 0: neither is a sign."""
         signs = self._rules.signs.cpu_in(use)
         if signs.throttled:
             return use.cpu_throttled_percent or 0.0
-        if not signs.waits:
+        if not (signs.waits and self._rules.service):
             return 0.0
         # Its own threads also wait for each other, but it cannot wait for others longer than those run.
         waits = min(use.cpu_pressure_percent or 0.0, self._rivals(use) / 10)

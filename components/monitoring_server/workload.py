@@ -18,14 +18,12 @@ from schemas.enums import PerfStatus
 from schemas.limits import SCALED, Amount
 from schemas.metrics import AppMetrics, ContainerUse, Strain
 from schemas.node import ContainerReport
-from schemas.performance import HELD_BACK, USE_METRICS, Ending, Indicator, Trend
+from schemas.performance import HELD_BACK, START_MAX_S, USE_METRICS, Ending, Indicator, Trend
 
 EPISODES_SOON: Final = 10
 """This many episodes may begin in a burst; after that, one per second."""
 KILL_PENDING_S: Final = 30.0
 """How long a kill waits for its event. The labels that give the threshold may come after it."""
-START_MAX_S: Final = 120.0
-"""A container that has not answered its source by then is taken to run."""
 SATURATED_BEFORE_S: Final = 3.0
 """A queue would have made a workload late by then. One that is saturated for longer takes whatever it gets."""
 NAMES_KEPT: Final = 8
@@ -77,7 +75,7 @@ class Workload:
         self.began_at = now
         """When the workload's run began, or when it was first seen, monotonic seconds."""
         self.awaits_first_good_sample = self.rules.startup
-        """Whether the first good sample is still awaited, which ends a start-up boost."""
+        """Whether the first good sample is still awaited, which ends the help for a start."""
         self.use, self.app = None, {}
         self._memory_limit: int | None = None
         """The limit in force, by the newest sample or snapshot. A kill can be reported with an older one."""
@@ -249,7 +247,8 @@ class Workload:
         if report.started_at != self.started_at:
             if self.started_at:
                 self.began_at, self._growth = now, None
-            self.awaits_first_good_sample, self.started_at = self.rules.startup, report.started_at
+            self.awaits_first_good_sample |= self.rules.startup
+            self.started_at = report.started_at
         if not report.running:
             self.app = {}
 
@@ -299,6 +298,7 @@ class Workload:
         if self.pending_kills is not None:
             self._apply_pending_kills(now)
         over = self._breached_windows(now)
+        self.awaits_first_good_sample |= bool(over) and self.starting(now)
         if self.episode is None:
             return PerfStatus.DEGRADED if over else None
         if over:

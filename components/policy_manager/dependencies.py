@@ -80,7 +80,7 @@ def _follow(facts: Facts, workload: Workload, of_caller: PerfEvent, work: Work) 
     if last is not None:
         usage = usage.model_copy(update={"cpu": round(last.used)})
         strain = strain.model_copy(update={"cpu_throttled_percent": last.throttled_percent})
-    app_metrics = tuple(one for one in of_caller.indicators if one.is_app_metric)
+    app_metrics = tuple(one for one in of_caller.indicators if one.tells_lateness)
     event = of_caller.model_copy(
         update={"usage": usage, "strain": strain, "limits": sample.limits, "indicators": app_metrics}
     )

@@ -4,18 +4,18 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from components.policy_manager import law, memory_growth, verdict
+from components.policy_manager import law, memory_growth, start, verdict
 from components.policy_manager.background import BORROWS
 from components.policy_manager.demand import baseline_in_mode, ceiling
 from components.policy_manager.effect import Step, reading_of, symptom_of
 from components.policy_manager.facts import Facts
-from components.policy_manager.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT, Episode, Record
+from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT, Episode, Record
 from components.policy_manager.shortage import (
     Finding,
     findings,
-    has_application_metric,
     is_about_cpu,
     memory_ran_out,
+    somebody_waits,
 )
 from schemas.diagnosis import Bottleneck
 from schemas.enums import CauseType, Reason
@@ -121,11 +121,11 @@ def _record_event(facts: Facts, event: PerfEvent) -> Record:
         last_event_at=facts.now,
         reading=reading_of(event, facts.now, facts.signs),
         symptom=symptom_of(event, facts.name),
-        urgent=has_application_metric(event),
+        urgent=somebody_waits(event),
         about_cpu=is_about_cpu(event),
         caller=None if event.workload_id == facts.name else event.workload_id,
     )
-    return replace(record, episode=episode, needed_baseline_at=facts.now)
+    return start.after_event(facts, replace(record, episode=episode, needed_baseline_at=facts.now), event)
 
 
 def _killed_at_requested_limit(facts: Facts, event: PerfEvent) -> bool:
@@ -153,15 +153,13 @@ def _cap_needs(record: Record, limits: Mapping[str, int]) -> Record:
 
 
 def recovered(facts: Facts, event: PerfEvent, open_actions: Iterable[ScalingAction] = ()) -> Decision:
-    """End the episode. Only the application's own metric ends a boost."""
+    """End the episode."""
     for action in open_actions:  # a raise can take effect before its status is here
         if action.cause.type is CauseType.PERF and _measured_under(action.target.numbers, event):
             facts = replace(facts, record=_with_step(facts.record, action, facts.now))
     own_episode = facts.record.episode is not None and facts.record.episode.caller is None
     record = end_episode(facts, event) if own_episode else facts.record
-    if not event.indicators or any(one.is_app_metric for one in event.indicators):
-        record = replace(record, boost_until=LONG_AGO)
-    return Decision(record, None, "recovered, nothing to do")
+    return Decision(start.after_event(facts, record, event), None, "recovered, nothing to do")
 
 
 def end_episode(facts: Facts, recovery: PerfEvent | None = None) -> Record:

@@ -153,9 +153,14 @@ class Facts:
         return self.borrows or bool(account and account.borrowing and CPU.exceeds(account.given, account.baseline))
 
     @property
+    def starting(self) -> bool:
+        """Whether it is in a start that is helped, by a boost or by a search."""
+        return self.now < self.record.boost_until
+
+    @property
     def boosted(self) -> bool:
         """Whether the workload's start-up boost lasts."""
-        startup, lasts = self.policy.startup, self.now < self.record.boost_until and CPU_LIMIT in self.limits
+        startup, lasts = self.policy.startup, self.starting and CPU_LIMIT in self.limits
         return lasts and startup is not None and startup.cpu > self.account(CPU_LIMIT).baseline
 
     @property

@@ -87,7 +87,7 @@ def remember_peaks(facts: Facts) -> Record:
     record, found = facts.record, facts.usage.cpu.load
     if not (record.headroom or facts.helped):
         return record
-    counts = facts.service and facts.helped and not facts.boosted and CPU_LIMIT not in facts.episode.given_up
+    counts = facts.service and facts.helped and not facts.starting and CPU_LIMIT not in facts.episode.given_up
     need = found.millicores if counts and found and found.since > record.useless_until and facts.sampled else 0
     need = min(need, ceiling(facts, CPU_LIMIT).limit) if need else 0
     if kept := facts.headroom:

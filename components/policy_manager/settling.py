@@ -6,7 +6,7 @@ from typing import Final
 
 from components.common.component import Output
 from components.common.repeater import request_id
-from components.policy_manager import background, dependencies, episodes, law, memory_growth, spare, verdict
+from components.policy_manager import background, dependencies, episodes, law, memory_growth, spare, start, verdict
 from components.policy_manager.claims import is_idle_lender
 from components.policy_manager.diagnosis import diagnose
 from components.policy_manager.facts import Facts
@@ -14,7 +14,6 @@ from components.policy_manager.fleet import Node, Workload
 from components.policy_manager.messages import action_of, demand_of, describe_dry_run, effects_of, loans_of
 from components.policy_manager.plan import Plan
 from components.policy_manager.reconcile import PEAK_FRESH_S, next_moves, reconcile
-from components.policy_manager.record import LONG_AGO
 from components.policy_manager.state import State, Work
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
@@ -29,6 +28,7 @@ ANSWER_S: Final = 1.0
 """How long an event waits for the agent to say what lenders need."""
 ASK_AGAIN_S: Final = 5.0
 _RULES: Final = (
+    start.end_if_due,
     background.drop_need,
     verdict.reconsider,
     law.remember_peaks,
@@ -72,8 +72,6 @@ def _update_record(state: State, workload: Workload, work: Work) -> Facts:
         # A restart of MonitoringServer ends an episode without a recovery.
         if work.at - facts.episode.last_event_at >= SILENT_REPEATS * state.settings.monitoring.repeat_s:
             facts = replace(facts, record=episodes.end_episode(facts))
-        if LONG_AGO < facts.record.boost_until <= work.at:
-            facts = replace(facts, record=replace(facts.record, boost_until=LONG_AGO))
         for rule in _RULES:
             if (record := rule(facts)) is not facts.record:
                 facts = replace(facts, record=record)

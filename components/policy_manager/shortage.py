@@ -46,8 +46,8 @@ def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
     found = {CPU_LIMIT: Finding(short, text, Bottleneck.CPU_LIMIT)}
 
     # A job that is merely busy gets no weight: it would cancel that of the application that waits behind it.
-    waits = cpu.waits and not cpu.throttled and has_application_metric(event)
-    by_weight = CPU_LIMIT not in facts.limits or (short and facts.overcommitted and has_application_metric(event))
+    waits = cpu.waits and not cpu.throttled and somebody_waits(event)
+    by_weight = CPU_LIMIT not in facts.limits or (short and facts.overcommitted and somebody_waits(event))
     crowded = by_weight and (event.node_cpu_percent or 0) >= NODE_BUSY_PERCENT
     if about_cpu and WEIGHT in facts.limits and not facts.yields and (waits or crowded):
         text = f"its node is {event.node_cpu_percent or 0:.0f} % busy"
@@ -69,7 +69,7 @@ def _memory_finding(facts: Facts, event: PerfEvent) -> Finding:
     high = percent >= policy.memory_percent and (facts.high_memory_is_short or not metrics)
     short = MEMORY_LIMIT in facts.limits and (high or MEMORY_METRIC in metrics or memory_ran_out(facts, event))
     bottleneck = Bottleneck.MEMORY_LIMIT
-    if not short and MEMORY_LIMIT in facts.limits and has_application_metric(event) and cache_is_short(strain):
+    if not short and MEMORY_LIMIT in facts.limits and somebody_waits(event) and cache_is_short(strain):
         short, bottleneck = True, Bottleneck.PAGE_CACHE
         text += f", but its page cache fills the rest, and it read {strain.memory_refaults} pages from disk again"
     then = event.limits.memory_limit if event.limits else None
@@ -102,9 +102,9 @@ def is_about_cpu(event: PerfEvent) -> bool:
     return _metrics(event) != {MEMORY_METRIC}
 
 
-def has_application_metric(event: PerfEvent) -> bool:
-    """Whether the application misses a threshold of its own. An event without metrics is taken at its word."""
-    return not event.indicators or any(one.is_app_metric and one.over for one in event.indicators)
+def somebody_waits(event: PerfEvent) -> bool:
+    """Whether a service is late, by its metric or the kernel. An event without metrics is taken at its word."""
+    return not event.indicators or any(one.tells_lateness and one.over for one in event.indicators)
 
 
 def memory_ran_out(facts: Facts, event: PerfEvent) -> bool:

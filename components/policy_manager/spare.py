@@ -7,6 +7,7 @@ from typing import Final
 from components.policy_manager import tuning
 from components.policy_manager.facts import Facts
 from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT, Record
+from schemas.enums import WorkloadClass
 from schemas.limits import KINDS
 
 MEMORY_MARGIN: Final = 1.1
@@ -52,6 +53,8 @@ def step_back(facts: Facts) -> Record:
 def _wait_s(facts: Facts, name: str) -> float:
     if name == CPU_LIMIT and facts.service:
         return facts.headroom_s
+    if name == WEIGHT and facts.policy.workload_class is WorkloadClass.SERVICE:  # else it is late each minute
+        return min(facts.headroom_s, tuning.HEADROOM_S)
     return facts.policy.restore_after_s or (WEIGHT_AFTER_S if name == WEIGHT else math.inf)
 
 

@@ -105,6 +105,21 @@ def test_a_start_that_is_saturated_before_the_first_answer_is_helped_until_that_
     assert [type(one) for one in monitor.latency(5) + run(monitor, 5, 300, 100, age_ms=4000)] == [PerfRecovered]
 
 
+def test_the_first_answer_is_told_also_if_the_raise_has_ended_the_episode():
+    monitor = labelled(**PROBED)
+    assert len(run(monitor, 2, 300, 100, age_ms=900) + run(monitor, 5, 500, limit=1000, age_ms=3000)) == 2
+    monitor.report(report(**PROBED).model_copy(update={"started_at": 7}))
+    assert any(isinstance(one, PerfRecovered) and one.indicators[0].is_app_metric for one in monitor.latency(5))
+
+
+def test_the_jitter_of_fast_samples_neither_hides_a_slow_start_nor_ends_its_episode():
+    monitor = labelled(**PROBED)
+    events = [
+        one for cpu in [400, 200] * 15 + [200] * 5 for one in run(monitor, 1, cpu, 100, every_s=0.1, age_ms=900)
+    ]
+    assert [type(one) for one in events] == [PerfDegraded]
+
+
 @pytest.mark.parametrize(
     ("labels", "age_ms"),
     [
@@ -141,7 +156,7 @@ def test_a_burst_now_and_then_is_no_starving():
 @pytest.mark.parametrize("caller", [{"depends_on": ("na*",)}, {"group": "pod"}])
 def test_what_a_service_depends_on_is_watched_through_it(caller):
     monitor = labelled()
-    monitor.report(report(group="pod", priority=9), report("proxy", **SERVICE, **caller))
+    monitor.report(report(group="pod", priority=9), report("proxy", **PROBED, **caller))
     beside(monitor, "proxy", 10)
     run(monitor, 20, 300, 99)
     assert (monitor.health.watched_by, monitor.health.starving, monitor.health.attention) == ("caller", None, None)
