@@ -55,7 +55,8 @@ def on_capacity(state: State, capacity: NodeCapacity, _work: Work) -> None:
 
 def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
     """Note what containers use. A saturation or a new estimate is acted on at once."""
-    state.sizing.sample(metrics, state.settings.mode, work.now)
+    known = (state.known(metrics.node, use.workload_id) for use in metrics.containers)
+    state.sizing.sample(metrics, state.settings.mode, work.now, {one.name for one in known if one and one.late})
     for use in metrics.containers:
         if workload := state.known(metrics.node, use.workload_id):
             workload.sample = use

@@ -118,7 +118,7 @@ def test_the_peak_of_an_earlier_run_is_advice_but_not_of_this_run():
 
 def test_a_kill_by_the_pods_limit_does_not_double_the_members():
     told = Observed().run(1, memory=80, oom_kills=1, oom_cause="PARENT", oom_parent_limit=600)
-    assert told.recommended.memory_limit == 104
+    assert told.recommended.memory_limit == OWN.memory_limit, "and what it used is no reason for less"
     assert "its pod, unit or node ran out" in told.message
 
 
@@ -143,4 +143,26 @@ def test_a_file_of_version_1_keeps_every_value(tmp_path):
         assert (told.observed_s, told.recommended) == (7200, Limits(cpu_limit=110, memory_limit=132))
         stored = json.loads(file.execute("SELECT body FROM records").fetchone()[0])
         assert stored == stored | body | {"image_id": "one"}
-        assert file.execute("PRAGMA user_version").fetchone() == (2,)
+        assert file.execute("PRAGMA user_version").fetchone() == (3,)
+
+
+@pytest.mark.parametrize(
+    "held",
+    [
+        {"cpu_pressure_percent": 80},
+        {"memory_pressure_percent": 40},
+        {"cpu_throttled_percent": 100, "limits": Limits(cpu_limit=140)},
+    ],
+    ids=["by other processes", "by memory", "as a lender"],
+)
+def test_use_that_was_held_back_is_no_reason_for_less(held):
+    app = Observed()
+    assert app.run(60, cpu=140, cpu_pressure_percent=3).recommended.cpu_limit < 200
+    told = app.run(60, cpu=140, **held)
+    assert told.recommended.cpu_limit == OWN.cpu_limit
+    assert "its need for CPU was hidden" in told.message
+    assert app.run(14_400, cpu=140, every_s=10).recommended.cpu_limit < 200, "it is under 1 % of the time now"
+
+
+def test_a_hidden_need_is_no_reason_for_a_first_cpu_limit():
+    assert Observed().run(60, cpu=140, cpu_pressure_percent=80, limits=Limits()).recommended.cpu_limit is None

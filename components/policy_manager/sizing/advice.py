@@ -32,6 +32,12 @@ def advise(node: str, workload: str, record: Profile) -> Recommendation:
             start,
             f"{cpu_why}, but {'needs' if record.start_cpu else 'may need'} {CPU.words(start)} to start",
         )
+    own = record.baseline
+    if usage.hidden_share > 1 - PERCENTILE and cpu < (own.cpu_limit or math.inf):
+        cpu = own.cpu_limit or 0
+        cpu_why = f"its need for CPU was hidden: it was late or held back {usage.hidden_share:.0%} of the time"
+    if usage.highest("foreign_kills") and memory < (own.memory_limit or 0):
+        memory = own.memory_limit or 0
     reasons = [cpu_why, memory_why, *_doubts(record)]
     if record.mode:
         reasons.append(f"in mode {record.mode}")

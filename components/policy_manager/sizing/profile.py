@@ -55,9 +55,11 @@ class UsageHistogram:
     """A histogram of the CPU that it needed: decayed seconds by bucket."""
     held_s: float = 0.0
     """The decayed seconds in which its CPU limit held it back."""
+    hidden_s: float = 0.0
+    """The decayed seconds in which it was late or others held it back, so that its use was only a lower bound."""
     windows: list[Window] = field(default_factory=lambda: [Window()])
 
-    def add(self, millicores: float, span: Span, *, starting: bool) -> None:
+    def add(self, millicores: float, span: Span, *, starting: bool, hidden: bool = False) -> None:
         """Count the CPU that was needed during a span."""
         seconds = span.seconds
         weight_s = STARTING_WEIGHT_S if starting else seconds
@@ -67,18 +69,25 @@ class UsageHistogram:
         self.cpu[bucket] = round(self.cpu.get(bucket, 0) + weight_s, 1)
         self.observed_s += seconds
         self.held_s += weight_s if span.held else 0
+        self.hidden_s += weight_s if hidden else 0
         self.windows[-1].cpu_held = max(self.windows[-1].cpu_held, math.ceil(millicores) if span.held else 0)
 
     def _age(self) -> None:
         kept = 0.5 ** (WINDOW_S / HALF_LIFE_S)
         self.cpu = {bucket: round(s * kept, 1) for bucket, s in self.cpu.items() if s * kept >= WEIGHT_MIN_S}
         self.held_s *= kept
+        self.hidden_s *= kept
         self.windows = [*self.windows, Window()][-WINDOWS:]
 
     @property
     def held_share(self) -> float:
         """The share of the time in which its CPU limit held it back."""
         return min(1, self.held_s / sum(self.cpu.values())) if self.cpu else 0
+
+    @property
+    def hidden_share(self) -> float:
+        """The share of the time in which its use was only a lower bound."""
+        return min(1, self.hidden_s / sum(self.cpu.values())) if self.cpu else 0
 
     def cpu_percentile(self, share: float) -> float:
         """The millicores that were enough for this share of the time; 0: nothing was observed."""

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Final
 
-from components.common.signs import cache_is_short
+from components.common.signs import DEFAULT_SIGNS, cache_is_short
 from components.policy_manager.need import SPAN_S, Span
 from components.policy_manager.sizing.profile import STARTS_MAX, Profile
 from components.policy_manager.sizing.start import START_S, Start
@@ -22,6 +22,8 @@ class Run:
     began: float
     sampled: float
     span: Span = field(default_factory=Span)
+    stalled_s: float = 0.0
+    """The time of `span` in which it was late, or waited for a processor or for memory."""
     working_set_mib: int = 0
     _age_ms: int = 0
     _start: Start = field(default_factory=Start)
@@ -33,6 +35,19 @@ class Run:
         """Whether a sample is of this run. Two samples of one run may overtake each other, but not by half."""
         younger = use.age_ms is not None and use.age_ms < self._age_ms / 2
         return use.runtime_id == self.runtime_id and at - self.sampled <= GAP_S and not younger
+
+    def add_cpu(self, use: ContainerUse, at: float, *, late: bool) -> None:
+        """Add a sample to the span. Waiting behind its own limit is the span's `held`."""
+        seconds, self.sampled = at - self.sampled, at
+        behind_others = 0 if use.cpu_throttled_percent else use.cpu_pressure_percent or 0
+        share = 1 if late or cache_is_short(use) else max(behind_others, use.memory_pressure_percent or 0) / 100
+        self.stalled_s = (self.stalled_s if self.span.seconds else 0) + share * seconds
+        self.span.add(use, seconds)
+
+    def hides_need(self, own_limit: int | None) -> bool:
+        """Whether the span's use is only a lower bound, for another reason than its own limit."""
+        lowered = self.span.held and (self.span.limit or 0) < (own_limit or 0)
+        return lowered or 100 * self.stalled_s >= DEFAULT_SIGNS.pressure_percent * self.span.seconds
 
     def learn(self, record: Profile, use: ContainerUse, at: float) -> bool:
         """Add a sample to the record, but for its CPU use. Returns whether the advice may have changed."""

@@ -2,7 +2,7 @@
 
 import logging
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
@@ -73,8 +73,8 @@ class Sizing:
                 self._namesakes.setdefault((key[0], record.name), set()).add(key)
                 self._clocks[key[0]] = max(self._clocks.get(key[0], (0, -math.inf)), (record.seen_s, -math.inf))
 
-    def sample(self, metrics: ContainerMetrics, mode: str | None, now: Instant) -> None:
-        """Learn from the samples of a node, taken in this mode of the vehicle."""
+    def sample(self, metrics: ContainerMetrics, mode: str | None, now: Instant, late: Container[str] = ()) -> None:
+        """Learn from the samples of a node, taken in this mode of the vehicle. `late` names workloads."""
         if (mode or "") != self._mode:
             self._enter(mode or "")
         clock_s, counted = self._clocks.get(metrics.node, (0, -math.inf))
@@ -84,7 +84,7 @@ class Sizing:
             key = (metrics.node, use.workload_id)
             if record := self._record(key, use.limits):
                 record.seen_s = clock_s
-                self._learn(key, record, use, now.monotonic)
+                self._learn(key, record, use, now.monotonic, late=use.workload_id in late)
 
     def _enter(self, mode: str) -> None:
         self._mode = mode
@@ -108,7 +108,7 @@ class Sizing:
         self._outdated.add(key)
         self._unsaved.add(key)
 
-    def _learn(self, key: Key, record: Profile, use: ContainerUse, at: float) -> None:
+    def _learn(self, key: Key, record: Profile, use: ContainerUse, at: float, *, late: bool) -> None:
         run = self._runs.get(key)
         if use.oom_kills and use.runtime_id == self._superseded.get(key):
             return
@@ -120,20 +120,20 @@ class Sizing:
         if run.span.limit != use.limits.cpu_limit:  # throttling tells a need only together with its limit
             self._close_span(key, record, run)
             run.span = Span(use.limits.cpu_limit)
-        run.span.add(use, at - run.sampled)
-        run.sampled = at
+        run.add_cpu(use, at, late=late)
         if run.span.seconds >= SPAN_S:
             self._close_span(key, record, run)
 
     def _close_span(self, key: Key, record: Profile, run: Run) -> None:
+        hidden = run.hides_need(record.baseline.cpu_limit)
         span, run.span = run.span, Span(run.span.limit, run.span.unfinished)
         if span.seconds < SPAN_S / 3:
             return
         need, usage = span.need(self._latency_ms(*key) if span.work else None), record.usage
-        usage.add(need, span, starting=run.sampled - span.seconds - run.began < SPAN_S / 3)
+        usage.add(need, span, starting=run.sampled - span.seconds - run.began < SPAN_S / 3, hidden=hidden)
         self._unsaved.add(key)
         last = self._published.get(key)
-        if last is None or need > (last.recommended.cpu_limit or -1) or _aged(last, usage.observed_s):
+        if last is None or hidden or need > (last.recommended.cpu_limit or -1) or _aged(last, usage.observed_s):
             self._outdated.add(key)
 
     def baseline(self, node: str, workload: str, baseline: Limits) -> None:
