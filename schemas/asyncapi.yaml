@@ -6052,6 +6052,10 @@ components:
           description: standard deviation of its last samples, without steps and slopes
           minimum: 0
           type: number
+        crosses_by_chance:
+          default: false
+          description: its median is in time, but by less than its noise spans
+          type: boolean
         improving_s:
           description: the longest that it can have been getting better, seconds
           minimum: 0

@@ -114,6 +114,7 @@ class Trend(Frozen):
 
     metric: Annotated[str, Field(min_length=1, max_length=128)]
     noise: Measure = Field(description="standard deviation of its last samples, without steps and slopes")
+    crosses_by_chance: bool = Field(False, description="its median is in time, but by less than its noise spans")
     improving_s: Measure = Field(description="the longest that it can have been getting better, seconds")
     before_at_limit: Annotated[float, Field(allow_inf_nan=False)] | None = Field(
         None, description="its median before the episode, if the workload was saturated then, and yet in time"

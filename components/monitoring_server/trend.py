@@ -13,6 +13,8 @@ from schemas.performance import Trend
 SAMPLES_KEPT: Final = 64
 BEND_PER_SIGMA: Final = math.sqrt(6) * NormalDist().inv_cdf(0.75)
 """The median second difference of normal noise. A slope has none, and a step only two."""
+CHANCE_SIGMAS: Final = 3
+"""Noise reaches so many standard deviations from the median."""
 NEAR_WORST: Final = 0.8
 """A metric has not turned while it misses its threshold by this share of its worst miss."""
 SAMPLES_BEHIND: Final = 2
@@ -50,13 +52,15 @@ class TrendMeter:
         usual = median_low(self._values) if was_saturated and self._values else None
         self._before_at_limit = usual if usual is not None and self._miss(usual) <= 0 else None
 
-    def trend(self, now: float, interval_s: float) -> Trend:
+    def trend(self, now: float, interval_s: float, least_noise: float = 0.0) -> Trend:
         """The trend in the open episode. `interval_s` is the time between two samples."""
         values = self._values
         bends = [abs(values[at - 2] - 2 * values[at - 1] + values[at]) for at in range(2, len(values))]
+        noise = median_low(bends or [0.0]) / BEND_PER_SIGMA
         return Trend(
             metric=self._threshold.metric,
-            noise=min(LARGEST_INTEGER, median_low(bends or [0.0]) / BEND_PER_SIGMA),
+            noise=min(LARGEST_INTEGER, max(noise, least_noise)),
+            crosses_by_chance=bool(values) and -CHANCE_SIGMAS * noise < self._miss(median_low(values)) <= 0,
             improving_s=round(now - self._worst_at + SAMPLES_BEHIND * interval_s, 3),
             before_at_limit=self._before_at_limit,
         )

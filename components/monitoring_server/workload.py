@@ -3,7 +3,7 @@
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from components.common.signs import cache_is_short
+from components.common.signs import cache_is_short, spends_quota
 from components.monitoring_server.confirmation import Confirmation
 from components.monitoring_server.episode import Episode
 from components.monitoring_server.evidence import Grade, Recent
@@ -410,9 +410,15 @@ class Workload:
         return tuple(window.indicator for window in (*about, *rest))
 
     def trends(self, episode: Episode, now: float) -> tuple[Trend, ...]:
-        """How the application's metrics in the episode have moved."""
+        """How the application's metrics in the episode have moved.
+
+        If a workload is in time and still takes all it gets, no draining queue explains why its samples differ.
+        """
+        soaks = self.use is not None and spends_quota(self.use.usage.cpu, self.use.limits.cpu_limit)
         about = (one for one in self.app_windows if one in episode.windows)
-        return tuple(self._meters[one].trend(now, one.interval_s or 0) for one in about)
+        return tuple(
+            self._meters[one].trend(now, one.interval_s or 0, one.good_range if soaks else 0) for one in about
+        )
 
     def _reported_windows(self, now: float) -> list[Window]:
         """The metrics over their threshold. Else those of the episode that are not well yet, else all of them."""

@@ -70,6 +70,10 @@ def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
         return _diagnosis(Bottleneck.NODE_FULL, evidence, name, *plan.holders.get(name, ()))
     if name in plan.lacks:
         return _diagnosis(Bottleneck.NODE_FULL, plan.lacks[name], name, *plan.holders[name])
+    used = plan.workload.used
+    physical = name == CPU_LIMIT and most.bottleneck in (Bottleneck.THREADS, Bottleneck.HARDWARE)
+    if physical and used and not facts.signs.near_limit(used.cpu, most.limit):
+        return None  # a search has reached that bound, but the workload has not
     return _diagnosis(most.bottleneck, most.why, name) if facts.limits[name] >= most.limit else None
 
 

@@ -2,13 +2,17 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Self
+from typing import Final, Self
 
 from components.common.signs import Signs
-from components.policy_manager import tuning
 from schemas.limits import ROOMS, Amount, Limits
-from schemas.performance import USE_METRICS, PerfEvent
+from schemas.performance import USE_METRICS, PerfEvent, Trend
 from schemas.wording import compared
+
+LEAST_CHANGE: Final = 0.1
+"""A metric that differs by less than this share stands still, however steady it is."""
+NOISE_SPAN: Final = 4.0
+"""Standard deviations. The reading before a raise is a bad one by selection, so chance alone gives about three."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -21,15 +25,26 @@ class Reading:
     lower_is_worse: bool = False
     used: Amount
     throttled: bool = False
+    trend: Trend | None = None
+    """None: it is no metric of the application, or an older MonitoringServer told it."""
     at: float
 
     def gain(self, before: Self) -> float:
         """By what share the metric is better than before; negative: worse."""
         return (before.value - self.value) / max(abs(before.value), 1e-9) * (-1 if self.lower_is_worse else 1)
 
+    def beyond_noise(self, other: float) -> bool:
+        """Whether the value is further from another than chance explains."""
+        return abs(self.value - other) > NOISE_SPAN * (self.trend.noise if self.trend else 0)
+
     def same(self, before: Self) -> bool:
         """Whether the metric stands still."""
-        return self.metric == before.metric and abs(self.gain(before)) < tuning.DEADBAND
+        moved = abs(self.gain(before)) >= LEAST_CHANGE and self.beyond_noise(before.value)
+        return self.metric == before.metric and not moved
+
+    def better_than(self, before: Self) -> bool:
+        """Whether the metric has moved, and in the right direction."""
+        return self.gain(before) > 0 and not self.same(before)
 
 
 def rounded(value: float) -> str:
@@ -41,6 +56,11 @@ def used_by(event: PerfEvent) -> Amount:
     """What a workload uses. One that was killed had used all its memory, whatever is left."""
     used, killed = event.usage or Amount(), event.strain is not None and event.strain.oom_kills
     return used.larger(Amount(memory=event.limits.memory_limit or 0)) if killed and event.limits else used
+
+
+def trend_of(event: PerfEvent, metric: str) -> Trend | None:
+    """What an event tells of the course of a metric."""
+    return next((one for one in event.trends or () if one.metric == metric), None)
 
 
 def reading_of(event: PerfEvent, now: float, signs: Signs) -> Reading | None:
@@ -55,6 +75,7 @@ def reading_of(event: PerfEvent, now: float, signs: Signs) -> Reading | None:
         lower_is_worse=worst.lower_is_worse,
         used=used_by(event),
         throttled=event.strain is not None and signs.cpu(0, None, event.strain).throttled,
+        trend=trend_of(event, worst.metric),
         at=now,
     )
 
@@ -94,6 +115,10 @@ class Result:
     steps: tuple[Step, ...]
     after: Reading
     better: bool
+    doubt: str = ""
+    """Why a better metric may not be the raises' doing."""
+    peak_need: int = 0
+    """The workload's peak need before them."""
 
     @property
     def came_from(self) -> dict[str, int]:

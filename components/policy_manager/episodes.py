@@ -9,7 +9,7 @@ from components.policy_manager.background import BORROWS
 from components.policy_manager.demand import baseline_in_mode, ceiling
 from components.policy_manager.effect import Step, reading_of, symptom_of
 from components.policy_manager.facts import Facts
-from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT, Episode, Record
+from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT, Episode, Record
 from components.policy_manager.shortage import (
     Finding,
     findings,
@@ -188,6 +188,8 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
     record = replace(record, ended_at=facts.now, generation=generation, growth=None if shrinks else record.growth)
     if cause.type is not CauseType.PERF:
         return record
+    if CPU_LIMIT in target and record.useless_until == UNTIL_NEXT_RAISE:
+        record = replace(record, useless_until=record.recovered_at)
     if (episode := record.episode) is None or episode.reading is None:
         return replace(record, held_since=facts.now)
     if not episode.urgent and all(

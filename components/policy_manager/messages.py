@@ -15,7 +15,7 @@ from schemas.allocation import WorkloadDemand
 from schemas.codec import TEXT_LENGTH_MAX, BadRequest
 from schemas.enums import CauseType, EventOutcome, OnShortage, Reason
 from schemas.limits import KINDS, ROOMS, Limits, amount_of
-from schemas.performance import NEEDLESS, PerfEffect, PerfEvent, PerfOutcome
+from schemas.performance import NEEDLESS, PerfEffect, PerfEvent, PerfOutcome, RaiseVerdict
 from schemas.scaling import LOANS_MAX, PRIORITY_DEFAULT, Loan, ScalingAction
 
 FREED_WITHIN_S: Final = 3.0
@@ -91,7 +91,7 @@ def outcome_of(
 
 
 def effects_of(
-    node: str, workload: str, result: Result, stamp: Callable[[], Stamp], *, needed: bool
+    node: str, workload: str, result: Result, verdict: RaiseVerdict, stamp: Callable[[], Stamp]
 ) -> Iterator[PerfEffect]:
     """The verdict of an episode, once for each of its raises."""
     before = worst_before(result.steps)
@@ -106,8 +106,10 @@ def effects_of(
             before=before.value,
             after=result.after.value,
             threshold=result.after.threshold,
-            helped=result.better and needed,
-            message=str(result) + (NEEDLESS if result.better and not needed else ""),
+            helped=verdict is RaiseVerdict.HELPED,
+            verdict=verdict,
+            doubt=result.doubt if verdict is RaiseVerdict.CANNOT_TELL else None,
+            message=str(result) + (NEEDLESS if verdict is RaiseVerdict.NEEDLESS else ""),
             **stamp(),
         )
 

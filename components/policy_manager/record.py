@@ -18,6 +18,7 @@ LEAK_AFTER: Final = 3
 """Memory that ran short under so many limits in a row is a likely leak."""
 LONG_AGO: Final = -1e12
 """Stands for "never". JSON has no infinity."""
+UNTIL_NEXT_RAISE: Final = -LONG_AGO
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -101,6 +102,8 @@ class Episode:
     """The late workload that depends on this one; None: the episode is its own."""
     steps: tuple[Step, ...] = ()
     """The raises that have no verdict yet."""
+    judged: Result | None = None
+    """The raises after which the metric was better, but still bad. Each event judges them again."""
     given_up: frozenset[str] = frozenset()
     """The limits that are not raised any more, because that did not help."""
     gave_up: GaveUp = GaveUp()

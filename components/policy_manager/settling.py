@@ -75,14 +75,10 @@ def _update_record(state: State, workload: Workload, work: Work) -> Facts:
         for rule in _RULES:
             if (record := rule(facts)) is not facts.record:
                 facts = replace(facts, record=record)
-    while results := facts.record.results:
-        needed = verdict.was_needed(facts, results[0])
-        if needed is None and len(results) == 1:
-            break
-        work.change.effects += effects_of(
-            workload.node, facts.name, results[0], work.stamp, needed=needed is not False
-        )
-        facts = replace(facts, record=replace(facts.record, results=results[1:]))
+    while concluded := verdict.conclude(facts):
+        record, judged = concluded
+        work.change.effects += effects_of(workload.node, facts.name, facts.record.results[0], judged, work.stamp)
+        facts = replace(facts, record=record)
     if facts.record != before:
         work.edit(workload, facts.record)
     return facts

@@ -9,14 +9,16 @@ from typing import Final
 
 from components.policy_manager import tuning
 from components.policy_manager.demand import ceiling
-from components.policy_manager.effect import Reading, Result, Step, used_by, worst_before
+from components.policy_manager.effect import Reading, Result, Step, rounded, trend_of, used_by, worst_before
 from components.policy_manager.facts import Facts
-from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, GaveUp, Record
+from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, GaveUp, Record
 from schemas.diagnosis import Bottleneck
-from schemas.performance import USE_METRICS, PerfEvent
+from schemas.performance import USE_METRICS, Ending, PerfEvent, PerfRecovered, RaiseVerdict
 
 CLEAR_DROP: Final = 0.3
 """A use has clearly dropped when it is lower by this share."""
+TURNS_WITHIN_S: Final = 3.0
+"""A queue shrinks once there is CPU enough. A metric that stays at its worst for longer has another cause."""
 
 
 def at_recovery(facts: Facts, event: PerfEvent) -> Record:
@@ -25,36 +27,70 @@ def at_recovery(facts: Facts, event: PerfEvent) -> Record:
     found = next((one for one in event.indicators if steps and one.metric == steps[0].before.metric), None)
     if found is None:
         return facts.record
-    after = replace(steps[0].before, value=found.value, used=used_by(event), at=facts.now)
-    return _with_result(facts, after, better=not found.over or after.gain(worst_before(steps)) >= tuning.DEADBAND)
+    after = replace(
+        steps[0].before, value=found.value, used=used_by(event), trend=trend_of(event, found.metric), at=facts.now
+    )
+    result = _result(facts, steps, after, better=not found.over or after.better_than(worst_before(steps)))
+    if isinstance(event, PerfRecovered) and event.ending and event.ending is not Ending.RECOVERED:
+        result = replace(result, doubt=event.ending.words)
+    return _with_result(facts, result)
 
 
 def while_late(facts: Facts, previous: Reading | None) -> Record:
     """The record after an event of an episode that goes on. `previous` is the reading of the event before."""
     record, episode = facts.record, facts.episode
-    if (now := episode.reading) is None or not episode.steps:
+    steps = episode.steps or (episode.judged.steps if episode.judged else ())
+    if (now := episode.reading) is None or not steps:
         return _resumed(record) if now and _worse_since_giving_up(episode.gave_up, now) else record
-    if not _out_of_patience(facts, now) and _may_still_help(facts, now, previous):
+    if not _out_of_patience(facts, now) and _may_still_help(facts, steps, now, previous):
         return record
-    before = worst_before(episode.steps)
+    before = worst_before(steps)
     if now.metric != before.metric:  # such as a metric that fell silent; the raises wait for its return
         return record
-    better = now.metric in USE_METRICS or now.gain(before) >= tuning.DEADBAND
-    if _files_never_fit(facts):  # any cache helps a little
+    better = now.metric in USE_METRICS or now.better_than(before)
+    if _files_never_fit(facts, steps):  # any cache helps a little
         better = _half_as_good(before, now)
-    record = _with_result(facts, now, better=better)
-    if better and not _out_of_patience(facts, now):
+    if better and not episode.steps:
         return record
-    return _give_up(replace(facts, record=record), record.results[-1], undo=facts.policy.undo and not better)
+    record = _with_result(facts, result := _result(facts, steps, now, better=better))
+    if better and not _out_of_patience(facts, now):
+        return record.with_episode(judged=None if now.metric in USE_METRICS else result)
+    return _give_up(replace(facts, record=record), result, undo=facts.policy.undo and not better)
 
 
-def _files_never_fit(facts: Facts) -> bool:
+def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bool) -> Result:
+    episode, doubt = facts.episode, _doubt(steps, after) if better else ""
+    return Result(
+        episode_id=episode.episode_id,
+        steps=steps,
+        after=after,
+        better=better,
+        doubt=doubt,
+        peak_need=episode.peak_need,
+    )
+
+
+def _doubt(steps: Sequence[Step], after: Reading) -> str:
+    """Why a better metric is no evidence for the raises; empty: it is."""
+    if (trend := after.trend) is None:
+        return ""
+    if not after.beyond_noise(worst_before(steps).value):
+        return f"that is within its noise of ± {rounded(trend.noise)}"
+    if any(MEMORY_LIMIT in step.target for step in steps):  # a cache takes its time to fill
+        return ""
+    if trend.before_at_limit is not None and after.same(replace(after, value=trend.before_at_limit)):
+        return "it was as good at its earlier limit, so that may be noise"
+    delay_s = after.at - trend.improving_s - steps[-1].at
+    return f"it stayed as bad for {delay_s:.0f} s after the last raise" if delay_s > TURNS_WITHIN_S else ""
+
+
+def _files_never_fit(facts: Facts, steps: Sequence[Step]) -> bool:
     """Whether the page cache is still short, and no raise of the CPU limit shares the verdict."""
     still_short = any(one.bottleneck is Bottleneck.PAGE_CACHE for one in facts.episode.diagnoses)
-    return still_short and not any(CPU_LIMIT in step.target for step in facts.episode.steps)
+    return still_short and not any(CPU_LIMIT in step.target for step in steps)
 
 
-def _may_still_help(facts: Facts, now: Reading, previous: Reading | None) -> bool:
+def _may_still_help(facts: Facts, steps: Sequence[Step], now: Reading, previous: Reading | None) -> bool:
     """Whether more is to come, or the workload is still working on its queue or filling its cache."""
     episode = facts.episode
     for name in episode.short - episode.given_up:
@@ -62,10 +98,10 @@ def _may_still_help(facts: Facts, now: Reading, previous: Reading | None) -> boo
         if can_have and facts.limits[name] < ceiling(facts, name).limit:
             return True
     queue_moves = CPU_LIMIT in episode.short and previous is not None and not now.same(previous)
-    warms_up = any(MEMORY_LIMIT in step.target for step in episode.steps) and MEMORY_LIMIT not in episode.short
+    warms_up = any(MEMORY_LIMIT in step.target for step in steps) and MEMORY_LIMIT not in episode.short
     if warms_up and facts.now - facts.usage.cache_grew_at < tuning.DRAIN_S:
         return True
-    return queue_moves or facts.now - _last_new_high(episode.steps) < tuning.DRAIN_S
+    return queue_moves or facts.now - _last_new_high(steps) < tuning.DRAIN_S
 
 
 def _last_new_high(steps: Sequence[Step]) -> float:
@@ -82,12 +118,31 @@ def _out_of_patience(facts: Facts, now: Reading) -> bool:
     return len(last) == facts.patience and all(now.same(step.before) for step in last)
 
 
-def _with_result(facts: Facts, after: Reading, *, better: bool) -> Record:
-    result = Result(episode_id=facts.episode.episode_id, steps=facts.episode.steps, after=after, better=better)
-    return replace(facts.record.with_episode(steps=()), results=(*facts.record.results, result))
+def _with_result(facts: Facts, result: Result) -> Record:
+    return replace(facts.record.with_episode(steps=(), judged=None), results=(*facts.record.results, result))
 
 
-def was_needed(facts: Facts, result: Result) -> bool | None:
+def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
+    """The record without its oldest result, and the verdict on that; None: none is due."""
+    record = facts.record
+    if not record.results:
+        return None
+    result, needed = record.results[0], _was_needed(facts, record.results[0])
+    if needed is None and len(record.results) == 1:
+        return None
+    if result.better and needed is False:
+        verdict = RaiseVerdict.NEEDLESS
+    elif result.doubt:
+        verdict = RaiseVerdict.CANNOT_TELL
+    else:
+        verdict = RaiseVerdict.HELPED if result.better else RaiseVerdict.DID_NOT_HELP
+    if verdict.in_vain and CPU_LIMIT in result.came_from:
+        keeps_raise = record.episode is None and not result.peak_need  # as spare, whose use is no peak either
+        record = record.without_peaks_above(result.peak_need, UNTIL_NEXT_RAISE if keeps_raise else facts.now)
+    return replace(record, results=record.results[1:]), verdict
+
+
+def _was_needed(facts: Facts, result: Result) -> bool | None:
     """Whether the earlier limits held the workload back; None: a memory raise is still on trial.
 
     A metric can recover by itself, as after a backlog of old samples. The raise has not helped then.

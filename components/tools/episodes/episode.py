@@ -8,7 +8,7 @@ from pydantic import BaseModel, Field
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from schemas.diagnosis import Bottleneck, Diagnosis
 from schemas.limits import MEMORY, Limits
-from schemas.performance import Ending, Indicator, PerfEffect
+from schemas.performance import Ending, Indicator, PerfEffect, PerfEvent
 
 CHART_POINTS_MAX: Final = 40
 CHART_STEP_MS: Final = 250
@@ -89,6 +89,12 @@ class Episode(BaseModel):
     findings: dict[Bottleneck, Finding] = Field(default_factory=dict)
     present: Bottleneck | None = None
     """The key of the newest finding."""
+    raised_for: Bottleneck | None = None
+    """The shortage under which it had been late longest, at its last raise."""
+    cured: bool = False
+    """Whether the raises ended it. What was found after them only describes the draining of its queue."""
+    noise: float | None = None
+    """The metric's standard deviation, if that alone takes it across the threshold."""
     limits: Limits = Limits()
     """The workload's newest limits within the episode."""
     demand: Limits = Limits()
@@ -136,6 +142,8 @@ class Episode(BaseModel):
     def _decisive(self) -> tuple[Diagnosis, ...]:
         if self.is_late and self.present in self.findings:
             return self.findings[self.present].diagnoses
+        if self.cured and self.raised_for in self.findings:
+            return self.findings[self.raised_for].diagnoses
         helped = self.effect is not None and self.effect.helped
         ranked = sorted(
             self.findings, key=lambda one: (helped and one is Bottleneck.NONE, -self.findings[one].late_ms)
@@ -147,6 +155,25 @@ class Episode(BaseModel):
         """Whether the cause is a limit of its own, and more of that did not help."""
         own_limit = any(one.bottleneck in RELIEVED_BY_A_RAISE for one in self.diagnoses[:1])
         return own_limit and self.effect is not None and self.effect.judged.in_vain
+
+    def note_raise(self) -> None:
+        """A raise for it came into force."""
+        short = (one for one in self.findings if one is not Bottleneck.NONE)
+        self.raised_for = max(short, key=lambda one: self.findings[one].late_ms, default=None)
+
+    def add_effect(self, effect: PerfEffect) -> None:
+        """Take a verdict. One that confirms the last keeps its value from before the raises."""
+        known = self.effect
+        self.cured = effect.helped and self.state is EpisodeState.RECOVERED
+        if known is not None and (known.helped, known.metric) == (effect.helped, effect.metric):
+            effect = effect.model_copy(update={"before": known.before})
+        self.effect = effect
+
+    def add_trends(self, event: PerfEvent) -> None:
+        """Take what an event tells of the noise of the episode's metric."""
+        for one in event.trends or ():
+            if self.worst and one.metric == self.worst.metric:
+                self.noise = one.noise if one.crosses_by_chance else None
 
     def add_sample(self, value: float, offset_ms: int) -> None:
         """Add a value of the episode's metric, measured `offset_ms` after the chart's start."""

@@ -96,6 +96,8 @@ def lines_of(episode: Episode) -> Iterator[Line]:
             "metric",
             ", ".join(f"{word} {measure(worst.metric, one)}" for word, one in values.items() if one is not None),
         )
+    if worst is not None and episode.noise and not episode.cured:
+        yield "note", f"its noise of ± {measure(worst.metric, episode.noise)} alone crosses the threshold at times"
     if bars := sparkline(episode):
         yield "chart", f"{bars} {lasting(episode.recorded_ms)}"
     diagnoses = episode.diagnoses[:CAUSES_SHOWN]
@@ -123,7 +125,7 @@ def advise(remedy: Remedy) -> list[Line]:
 
 def document_of(episode: Episode) -> dict[str, Any]:
     """An episode for scripts."""
-    hidden = {"present", "rival_priority", "findings", "lenders"}
+    hidden = {"present", "rival_priority", "findings", "lenders", "raised_for", "cured"}
     diagnoses = [one.model_dump(mode="json", exclude_none=True) for one in episode.diagnoses]
     return episode.model_dump(mode="json", exclude_none=True, exclude=hidden) | {
         "cause": diagnoses[0]["bottleneck"] if diagnoses else None,

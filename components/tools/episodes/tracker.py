@@ -91,11 +91,7 @@ class Tracker:
                 episode.refusal = refusal_of(message) if message.reason else ""
                 self._diagnose(episode, message.diagnoses)
             case PerfEffect() if episode := self._episode_of(message):
-                known = episode.effect
-                if known is None or (known.helped, known.metric) != (message.helped, message.metric):
-                    episode.effect = message
-                else:
-                    episode.effect = message.model_copy(update={"before": known.before})
+                episode.add_effect(message)
                 self._changed(episode, True)
             case Cleared() if message.message in (PerfState, WorkloadDemand, WorkloadHealth):
                 self._on_cleared(message.message, (message.values["node"], message.values["workload_id"]))
@@ -117,6 +113,8 @@ class Tracker:
         if served is None or cause.type in (*BY_PEOPLE, CauseType.RECONCILE):
             return
         rises, falls = after.at_least(before).unlike(before), after.at_most(before).unlike(before)
+        if not rises.empty:
+            served.note_raise()
         for changes, moved, furthest in (
             (served.raised, rises, Limits.at_least),
             (
@@ -155,6 +153,7 @@ class Tracker:
             return
         seen_whole = not (episode.resumed or episode.state is EpisodeState.INTERRUPTED)
         if seen_whole and isinstance(message, PerfRecovered):
+            episode.add_trends(message)
             episode.late_ms = message.relief_ms or episode.late_ms
         episode.ending = message.ending
         self._end(episode, EpisodeState.after(message.ending or Ending.RECOVERED))
@@ -199,6 +198,7 @@ class Tracker:
             episode.limits = (message.limits or Limits()).merged(episode.limits)
             if message.strain and message.strain.oom_kills and message.limits:
                 episode.killed_under_mib = message.limits.memory_limit
+            episode.add_trends(message)
             self._episode_ids[message.event_id] = episode.episode_id
             if len(self._episode_ids) > EVENTS_MAX:
                 del self._episode_ids[next(iter(self._episode_ids))]

@@ -1,0 +1,129 @@
+"""A raise has helped only if there is evidence for that. All components play on the model of queues."""
+
+from collections import Counter
+from contextlib import closing
+
+import pytest
+
+from components.policy_manager.tuning import RETRY_S
+from components.tools.episodes.explanation import verdict_of
+from schemas.performance import PerfEffect
+from tests.episodes.truth import CAUSES, Play, judge, main, meets_goals
+
+
+@pytest.fixture
+def play():
+    with closing(Play()) as one:
+        yield one
+
+
+def steady(play, cpu=200, **fields):
+    return play.service(cpu=cpu, **{"poisson": False, "sample_s": 0.25, "cost_s": 0.005} | fields)
+
+
+def verdicts(play):
+    return list(dict.fromkeys(one.verdict for one in play.all(PerfEffect)))
+
+
+def peak_need(play):
+    return play.plan("web") and play.plan("web").peak_need
+
+
+def test_a_seed_of_each_cause_is_judged_truly():
+    counts = sum((judge(seed)[0] for seed in range(len(CAUSES))), Counter())
+    assert meets_goals(counts), counts
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(3600)
+def test_500_seeds_are_judged_truly():
+    assert main(500) == 0
+
+
+def test_a_spinner_with_a_random_latency_is_not_helped_and_keeps_nothing(play):
+    play.spin(steady(play))
+    play.added_ms = lambda: play.noise.uniform(780, 1180) if play.cpu("web") > 200 else 1150
+    play.wait(35)
+    assert (verdicts(play), play.cpu("web"), peak_need(play)) == (["DID_NOT_HELP"], 200, None)
+
+
+def test_a_hung_workload_is_tried_again_after_five_minutes(play):
+    play.spin(steady(play, sample_s=1))
+    play.added_ms = lambda: 1000
+    play.until(lambda: verdicts(play) and play.cpu("web") == 200, 70)
+    assert play.until(lambda: play.cpu("web") > 200, RETRY_S + 35) > RETRY_S - 5
+
+
+def test_the_verdict_waits_while_a_long_queue_is_worked_off(play):
+    play.spin(steady(play))
+    began = play.seconds
+    play.added_ms = lambda: 300 if play.seconds < began + 3 else max(0, 5000 - 100 * (play.seconds - began))
+    play.wait(45)
+    assert (verdicts(play), play.cpu("web")) == ([], 1000)
+
+
+def test_a_weight_gets_no_credit_for_the_end_of_the_load(play):
+    web = steady(play, 1000)
+    play.crowd()
+    web.load = 2
+    play.wait(15)
+    web.load = 0.04
+    play.wait(10)
+    (episode,) = play.episodes
+    assert episode.raised["web"].after.cpu_shares
+    assert verdict_of(episode).startswith("cannot tell: ")
+    assert verdict_of(episode).endswith(", but the load ended")
+
+
+def test_a_recovery_long_after_the_raise_is_not_its_doing(play):
+    play.spin(steady(play))
+    play.added_ms = lambda: 1000
+    play.wait(12)
+    play.added_ms = lambda: 0
+    play.wait(4)
+    assert verdicts(play) == ["CANNOT_TELL"]
+    assert "it stayed as bad for 1" in verdict_of(play.episodes[0])
+
+
+def test_one_slow_second_of_a_spinner_proves_nothing(play):
+    play.spin(steady(play))
+    for seconds, added_ms in ((10, 0), (1, 900), (4, 0)):
+        play.latency["web"] = 20 + added_ms
+        play.wait(seconds)
+    assert verdicts(play) == ["CANNOT_TELL"]
+
+
+def test_a_recovery_within_the_noise_proves_nothing(play):
+    play.added_ms = lambda: play.noise.uniform(0, 110)
+    play.spin(steady(play))
+    play.latency["web"] = 100
+    play.until(lambda: play.cpu("web") > 200, 3)
+    play.latency["web"] = 20
+    play.wait(4)
+    assert "within its noise" in verdict_of(play.episodes[0])
+
+
+def test_a_workload_that_stays_late_is_judged_again(play):
+    play.spin(steady(play))
+    play.added_ms = lambda: 1000 if play.cpu("web") == 200 else 400
+    play.until(lambda: verdicts(play) == ["HELPED"], 70)
+    play.added_ms = lambda: 1000
+    play.until(lambda: play.cpu("web") == 200, 70)
+    assert (play.episodes[0].effect.verdict, peak_need(play)) == ("DID_NOT_HELP", None)
+
+
+def test_a_needless_raise_leaves_no_peak_need(play):
+    steady(play, 400, load=0.36, cost_s=0.001)
+    play.added_ms = lambda: 1000
+    play.wait(6)
+    assert peak_need(play)
+    play.added_ms = lambda: 0
+    play.wait(8)
+    assert (verdicts(play), peak_need(play)) == (["NEEDLESS"], None)
+
+
+def test_one_that_is_late_throughout_is_not_advised_less(play):
+    steady(play, 500, load=0.14)
+    play.added_ms = lambda: 1000
+    play.wait(10)
+    assert play.retained["scaling/recommendation/hpc-1/web"].recommended.cpu_limit == 500
