@@ -17,7 +17,7 @@ from tests.bench.scale import Progress, Scale
 from tests.fixtures.broker import running_broker
 from tests.fixtures.podman import Box
 from tests.fixtures.up import toml
-from tests.releases.release import OURS, THIRD, Release, install
+from tests.releases.release import OURS, FOURTH, Release, install
 from tests.system.fleet import COMPONENTS, NODE
 from tests.system.foreign import ForeignClient
 
@@ -84,11 +84,11 @@ def side(release: Release, folder: Path) -> Iterator[Side]:
 
 def run(scale: Scale, progress: Progress) -> Report:
     """Metric to limit in force, then what each costs while nothing happens."""
-    report = Report(f"against the release {THIRD}")
+    report = Report(f"against the release {FOURTH}")
     with tempfile.TemporaryDirectory(prefix="ps-bench-", dir="/tmp") as name:
         folder = Path(name)
         (folder / "release").mkdir()
-        with side(OURS, folder / "a") as ours, side(install(THIRD, folder / "release"), folder / "b") as theirs:
+        with side(OURS, folder / "a") as ours, side(install(FOURTH, folder / "release"), folder / "b") as theirs:
             for each in (ours, theirs):
                 each.scale(Taken())  # the first is not counted
             for number in progress.each(range(scale.of(60, short=4)), "in turns"):
@@ -106,5 +106,5 @@ def run(scale: Scale, progress: Progress) -> Report:
         report.add(f"metric → {what.replace('_', ' ')}, p{share * 100:.0f}", now, "ms", baseline=then, most=most)
     report.add("idle, share of a core", idle[0], "%", baseline=idle[1])
     report.add("memory", memory[0], "MiB", baseline=memory[1])
-    report.remarks.append(f"baseline: `up` of {THIRD}; {len(ours.taken.in_force)} rounds each")
+    report.remarks.append(f"baseline: `up` of {FOURTH}; {len(ours.taken.in_force)} rounds each")
     return report

@@ -10,7 +10,7 @@ from components.node_agent.sampling import ASLEEP_S
 from tests.bench.against_release import up_of
 from tests.bench.report import Report, quantile
 from tests.fixtures.podman import Box
-from tests.releases.release import OURS, THIRD, install
+from tests.releases.release import OURS, FOURTH, install
 from tests.system.fleet import NODE
 from tests.system.foreign import ForeignClient
 
@@ -36,7 +36,7 @@ def run(scale, progress):
     with tempfile.TemporaryDirectory(prefix="ps-bench-", dir="/tmp") as name:
         folder = Path(name)
         (folder / "release").mkdir()
-        release = install(THIRD, folder / "release")
+        release = install(FOURTH, folder / "release")
         with up_of(OURS, folder / "a", SECTIONS) as ours, up_of(release, folder / "b", SECTIONS) as theirs:
             for what, (sleep_s, for_s) in BEFORE.items():
                 now, then = [], []
@@ -45,7 +45,7 @@ def run(scale, progress):
                         step = (f"busy-{sleep_s}-{number}", sleep_s, for_s + number * BETWEEN_LOOKS_S % 1)
                         taken.append(_step(up, *step))
                 _add(report, what, now, then)
-    report.remarks.append(f"baseline: `up` of {THIRD}")
+    report.remarks.append(f"baseline: `up` of {FOURTH}")
     return report
 
 

@@ -13,17 +13,16 @@ HEADINGS: Final = (
 
 
 def add_goals(report: Report, trace: str, verdicts: Mapping[str, Verdict]) -> None:
-    """Add the figures that have a goal. What is held is judged where giving back is switched on."""
-    ours, captain, peak = verdicts["piriscale"], verdicts["captain"], verdicts["fixed-peak"]
+    """Add the figures that have a goal."""
+    ours, captain = verdicts["piriscale"], verdicts["captain"]
     if trace in ("step", "burst", "ramp", "day"):
-        for name in ("piriscale", "piriscale-back"):
-            late_s = verdicts[name].late_s
-            if trace != "day":
-                report.add(f"{trace}: late, {name} ÷ vpa", late_s, "s", baseline=verdicts["vpa"].late_s, most=0.1)
-            report.add(f"{trace}: late, {name} ÷ captain", late_s, "s", baseline=max(1, captain.late_s), most=1.2)
-        held = verdicts["piriscale-back"].held.cpus
-        report.add(f"{trace}: CPU held, piriscale-back ÷ captain", held, "s", baseline=captain.held.cpus, most=1.3)
-        report.add(f"{trace}: CPU held, piriscale-back ÷ fixed-peak", held, "s", baseline=peak.held.cpus, most=1)
+        if trace != "day":
+            report.add(
+                f"{trace}: late, piriscale ÷ vpa", ours.late_s, "s", baseline=verdicts["vpa"].late_s, most=0.1
+            )
+        report.add(
+            f"{trace}: late, piriscale ÷ captain", ours.late_s, "s", baseline=max(1, captain.late_s), most=1.2
+        )
     if trace == "memory":
         report.add("memory: processes killed", ours.kills, "", most=0, absolute=True)
         report.add("memory: longest with 80 % in use", ours.short_of_memory_s, "s", most=3, absolute=True)

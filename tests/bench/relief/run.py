@@ -29,8 +29,6 @@ FIRST_MIB: Final = 64
 START_S: Final = 3.0
 """For the services to start; and then for everybody to see the limits."""
 OURS: Final = "piriscale"
-GIVES_BACK: Final = "piriscale-back"
-"""With `restore_after_s = 2`, since a trace compresses a day into minutes."""
 CONTROLLERS: Final[Mapping[str, Callable[[], Controller]]] = {
     "fixed-start": lambda: leave,
     "fixed-peak": lambda: leave,
@@ -38,13 +36,12 @@ CONTROLLERS: Final[Mapping[str, Callable[[], Controller]]] = {
     "cpu-fast": controllers.TargetUse,
     "captain": controllers.ThrottleRatio,
     OURS: lambda: leave,
-    GIVES_BACK: lambda: leave,
 }
 MOST: Final = {"memory": "512Mi"}
 """The trace `memory` needs five times its limit. The default bound, four times, would stop it as a leak."""
 SECTIONS: Final = {
     "monitoring": {"thresholds": [{"workload": f"*-{OURS}*", "latency_ms": SLO_S * 1000}]},
-    "policy": [{"workload": f"*-{GIVES_BACK}", "restore_after_s": 2, "max": MOST}, {"workload": "*", "max": MOST}],
+    "policy": [{"workload": "*", "max": MOST}],
     "resource_manager": {"absent_hold_s": 0},
 }
 """Containers that are gone leave their room at once to the next."""
