@@ -70,7 +70,7 @@ def folder() -> "Path":
 
 
 @pytest.mark.parametrize("simulated", [False, True], ids=["podman", "simulated"])
-def test_the_demo_makes_a_slow_application_fast_and_says_so(folder: Path, simulated: bool) -> None:
+def test_the_demo_is_late_in_its_first_peak_and_ready_for_the_second(folder: Path, simulated: bool) -> None:
     require(has_mosquitto(), "mosquitto")
     require(simulated or missing() is None, missing() or "")
     demo = start(folder, "--json", *(["--simulated"] if simulated else []))
@@ -88,7 +88,10 @@ def test_the_demo_makes_a_slow_application_fast_and_says_so(folder: Path, simula
         assert told["after"]["throttled_percent"] < told["before"]["throttled_percent"]
     assert told["event_to_verified_ms"] > 0
     assert told["action_id"]
-    assert told["job"]["after"] < told["job"]["before"]
+    assert told["peaks"][0]["late"] > 0
+    assert told["again"]["cpu_limit"] > told["before"]["cpu_limit"], "it is ready when the second peak begins"
+    assert told["again"]["latency_ms_p50"] < told["threshold_ms"]
+    assert told["job"]["borrowed"] > 0
     assert left_behind(folder) == []
     folder.rmdir()
 

@@ -1,1 +1,1 @@
-"""`piriscale demo`: a slow application in a container gets more CPU while it runs, and becomes fast."""
+"""`piriscale demo`: a service is late in its first peak, and in time in the second."""

@@ -12,10 +12,12 @@ from typing import Final
 
 from components.node_agent.podman.private import PrivatePodman, PrivatePodmanError, missing
 from components.node_agent.simulated import TOTAL_MIN
+from components.tools.cli.demo.service import CPU_S
 from components.tools.cli.errors import CliError
 from schemas.limits import Limits
 
 END_WITHIN_S: Final = 15.0
+CREATED_MILLICORES: Final = 200
 PYTHON: Final = "/usr/bin/python3"
 SHARED: Final = ("/usr", "/lib", "/lib64")
 """The host's Python and libraries, read-only in the container, so that no image must be fetched."""
@@ -44,14 +46,12 @@ class Application:
     """For people: "podman 4.3.1"."""
     agent: str
     """The lines of [node_agent] that lead the agent to it."""
-    cpu_percent: int
-    """CPU counts as short from this use on."""
     request: Callable[[Limits], Response]
     """One request. It gets the limits that piriscale reports. Raises OSError when there is no answer."""
 
 
 def _request_simulated(reported: Limits) -> Response:
-    time.sleep(125 / (reported.cpu_limit or 1000))
+    time.sleep(1000 * CPU_S / (reported.cpu_limit or 1000))
     return Response(reported)
 
 
@@ -59,10 +59,9 @@ SIMULATED: Final = Application(
     workload="sim-1",
     job="sim-2",
     total=TOTAL_MIN.cpu,
-    capacity=1500,
+    capacity=1000,
     runtime="simulated: no container, no kernel",
     agent='runtime = "simulated"\nsimulated_containers = 2',
-    cpu_percent=40,  # each uses half of its first limit, however much it gets
     request=_request_simulated,
 )
 
@@ -79,12 +78,14 @@ def contained(folder: Path) -> Iterator[Application]:
     try:
         with PrivatePodman(folder / "p") as podman:
             command = ("env", PYTHON, "/service.py", str(port))
-            podman.run(name, *command, cpus=0.2, memory_mib=64, options=("--network=host", *mounts))
-            podman.run(job, "sh", "-c", "while :; do :; done", cpus=0.2, memory_mib=64)
+            podman.run(
+                name, *command, cpus=CREATED_MILLICORES / 1000, memory_mib=64, options=("--network=host", *mounts)
+            )
+            podman.run(job, "sh", "-c", "while :; do :; done", cpus=CREATED_MILLICORES / 1000, memory_mib=64)
             runtime = f"podman {podman.command('version', '--format', '{{.Client.Version}}')}"
             try:
                 agent = f'podman_url = "{podman.url}"'
-                yield Application(name, job, total, 1000, runtime, agent, 80, lambda _: _request(port))
+                yield Application(name, job, total, 1000, runtime, agent, lambda _: _request(port))
             except CliError as error:
                 raise CliError(f"{error}\n{podman.command('logs', name)}".rstrip()) from error
     except PrivatePodmanError as error:

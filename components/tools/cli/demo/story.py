@@ -1,4 +1,4 @@
-"""`demo`: a background job holds the node. A more important service becomes slow, and gets CPU from the job.
+"""`demo`: a service is late in its first peak, and ready for the second. A background job runs in its headroom.
 
 The demo starts two containers and `piriscale up`. Then it is an ordinary MQTT client: it publishes the latency,
 and prints the messages that follow. The proof comes from the cgroup files, which the service reads itself.
@@ -24,6 +24,7 @@ from rich.text import Text
 from components.common.broker_settings import BrokerSettings
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.demo.applications import (
+    CREATED_MILLICORES,
     SIMULATED,
     Application,
     Response,
@@ -35,14 +36,17 @@ from components.tools.cli.demo.applications import (
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError
 from components.tools.cli.options import Json
 from components.tools.cli.screen import STYLE_OF_LEVEL, console, printable, show_table
+from components.tools.overview.decisions import why_of
 from components.tools.overview.steps import CHAIN, ChainMessage, Step, step_of
 from components.tools.overview.timeline import Timelines
-from components.tools.overview.words import lasting
+from components.tools.overview.words import lasting, listed
+from schemas.allocation import WorkloadDemand
 from schemas.enums import ActionOutcome, SyncState
 from schemas.limits import CPU, ROOMS, Limits, mismatches
 from schemas.metrics import AppMetrics, ContainerMetrics
 from schemas.resources import ResourceState
-from schemas.scaling import ScalingStatus
+from schemas.scaling import ScalingAction, ScalingStatus
+from schemas.wording import describe
 
 NODE: Final = "demo-ecu"
 THRESHOLD_MS: Final = 180.0
@@ -50,11 +54,13 @@ THRESHOLD_MS: Final = 180.0
 READY_WITHIN_S: Final = 90.0
 FAST_WITHIN_S: Final = 90.0
 PERIOD_S: Final = 0.2
-"""The time from the start of one request to the start of the next, unless the request takes longer."""
+"""In a peak: the time from the start of one request to the start of the next, unless the request takes longer."""
 PAUSE_S: Final = 0.03
 """The shortest time for taking in messages between two requests."""
 STEADY_MS: Final = 2000
-"""The demo ends when the application has been fast for this long."""
+"""The first peak ends when the application has been fast for this long. The second lasts as long."""
+CALM_S: Final = 3.0
+CALM_PERIOD_S: Final = 1.0
 BARS: Final = "▁▂▃▄▅▆▇█"
 BARS_MAX: Final = 64
 
@@ -72,18 +78,14 @@ repeat_s = 5
 [[monitoring.thresholds]]
 workload = "{application.workload}"
 latency_ms = {threshold_ms}
-[[monitoring.thresholds]]
-workload = "{application.job}"
 [resource_manager]
 reserved = {{ cpu = "{reserved}" }}
 [[policy]]
 workload = "{application.workload}"
 priority = 100
-cpu_percent = {application.cpu_percent}
 [[policy]]
 workload = "{application.job}"
-priority = 0
-cpu_percent = 40         # on a busy machine it cannot use all that it has
+class = "background"
 [metrics]
 port = 0
 [dashboard]
@@ -95,9 +97,9 @@ def demo(
     simulated: Annotated[bool, typer.Option("--simulated", help="Simulate the container: no Podman.")] = False,
     as_json: Json = False,
 ) -> int:
-    """Watch a slow application get CPU from a background job, and become fast.
+    """Watch a service be late once, and not twice, beside a background job.
 
-    Exit code 0 only if the kernel's limit rose to the desired one, and the application became fast.
+    Exit code 0 only if the kernel's limit rose to the desired one, and was still enough in the second peak.
     """
     screen = console(sys.stderr if as_json else sys.stdout, soft_wrap=True)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -129,19 +131,19 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
     program, log = "from components.tools.cli.main import main; main()", folder / "piriscale.log"
     command = [sys.executable, "-P", "-c", program, "up", "--temporary", "-c", str(file)]
     system = cleanup.enter_context(child(command, log))
-    broker, topics = BrokerSettings(port=port), subscriptions_to(*CHAIN, ContainerMetrics)
+    broker, topics = BrokerSettings(port=port), subscriptions_to(*CHAIN, ContainerMetrics, WorkloadDemand)
     try:
         session = _wait_for("the broker", system, lambda: cleanup.enter_context(Session(broker, topics)))
         story = Story(screen, application, session)
-        reported = _wait_for("piriscale", system, story.reported_limits)
-        screen.print(
-            f"• {application.job} (priority 0) is busy; the two may have {CPU.words(application.capacity)}"
-        )
-        _wait_for("the background job", system, story.held_by_the_job)
-        warm_up = _wait_for("the application", system, lambda: application.request(reported))
-        screen.print(
-            f"• an ECU measures {application.workload} (priority 100); slow means above {THRESHOLD_MS:.0f} ms"
-        )
+        _wait_for("piriscale", system, story.reported_limits)
+        screen.print(f"• {application.job} is background work; the two may have {CPU.words(application.capacity)}")
+        if simulated:
+            story.starve(application.job)
+        _wait_for("the background job", system, story.borrowed_by_the_job)
+        if simulated:
+            story.starve(application.workload)
+        warm_up = _wait_for("the application", system, lambda: application.request(story.reported_limits()))
+        screen.print(f"• an ECU measures {application.workload}; late means above {THRESHOLD_MS:.0f} ms")
         result = story.run(warm_up)
     except CliError as error:
         raise CliError(f"{error}\n{last_lines(log)}") from error
@@ -178,8 +180,10 @@ class Story:
         self._timelines = Timelines()
         self._shown: set[Step] = set()
         self._state = ResourceState(node=NODE, workload_id=application.workload, sync_state=SyncState.UNKNOWN)
+        self._completed: set[str] = set()
         self._measured = False
         self._job_cpu = self._job_most = 0
+        self._demands: dict[str, WorkloadDemand] = {}
         self._last = Response(Limits())
         self.samples: list[Sample] = []
         """Without the warm-up request. That one is quicker, because the container has unused quota."""
@@ -191,10 +195,27 @@ class Story:
             raise CliError("the application is not known yet")
         return self._state.actual
 
-    def held_by_the_job(self) -> None:
-        """Raises CliError until the job has all the CPU that the application does not own."""
-        if self._job_cpu + (self.reported_limits().cpu_limit or 0) < self._application.capacity:
-            raise CliError(f"it has only {CPU.words(self._job_cpu)}")
+    def starve(self, workload: str) -> None:
+        """Give a simulated container the limit of a real one, which is less than it uses. Raises CliError."""
+        target, give_up = Limits(cpu_limit=CREATED_MILLICORES), time.monotonic() + READY_WITHIN_S
+        action = ScalingAction(action_id=f"demo-{workload}", node=NODE, workload_id=workload, target=target)
+        while action.action_id not in self._completed:
+            if time.monotonic() > give_up:
+                raise CliError(f"{workload} did not get {describe(target)}")
+            self._session.publish(action)
+            self._listen(PERIOD_S)
+
+    def borrowed_by_the_job(self) -> None:
+        """Raises CliError until the job borrows CPU."""
+        self._listen(PAUSE_S)
+        if not self._borrowed:
+            demand = self._demands.get(self._application.job)
+            raise CliError((demand and demand.not_borrowing) or f"it has only {CPU.words(self._job_cpu)}")
+
+    @property
+    def _borrowed(self) -> int:
+        demand = self._demands.get(self._application.job)
+        return (demand.borrowed or 0) if demand else 0
 
     def _sample(self) -> None:
         """Send one request, and publish its latency as an ECU would. Raises OSError."""
@@ -205,13 +226,18 @@ class Story:
         self._session.publish(AppMetrics(node=NODE, workload_id=self._application.workload, latency_ms=latency_ms))
 
     def run(self, warm_up: Response) -> dict[str, Any]:
-        """Go on until the application was slow and is fast again. Returns the result, as `--json` prints it."""
+        """Two peaks, and a calm between them. Returns the result, as `--json` prints it."""
         give_up, self._last = time.monotonic() + FAST_WITHIN_S, warm_up
+        self._screen.print("• first peak")
         self._sample_until(lambda: any(self._timelines), give_up)
         before = _summary(self.samples, warm_up)
         self._sample_until(self._is_steady, give_up)
         recent = self._recent()
         after = _summary(recent, replace(recent[0].response if recent else self._last, limits=self._last.limits))
+        first_peak = self._lateness("first", self.samples)
+        self._rest()
+        second_peak, rested = self._second_peak()
+        again = _summary(second_peak, rested)
         completed = [line for line in self._timelines if line.outcome == ActionOutcome.COMPLETED]
         first = completed[-1] if completed else None
         return {
@@ -219,28 +245,54 @@ class Story:
             "simulated": self._application is SIMULATED,
             "before": before,
             "after": after,
-            "job": {"before": self._job_most, "after": self._job_cpu},
+            "again": again,
+            "peaks": [first_peak, self._lateness("second", second_peak)],
+            "job": {"before": self._job_most, "after": self._job_cpu, "borrowed": self._borrowed},
             "sync_state": self._state.sync_state,
             "event_to_verified_ms": first and first.took_ms,
             "action_id": first and first.action_id,
             "threshold_ms": THRESHOLD_MS,
-            "problems": list(self._problems(before, after)),
+            "problems": list(self._problems(before, after, again)),
         }
 
-    def _sample_until(self, done: Callable[[], bool], give_up: float) -> None:
+    def _rest(self) -> None:
+        self._sample_until(lambda: False, time.monotonic() + CALM_S, CALM_PERIOD_S)
+        service, job = self._application.workload, self._application.job
+        kept, borrowed = CPU.words(self._last.limits.cpu_limit), CPU.words(self._borrowed)
+        self._screen.print(f"• after {CALM_S:g} calm seconds {service} has {kept}, and {job} borrows {borrowed}")
+
+    def _second_peak(self) -> tuple[list[Sample], Response]:
+        """Its requests, and what the kernel said before them."""
+        earlier, rested = len(self.samples), self._last
+        self._screen.print("• second peak")
+        self._sample_until(lambda: False, time.monotonic() + STEADY_MS / 1000)
+        self._sample_until(self._is_steady, time.monotonic() + FAST_WITHIN_S)
+        return self.samples[earlier:], rested
+
+    def _lateness(self, which: str, peak: Sequence[Sample]) -> dict[str, int]:
+        late = sum(one.latency_ms > THRESHOLD_MS for one in peak)
+        told = f"{late} of {len(peak)} answers were late" if late else f"all {len(peak)} answers were in time"
+        self._screen.print(f"• in the {which} peak {told}", style="bold yellow" if late else "bold green")
+        return {"answers": len(peak), "late": late}
+
+    def _sample_until(self, done: Callable[[], bool], give_up: float, period_s: float = PERIOD_S) -> None:
         while not done() and (began := time.monotonic()) < give_up:
             with contextlib.suppress(OSError):
                 self._sample()
-            self._listen(max(PAUSE_S, began + PERIOD_S - time.monotonic()))
+            self._listen(max(PAUSE_S, began + period_s - time.monotonic()))
 
     def _listen(self, seconds: float) -> None:
         for delivery in self._session.until(time.monotonic() + seconds):
             message = delivery.decoded
             self._measured |= isinstance(message, ContainerMetrics)
+            if isinstance(message, ScalingStatus) and message.outcome is ActionOutcome.COMPLETED:
+                self._completed.add(message.action_id)
+            if isinstance(message, WorkloadDemand):
+                self._demands[message.workload_id] = message
             if getattr(message, "workload_id", None) == self._application.job:
                 self._follow_job(message)
                 continue
-            if isinstance(message, ChainMessage):
+            if isinstance(message, ChainMessage) and self.samples:
                 at_ms = message.ts or 0  # all components have this machine's clock
                 line = self._timelines.update(message, at_ms)
                 if line and line.steps[-1] not in self._shown:
@@ -258,8 +310,9 @@ class Story:
             return
         before, self._job_cpu = self._job_cpu, (message.desired or Limits()).cpu_limit or self._job_cpu
         self._job_most = max(self._job_most, self._job_cpu)
-        whom = f", for {message.cause.for_workload}" if message.cause.for_workload else ""
-        change = f"{message.workload_id} {CPU.plain(before)} → {CPU.words(self._job_cpu)}{whom}"
+        cpu = f"{CPU.plain(before)} → {CPU.words(self._job_cpu)}"
+        what = cpu if before != self._job_cpu else f"→ {describe(message.target)}"
+        change = listed(f"{message.workload_id} {what}", why_of(message.cause))
         self._screen.print(self._time(message.ts or 0).append(f"{'scaling/status':<34} {change}", "bold"))
 
     def _time(self, at_ms: float) -> Text:
@@ -280,19 +333,20 @@ class Story:
         settled = state.sync_state is SyncState.SYNCHRONIZED and state.since < now_ms() - STEADY_MS
         return settled and len(recent) >= 5 and median(one.latency_ms for one in recent) < THRESHOLD_MS
 
-    def _problems(self, before: dict[str, Any], after: dict[str, Any]) -> Iterator[str]:
+    def _problems(self, before: dict[str, Any], after: dict[str, Any], again: dict[str, Any]) -> Iterator[str]:
         """What is missing for a success."""
         state, enforced = self._state, self._last.limits
         desired = (state.desired or Limits()).only(ROOMS)  # beside busy neighbours it gets weight, too
         if (after["cpu_limit"] or 0) <= (before["cpu_limit"] or 0):
             old, new = CPU.show(before["cpu_limit"]), CPU.show(after["cpu_limit"])
             yield f"the CPU limit did not rise: {old} before, {new} after"
-        if self._job_cpu >= self._job_most:
-            yield f"{self._application.job} did not give anything back: it has {CPU.show(self._job_cpu)}"
+        elif (again["cpu_limit"] or 0) <= (before["cpu_limit"] or 0):
+            yield f"it kept no headroom: the second peak began with {CPU.show(again['cpu_limit'])}"
         if state.sync_state is not SyncState.SYNCHRONIZED or mismatches(desired, enforced):
             yield f"{enforced} is in force, and {state.desired or 'nothing'} is desired: {state.sync_state}"
-        if not 0 < after["latency_ms_p50"] < THRESHOLD_MS:
-            yield f"an answer takes {after['latency_ms_p50']} ms, which is not under {THRESHOLD_MS:.0f} ms"
+        for latency_ms in (after["latency_ms_p50"], again["latency_ms_p50"]):
+            if not 0 < latency_ms < THRESHOLD_MS:
+                yield f"an answer takes {latency_ms} ms, which is not under {THRESHOLD_MS:.0f} ms"
 
 
 def _summary(samples: Sequence[Sample], first: Response) -> dict[str, Any]:
@@ -309,8 +363,8 @@ def _summary(samples: Sequence[Sample], first: Response) -> dict[str, Any]:
 def _show_result(screen: Console, result: dict[str, Any], latencies: Sequence[float]) -> None:
     """The comparison, and the latency over time."""
     rows = []
-    for name in ("before", "after"):
-        side = result[name]
+    for key, name in (("before", "first peak"), ("after", "after the raise"), ("again", "second peak")):
+        side = result[key]
         limits = [kind.words(side[limit]) for limit, kind in ROOMS.items()]
         throttled = "" if result["simulated"] else f"{side['throttled_percent']:.0f} %"
         rows.append((name, *limits, f"{side['latency_ms_p50']:.0f} ms", throttled))
