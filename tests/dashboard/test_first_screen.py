@@ -14,6 +14,8 @@ pytestmark = pytest.mark.slow
 
 
 def search():
+    for limit in (5000, 6000):
+        yield from scaling(f"act-{limit}", "indexer", limit, limit + 1000, Cause(type=CauseType.LEND))
     for limit in (500, 1000):
         event_id, action_id = f"e-{limit}", f"act-{limit}"
         yield from scaling(action_id, "camera", limit, 2 * limit, Cause(type=CauseType.PERF, event_id=event_id))
@@ -33,6 +35,7 @@ def test_three_answers_need_no_scrolling(browser, tmp_path, count, height):
             seen.resize({"width": 1280, "height": 720}, "light")
             latest = page.locator("#past-list button").first
             expect(latest).to_contain_text("CPU 1 → 2 · helped")
+            expect(page.locator("#past-list li", has_text="indexer")).to_contain_text("6 → 7 · as background work")
             cpu = map(page.get_by_text, ("camera headroom 1.8", "indexer borrows 6"))
             for answer in (page.locator("#needs"), *cpu, latest):
                 expect(answer).to_be_in_viewport()

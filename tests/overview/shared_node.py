@@ -80,7 +80,7 @@ def between_peaks():
         holds("camera", 2000),
         holds("indexer", 7000),
         demand("camera", 500, 1500, 2000, phase="READY", peak_need=2000, headroom=1800),
-        demand("indexer", 400, 6600, 7000, borrowed=6600),
+        demand("indexer", 400, 0, 7000, borrowed=6600),
         health("camera"),
         use(NODE, camera=200, indexer=6400),
         NodeMetrics(node=NODE, cpu_usage=90, cpu_count=8, used_memory=2**32, total_memory=2**34),

@@ -27,7 +27,8 @@ def test_status_names_both_and_says_why_a_job_does_not_borrow(wide):
     text = status(between_peaks(), wide)
     assert "headroom 1.8" in text and "borrowed 6.6" in text and "6.6 extra" not in text
     refused = demand("indexer", 400, 0, 400, not_borrowing="camera depends on it")
-    assert "does not borrow: camera depends on it" in status([*between_peaks(), refused], wide)
+    text = status([*between_peaks(), refused], wide)
+    assert "does not borrow" in text and ("camera depends on it" in text) == wide
 
 
 def test_watch_names_both():

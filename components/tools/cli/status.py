@@ -158,7 +158,7 @@ def _workload_lines(overview: Overview, screen: Console, keys: Sequence[Key]) ->
         row = workload_row(overview, key, now)
         rooms = [cell for name, part in row.rooms.items() for cell in (part.text, row.need.get(name, ""))]
         note = row.holds or ("being scaled" if overview.actions.on(key) else "")
-        note = dotted(row.share.cpu_note, row.share.refusal, note)
+        note = dotted(row.share.cpu_note, note)
         rows.append((row.node * several, row.workload, Text(row.state, STYLE_OF_LEVEL[row.level]), *rooms, note))
     heads = [head for room in ROOM_HEADS for head in (room, "NEED")]
     show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", *heads, "NOTE"), rows)

@@ -164,7 +164,7 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
         },
         f"{number(app.latency_ms)} ms" if app is not None and app.latency_ms is not None else "",
         dotted(condition.trouble, *remarks),
-        dotted(condition.note, share.brief, done, loans, strain, holds, share.refusal),
+        dotted(condition.note, share.brief, done, loans, strain, holds, share.not_borrowing),
         describe(state.desired),
         describe_actual(actual, state.desired),
         share,

@@ -37,11 +37,6 @@ class Share:
     not_borrowing: str = ""
     """Why a background job is treated as an ordinary one."""
 
-    @property
-    def refusal(self) -> str:
-        """`not_borrowing` as a note."""
-        return self.not_borrowing and f"does not borrow: {self.not_borrowing}"
-
 
 @dataclass(frozen=True)
 class Slice:
@@ -58,7 +53,7 @@ def share_of(demand: WorkloadDemand | None, actual: Limits | None) -> Share:
     """Without a demand, the limits in force are the workload's own, and all that it wants."""
     if demand is None:
         return Share(describe_actual(actual), demand=describe_actual(actual))
-    extras = {name: value for name, kind in ROOMS.items() if (value := _extra(kind, demand))}
+    extras = {name: value for name, kind in ROOMS.items() if (value := kind.room(demand.extra))}
     return Share(
         describe_actual(demand.baseline, demand.demand),
         ", ".join(ROOMS[name].words(value) for name, value in extras.items()) or "none",
@@ -79,12 +74,9 @@ def _borrowed(kind: Kind, demand: WorkloadDemand) -> int:
     return (demand.borrowed or 0) if kind is CPU else 0
 
 
-def _extra(kind: Kind, demand: WorkloadDemand) -> int:
-    """What is allocated above its own limit. What it borrows is not."""
-    return max(0, kind.room(demand.extra) - _borrowed(kind, demand))
-
-
 def _cpu_note(demand: WorkloadDemand) -> str:
+    if demand.not_borrowing:
+        return "does not borrow"
     parts = {"headroom": demand.headroom, "borrowed": demand.borrowed}
     return ", ".join(f"{word} {CPU.plain(millicores)}" for word, millicores in parts.items() if millicores)
 
@@ -177,7 +169,7 @@ def _held(overview: Overview, name: str) -> defaultdict[str, dict[str, _Held]]:
             demand = overview.demands.get(key)
             if demand and _borrowed(kind, demand):
                 limit = min(limit, demand.baseline.number(name) or limit)
-            extra = min(limit, _extra(kind, demand)) if demand else 0
+            extra = min(limit, kind.room(demand.extra)) if demand else 0
             held[state.node][state.workload_id] = _Held(limit - extra, extra)
     return held
 

@@ -69,7 +69,7 @@ def facts(row: WorkloadRow) -> Text:
         "in force": row.in_force,
         "desired": row.desired,
         "own": share.own,
-        "extra": dotted(share.extra, share.cpu_note, share.refusal),
+        "extra": dotted(share.extra, share.cpu_note, share.not_borrowing),
         "peak": share.peak_need,
         "demand": dotted(share.demand, share.why),
         "watched": row.watched,

@@ -26,8 +26,14 @@ const timeOf = (row) => row.in_force ?? row.began;
 /** Time lines, the latest first; the ends of degradations are no scalings. */
 const past = () => rows('timelines').filter((row) => row.cause !== 'RECOVERED').sort((a, b) => timeOf(b) - timeOf(a));
 
+const borrows = (row) => row.cause === 'LEND' && !row.for_workload;
+
+/** A background job's limit follows the others' use. Its earlier changes would push all else away. */
+const isEarlierLoan = (row, all) => borrows(row) && row.outcome === 'COMPLETED'
+  && all.find((one) => borrows(one) && one.node === row.node && one.workload === row.workload) !== row;
+
 /** Those of which something was changed, or is to be; a refusal that repeats would push them away. */
-const scalings = () => past().filter((row) => row.scaled || row.dry_run).slice(0, LISTED_MAX);
+const scalings = () => past().filter((row, _, all) => (row.scaled || row.dry_run) && !isEarlierLoan(row, all)).slice(0, LISTED_MAX);
 
 /** All raises of an episode get the same verdict. Only the latest shows it. */
 function withOneVerdict(row, place, all) {
@@ -55,7 +61,7 @@ function updatePast(made, row) {
   const cause = row.for_workload && row.cause === 'RESTORE' ? '' : (CAUSES[row.cause] ?? row.cause);
   const parts = row.observed
     ? [row.node, row.text, row.outcome === 'REJECTED' && `but ${row.why}`]
-    : [row.node, row.dry_run && 'dry run', row.text, ended, row.why, cause];
+    : [row.node, row.dry_run && 'dry run', row.text, ended, row.why, borrows(row) ? 'as background work' : cause];
   set(made.button, 'title', row.because || null);
   setText(made.text, ` · ${parts.filter(Boolean).join(' · ')}`);
   set(made.since, 'data-since', timeOf(row));
