@@ -75,6 +75,8 @@ NOBODY_JUDGES = [
         ("camera", [health("camera", oom_kills=1)], "needs attention"),
         ("camera", [PerfState(episode_id="p", since=1, indicators=SLOW, **about("camera"))], "late"),
         ("camera", [holds("camera", 2000).model_copy(update={"sync_state": SyncState.FAILED})], "scaling failed"),
+        ("camera", [WorkloadHealth(watched_by="kernel", **about("camera"))], "in time"),
+        ("camera", [WorkloadHealth(starving=True, **about("camera"))], "held back"),
         ("indexer", [], "background"),
         ("indexer", [PerfState(episode_id="p", since=1, indicators=BUSY, **about("indexer"))], "held back"),
     ],

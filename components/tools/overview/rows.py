@@ -5,7 +5,14 @@ from dataclasses import dataclass
 from typing import Final
 
 from components.common.presence import away
-from components.tools.overview.conditions import DEGRADED, Condition, condition_of, presence_of, remarks_on
+from components.tools.overview.conditions import (
+    DEGRADED,
+    Condition,
+    condition_of,
+    note_on,
+    presence_of,
+    remarks_on,
+)
 from components.tools.overview.events import Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
@@ -22,10 +29,11 @@ from components.tools.overview.words import (
     number,
     within,
 )
-from schemas.enums import SyncState, WorkloadClass
+from schemas.enums import SyncState
 from schemas.kinds import Kind
 from schemas.limits import ROOMS, Amount, Limits
 from schemas.metrics import AppMetrics, NodeMetrics, Strain
+from schemas.performance import WatchedBy
 from schemas.resources import NodeCapacity
 from schemas.topics import Role
 from schemas.units import BYTES_PER_MIB
@@ -178,9 +186,9 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
 
 
 def _plain_state(overview: Overview, key: Key, condition: Condition, *, has_remarks: bool) -> str:
-    own, demand = overview.workloads[key].policy, overview.demands.get(key)
-    watched = overview.health[key].watched if key in overview.health else ()
-    service = own is not None and own.workload_class is WorkloadClass.SERVICE
+    health, demand = overview.health.get(key), overview.demands.get(key)
+    watched = health.watched if health else ()
+    service = health is not None and health.watched_by == WatchedBy.KERNEL
     if condition.word == DEGRADED:
         late = service or any(one.is_app_metric for one in overview.degraded[key].indicators)
         return "late" if late else "held back"
@@ -190,9 +198,13 @@ def _plain_state(overview: Overview, key: Key, condition: Condition, *, has_rema
         return "no samples"
     if has_remarks:
         return "needs attention"
-    if watched and not all(map(away, overview.instances(Role.MONITORING_SERVER).values())):
+    if note_on(overview, key):
+        return "held back"
+    if (watched or service) and not all(map(away, overview.instances(Role.MONITORING_SERVER).values())):
         return "in time"
-    return "background" if demand and demand.borrowed is not None else "running"
+    if demand and demand.borrowed is not None:
+        return "background"
+    return "running" if isinstance(condition.word, SyncState) else condition.word
 
 
 def _measured(app: AppMetrics, thresholds: dict[str, float]) -> str:

@@ -104,7 +104,7 @@ class _Held(NamedTuple):
     headroom: int = 0
 
     def with_headroom(self, headroom: int) -> "_Held":
-        """Headroom is the top of the limit."""
+        """Headroom is taken out of the extra first."""
         rest = max(0, self.own + self.extra - headroom)
         return _Held(min(self.own, rest), max(0, rest - self.own), self.own + self.extra - rest)
 

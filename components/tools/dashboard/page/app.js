@@ -54,7 +54,7 @@ function drawDetail() {
   byId('detail-facts').replaceChildren(
     h('span', { class: 'pill', 'data-level': row.level }, row.plain_state),
     h('span', { class: 'muted' }, [`on ${row.node}`, row.share.cpu_note, row.holds].filter(Boolean).join(' · ')),
-    h('span', { class: 'why', 'data-level': row.level }, row.trouble),
+    h('span', { class: 'why', 'data-level': row.level }, row.trouble || (row.plain_state === 'held back' ? row.note : '')),
   );
   const { own, extra, demand, why } = row.share;
   const need = rooms().filter((room) => row.need[room.name]).map((room) => `${row.need[room.name]} ${room.noun}`);
