@@ -160,7 +160,8 @@ def test_every_key_and_label_that_a_page_names_exists(page):
     assert [key for key in named if not any(f"{one}.".startswith(f"{key}.") for one in known)] == []
 
     labels = re.findall(r"(?:--label[ =]|-l |Label=)piriscale\.([a-z-]+)=", read(page))
-    assert [label for label in labels if label.replace("-", "_") not in OwnPolicy.model_fields] == []
+    fields = {name.removeprefix("workload_") for name in OwnPolicy.model_fields}
+    assert [label for label in labels if label.replace("-", "_") not in fields] == []
 
 
 def test_every_key_is_explained():

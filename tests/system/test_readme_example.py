@@ -1,51 +1,88 @@
-"""The README's "A container of yours", word for word. Namespaces give it its own ports, Podman and services."""
+"""The README's example and "Getting started", word for word. Namespaces give them their own ports and Podman."""
 
 import os
 import re
 import shutil
 import subprocess
-from pathlib import Path
+import sys
 
 import pytest
 
 from components.node_agent.podman.private import missing
 from tests.requirements import require
+from tests.test_readme import MANUAL, README, blocks
 
-ROOT = Path(__file__).parents[2]
-SCRIPT = """
+GETTING_STARTED = MANUAL / "getting-started.md"
+READER = """
 set -e
 ip link set lo up
-for folder in /run /var/lib/containers /dev/shm; do mkdir -p $folder; mount -t tmpfs tmpfs $folder; done
-apt-get() {{ :; }}  # the packages are there, and the namespace has no network
-trap 'podman rm --all --force --time 0' EXIT
-(
-{first_terminal}
-) >&2 &
-wait_for() {{ for _ in $(seq 30); do .venv/bin/piriscale $1 | grep -q "$2" && return; sleep 1; done; }}
-wait_for "sources --json" '"value"'
-{load}
-wait_for history help  # a person takes a moment to type
-{rest}
+for folder in /run /var/lib /dev/shm; do mount -t tmpfs tmpfs $folder; done
+apt-get() { :; }  # the packages are there, and the namespace has no network
+trap 'podman rm --all --force --time 0 >&2' EXIT
+wait_for() { for _ in $(seq 20); do command piriscale $1 2>&1 | grep -q "$2" && return; sleep 1; done; }
+mosquitto_pub() { command mosquitto_pub "$@"; wait_for "history --json" by-hand-1; sleep 1; }
+piriscale() {
+    case $1 in
+        up)  # in the first terminal, after Ctrl-C
+            if [ -n "$up" ]; then kill $up; wait $up || true; fi
+            .venv/bin/piriscale "$@" >&2 &
+            up=$!
+            wait_for "status --json" '"allocated"'
+            kill -0 $up
+            return ;;
+        status) wait_for status "all is well" ;;  # a person takes a moment to type
+        recommend) wait_for "recommend --workload web --format podman" cpus= ;;
+    esac
+    command piriscale "$@"
+}
 """
 
 
-@pytest.mark.alone
-def test_the_example_of_the_readme_raises_nginx_and_says_that_it_helped(tmp_path):
+def typed(steps, folder):
+    """The output of each block of commands."""
     require(missing() is None, missing() or "")
-    require(all(map(shutil.which, ("wrk", "nginx", "unshare", "ip"))), "wrk, nginx, unshare and ip")
-    section = (ROOT / "README.md").read_text().partition("## A container of yours")[2]
-    first, second = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[:2]
-    load, _, rest = second.partition("\n")
-    script = SCRIPT.format(first_terminal=first, load=load, rest=rest)
+    programs = ("wrk", "nginx", "unshare", "ip", "mosquitto_pub")
+    require(all(map(shutil.which, programs)), ", ".join(programs))
+    (folder / ".venv").symlink_to(sys.prefix)
+    script = READER + "printf '\\f'\n".join(steps)
     ran = subprocess.run(
         ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-c", script],
-        cwd=ROOT,
-        env={**os.environ, "COLUMNS": "250", "XDG_STATE_HOME": str(tmp_path), "TMPDIR": "/run"},
+        cwd=folder,
+        env={**os.environ, "COLUMNS": "250", "XDG_STATE_HOME": str(folder), "TMPDIR": "/run"},
         capture_output=True,
         text=True,
-        timeout=110,
+        timeout=240,
         check=False,
     )
-    assert ran.returncode == 0, ran.stdout + ran.stderr
-    assert re.search(r"COMPLETED.*0\.1 → 0\.2.*helped", ran.stdout), ran.stdout + ran.stderr
-    assert "did not help" not in ran.stdout
+    print(ran.stdout, ran.stderr)
+    assert ran.returncode == 0
+    return ran.stdout.split("\f")
+
+
+def example():
+    return blocks(README, "sh")[1:]
+
+
+@pytest.mark.alone
+@pytest.mark.timeout(300)
+def test_in_the_readme_a_service_keeps_headroom_a_job_borrows_and_a_new_container_is_ready(tmp_path):
+    _, one_label, probe = typed(example(), tmp_path)
+    assert re.search(r"web .*headroom \d", one_label)
+    assert re.search(r"job .*borrowed \d", one_label)
+    assert re.search(r"web .*probe.*latency_ms|web .*latency_ms.*probe", probe)
+    assert len(re.findall(r"web .*COMPLETED.*0\.1 → .*PERF", probe)) == 1, "only the first peak begins at 0.1 CPU"
+    assert "was late for" in probe or "is late" in probe
+    assert "did not help" not in probe
+
+
+@pytest.mark.alone
+@pytest.mark.extended
+@pytest.mark.timeout(300)
+def test_getting_started_goes_on_from_the_readme(tmp_path):
+    steps = blocks(GETTING_STARTED, "sh")
+    steps[-2] = f"cat >piriscale.toml <<'END'\n{blocks(GETTING_STARTED, 'toml')[0]}END\n{steps[-2]}"
+    *_, by_hand, kernel, _, advice, _, end = typed([*example(), *steps], tmp_path)
+    assert "COMPLETED" in by_hand
+    assert kernel.split()[0] == "50000"
+    assert "--cpus=" in advice
+    assert "web" in end
