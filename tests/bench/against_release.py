@@ -17,7 +17,7 @@ from tests.bench.scale import Progress, Scale
 from tests.fixtures.broker import running_broker
 from tests.fixtures.podman import Box
 from tests.fixtures.up import toml
-from tests.releases.release import OURS, FOURTH, Release, install
+from tests.releases.release import FOURTH, OURS, Release, install
 from tests.system.fleet import COMPONENTS, NODE
 from tests.system.foreign import ForeignClient
 

@@ -10,7 +10,7 @@ from components.node_agent.sampling import ASLEEP_S
 from tests.bench.against_release import up_of
 from tests.bench.report import Report, quantile
 from tests.fixtures.podman import Box
-from tests.releases.release import OURS, FOURTH, install
+from tests.releases.release import FOURTH, OURS, install
 from tests.system.fleet import NODE
 from tests.system.foreign import ForeignClient
 
