@@ -111,6 +111,6 @@ def _limit(plan: Plan, share: int, step: float) -> int:
         return limit
     if job.stopped and job.reported:  # its next run starts with its own weight
         return least if facts.now - job.reported.at >= tuning.SETTLED_S else limit
-    rested = limit <= least or facts.now - facts.record.ended_at >= tuning.LOAN_PERIOD_S
+    rested = limit <= least or facts.now - facts.record.borrowed_at >= tuning.LOAN_PERIOD_S
     matters = share >= min(most, limit + step) or share <= min(limit, _use(job)) - step
     return min(most, max(least, share if rested and matters else limit))

@@ -186,6 +186,8 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
         record = record.with_accounts(**{name: account})
     shrinks = record.growth is not None and 0 < target.get(MEMORY_LIMIT, 0) < record.growth.limits[-1]
     record = replace(record, ended_at=facts.now, generation=generation, growth=None if shrinks else record.growth)
+    if cause.type is CauseType.LEND and CPU_LIMIT in target and facts.borrows:
+        return replace(record, borrowed_at=facts.now)
     if cause.type is not CauseType.PERF:
         return record
     if CPU_LIMIT in target and record.useless_until == UNTIL_NEXT_RAISE:

@@ -158,6 +158,8 @@ class Record:
     growth: Growth | None = None
     needed_baseline_at: Annotated[float, Field(alias="needed_own_at")] = LONG_AGO
     """When the workload last needed its baseline, as a lender."""
+    borrowed_at: float = LONG_AGO
+    """When its loan of CPU last changed."""
     boosted_run: str = ""
     boost_until: float = LONG_AGO
     ended_at: float = LONG_AGO

@@ -215,10 +215,12 @@ def test_a_borrower_still_gets_memory(lent):
     lent.until(lambda: lent.changes("xz", "memory_limit") == [512], 5)
 
 
-def test_extra_from_before_becomes_a_part_of_the_loan(lent):
+def test_extra_from_before_becomes_a_part_of_the_loan_and_does_not_delay_it(lent):
+    lent.wait(10)
     lent.enter("parking")
     lent.until(lambda: lent.cpu("xz") == 800, 15)
     lent.enter(None)
+    lent.until(lambda: lent.cpu("xz") == CAPACITY, 2)
     add_job(lent, "gz", priority="9")
     lent.until(lambda: lent.cpu("xz") == 200, 30)
 
