@@ -23,6 +23,7 @@ metrics_interval_s = 5
 state_dir = "{state}"
 [resource_manager]
 overcommit = {{ cpu = {overcommit} }}
+reserved = {{ cpu = "0m" }}
 database = "{state}/ledger.sqlite3"
 [action_controller]
 deadline_ms = 60_000
