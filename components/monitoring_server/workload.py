@@ -4,6 +4,7 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from components.common.signs import cache_is_short, spends_quota
+from components.common.stated_latency import StatedLatency
 from components.monitoring_server.confirmation import Confirmation
 from components.monitoring_server.episode import Episode
 from components.monitoring_server.evidence import Grade, Recent
@@ -61,6 +62,7 @@ class Workload:
         self.app: dict[str, tuple[float, float]] = {}
         """The application's newest measures by name, each with its arrival time in monotonic seconds."""
         self.app_at = NEVER
+        self._stated = StatedLatency()
         self.outstanding = 0
         """The number of its events that have no outcome yet."""
         self._rate_limited_until = NEVER
@@ -212,7 +214,7 @@ class Workload:
 
     def add_app(self, sample: AppMetrics, now: float) -> None:
         """Add one sample of the application's own measurements."""
-        self.app_at, measures = now, sample.measures
+        self.app_at, measures = now, self._stated.first(sample, self.name, now).measures
         for name, value in measures.items():
             if name in self._paces:
                 self._paces[name].arrive(now, sample.sent_s)

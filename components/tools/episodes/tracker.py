@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from components.common.component import Instant
+from components.common.stated_latency import StatedLatency
 from components.tools.episodes.episode import Change, Chart, Episode, EpisodeState
 from components.tools.overview.decisions import BY_PEOPLE, refusal_of
 from components.tools.overview.measures import Measures
@@ -68,6 +69,7 @@ class Tracker:
         self._episode_ids: dict[str, str] = {}
         self._lenders: dict[str, set[str]] = {}
         """By node, those whose label lets them lend."""
+        self._stated = StatedLatency()
         self.names = Measures()
         self.left_out = 0
         """Messages about workloads beyond the bound."""
@@ -232,12 +234,13 @@ class Tracker:
                 episode.add_sample(one.value, workload.offset_ms(now.monotonic))
 
     def _on_sample(self, message: AppMetrics | AppValue, now: Instant) -> None:
-        workload = self._workloads.get((message.node, self.names.name_of(message.node, message.workload_id)))
+        name = self.names.name_of(message.node, message.workload_id)
+        workload = self._workloads.get((message.node, name))
         if workload is None:
             return
         episode = workload.episode
         for sample in (message.metrics if isinstance(message, AppValue) else message).samples:
-            measures = sample.measures
+            measures = self._stated.first(sample, name, now.monotonic).measures
             if episode and episode.worst and episode.worst.metric in measures:
                 episode.add_sample(measures[episode.worst.metric], workload.offset_ms(now.monotonic))
                 workload.sampled = True

@@ -8,6 +8,7 @@ from typing import Any, Final, TypeVar
 
 from components.common.pauses import Pause, TooManyPausesError, after, pause_of
 from components.common.presence import supersedes
+from components.common.stated_latency import StatedLatency
 from components.tools.overview.actions import Actions
 from components.tools.overview.decisions import is_observed
 from components.tools.overview.events import Event
@@ -97,6 +98,7 @@ class Overview:
 
     def __init__(self) -> None:
         self.nodes: dict[str, NodeCapacity] = {}
+        self._stated = StatedLatency()
         self.infos: dict[str, NodeInfo] = {}
         self.workloads: dict[Key, ResourceState] = {}
         self.degraded: dict[Key, PerfState] = {}
@@ -165,6 +167,7 @@ class Overview:
             message = message.metrics
         if isinstance(message, AppMetrics):
             name = self.measures.name_of(message.node, message.workload_id)
+            message = self._stated.first(message, name, now_ms / 1000)
             message = message if name == message.workload_id else message.model_copy(update={"workload_id": name})
         event = event_of(message, now_ms) if self._is_news(message, retained=retained) else None
         self._take(message, now_ms)

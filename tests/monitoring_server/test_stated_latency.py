@@ -1,0 +1,36 @@
+"""A source for a side duration does not hide the latency that the application publishes itself."""
+
+from components.common.stated_latency import STATED_FOR_S
+from schemas.metrics import AppMetrics
+from schemas.performance import PerfDegraded
+from tests.cli.fleet import picture
+from tests.fixtures.driver import of_type
+from tests.metrics_adapter.driver import AdapterDriver
+from tests.monitoring_server.driver import MonitorDriver
+
+
+def inferred(value):
+    adapter = AdapterDriver(topic="jvm/gc_pause_ms")
+    adapter.receive("jvm/gc_pause_ms", str(value))
+    return of_type(adapter.published, AppMetrics)[-1].model_copy(update={"source": "metrics_adapter/hpc-1"})
+
+
+def test_short_pauses_do_not_outvote_slow_requests():
+    monitor, pause = MonitorDriver(), inferred(3)
+    events = [one for _ in range(5) for one in monitor.hear(pause) + monitor.hear(pause) + monitor.latency(317)]
+    assert of_type(events, PerfDegraded)
+
+
+def test_it_counts_again_when_the_application_is_silent():
+    monitor, pause = MonitorDriver(), inferred(900)
+    monitor.hear(inferred(3))
+    monitor.latency(20)
+    assert not any(monitor.hear(pause) for _ in range(5))
+    monitor.clock.sleep(STATED_FOR_S + 1)
+    assert any(monitor.hear(pause) for _ in range(5))
+
+
+def test_viewers_show_the_stated_latency():
+    own = AppMetrics(node="hpc-1", workload_id="nav", latency_ms=317)
+    seen = picture([inferred(3), own, inferred(4)])
+    assert seen.measures.apps["hpc-1", "nav"].measures == {"latency_ms": 317, "gc_pause_ms": 4}
