@@ -3639,6 +3639,13 @@ components:
           maxLength: 4096
           type: string
           description: 'metrics and names that it cannot use, with suggestions; absent: none'
+        notes:
+          items:
+            maxLength: 4096
+            type: string
+          maxItems: 20
+          type: array
+          description: 'doubts about labels and models that need no attention; absent: none'
         machine:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string

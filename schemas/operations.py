@@ -1,12 +1,15 @@
 """The messages in which components report their status and unreadable input."""
 
 from enum import StrEnum
-from typing import Annotated
+from typing import Annotated, Final
 
 from pydantic import Field
 
 from schemas.enums import ConnectionState
 from schemas.message import Count, Message, Name, Text
+
+NOTES_MAX: Final = 20
+NOTE_LENGTH_MAX: Final = 600
 
 
 class ComponentStatus(Message):
@@ -25,6 +28,11 @@ class ComponentStatus(Message):
     misread: Text | None = Field(
         None,
         description="metrics and names that it cannot use, with suggestions; absent: none",
+    )
+    notes: tuple[Text, ...] | None = Field(
+        None,
+        max_length=NOTES_MAX,
+        description="doubts about labels and models that need no attention; absent: none",
     )
     machine: Name | None = None
     configuration: Name | None = Field(

@@ -135,6 +135,7 @@ class Settings(Section):
     mode: Mode | None = None
     """The mode of the vehicle, until `control/mode` says another."""
     _warnings: tuple[str, ...] = ()
+    _model_warnings: tuple[str, ...] = ()
     _model_labels: Mapping[str, OwnPolicy] = PrivateAttr(default_factory=dict)
 
     @model_validator(mode="after")
@@ -196,10 +197,15 @@ class Settings(Section):
         """The labels in Pullpiri's models, by container name. Empty until the models are read."""
         return self._model_labels
 
-    def labelled(self, model_labels: Mapping[str, OwnPolicy]) -> "Settings":
-        """A copy with these labels of models."""
-        copy = self.model_copy()
-        copy._model_labels = model_labels  # noqa: SLF001 - same class
+    @property
+    def model_warnings(self) -> tuple[str, ...]:
+        """Those of the `warnings` that are about Pullpiri's models."""
+        return self._model_warnings
+
+    def labelled(self, model_labels: Mapping[str, OwnPolicy], warnings: tuple[str, ...] = ()) -> "Settings":
+        """A copy with these labels of models, and the warnings about them."""
+        copy = self.warned(warnings)
+        copy._model_labels, copy._model_warnings = model_labels, warnings  # noqa: SLF001 - same class
         return copy
 
     def in_mode(self, mode: str | None) -> "Settings":

@@ -28,6 +28,7 @@ from components.resource_manager import (
 )
 from components.resource_manager.ledger import Ledger, tables_of
 from components.resource_manager.live import DRIFT_CAUSES, Live
+from components.resource_manager.notes import Notes
 from components.resource_manager.records import replace
 from components.resource_manager.unit_of_work import UnitOfWork
 from schemas.allocation import WorkloadDemand
@@ -77,6 +78,7 @@ class ResourceManager(Durable):
         self.live = Live(started=math.inf, term=now.epoch_ms * 1000, requests=self.requests)
         ledger.tables += tables_of(self.live)
         self._configured = self._settings = settings
+        self._notes = Notes()
         self._postponed: dict[str, Retained] = {}
         """Messages that could not be stored on arrival and will not be repeated, by topic."""
         self._reports_lost = False
@@ -125,6 +127,10 @@ class ResourceManager(Durable):
             )
             or None
         )
+
+    def notes(self, now: Instant) -> tuple[str, ...]:
+        """Lifted protections, and warnings about Pullpiri's models."""
+        return self._notes.texts(self._settings, self.ledger.workloads.values(), now.monotonic)
 
     def samples(self) -> Iterable[Metric]:
         """States, limits, capacity and drift, for Prometheus."""

@@ -111,6 +111,12 @@ def test_a_container_that_our_copy_lacks_has_the_protection_of_its_model(read, l
     assert at_the_agent.untouchable and "update the copy" in at_the_agent.warnings["piriscale.enabled"]
 
 
+def test_a_bound_that_containers_share_by_an_anchor_holds_for_each(read):
+    members = ["{name: a, x: &x {piriscale.cpu-max: '1'}}", "{name: b, x: *x}", "{name: c, x: *x}"]
+    settings = read("  containers:\n", "\n".join(f"    - {one}" for one in members))
+    assert [policy(settings, f"navigation_{name}").max.cpu_limit for name in "abc"] == [1000] * 3
+
+
 def test_it_gets_neither_a_permission_nor_the_bound_of_another_member(read):
     for lines in ('    piriscale.lend: "true"', '    piriscale.cpu-max: "1"\n    piriscale.container: map'):
         assert labels_of(read(LABEL, lines), container("navigation_voice")) is None

@@ -43,16 +43,18 @@ def misplaced_in(document: Place, read: Collection[yaml.Node], *, protects: bool
 
 
 def _walk(document: Place) -> Iterator[tuple[Place, str | None]]:
-    """Each value once, although anchors may repeat it, with the member that it stands under."""
+    """Each value with the member that it stands under. One that members share by an anchor is of them all."""
     waiting: list[tuple[Place, str | None]] = [(document, None)]
-    seen: set[tuple[yaml.Node, str | None]] = set()
+    seen: dict[yaml.Node, str | None] = {}
     while waiting:
         place, member = waiting.pop()
         if _MEMBER.fullmatch(place.path):
             member = _texts(place).get("name")
-        if (place.node, member) in seen:
-            continue
-        seen.add((place.node, member))
+        if place.node in seen:
+            if seen[place.node] in (None, member):
+                continue
+            member = None
+        seen[place.node] = member
         yield place, member
         listed = isinstance(place.node, yaml.SequenceNode)
         inner = list(place.each()) if listed else [value for _, value in _pairs(place)]

@@ -35,7 +35,7 @@ def with_models(settings: Settings) -> Settings:
         if (given := in_mode.policy_of(one.workload, one.labels.name or one.model)).mode == in_mode.mode
     ]
     labels = labels_by_name(found.values())
-    return settings.model_copy(update={"policy": (*own, *settings.policy)}).warned(warnings).labelled(labels)
+    return settings.model_copy(update={"policy": (*own, *settings.policy)}).labelled(labels, tuple(warnings))
 
 
 def _filled(given: PolicySettings, one: Described, factor: float | None) -> PolicySettings:

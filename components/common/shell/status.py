@@ -6,7 +6,7 @@ machine's agent held the name. If so, the other agent gets time to show that it 
 """
 
 from math import inf
-from typing import Final, Literal
+from typing import Final, Literal, Protocol, runtime_checkable
 
 from broker.access import component_identity
 from broker.bus import Identity, Subscription
@@ -36,6 +36,14 @@ CONTEST_S: Final = 30.0
 def version() -> str:
     """The version of piriscale."""
     return __version__
+
+
+@runtime_checkable
+class Noting(Protocol):
+    """A component that has notes for its status."""
+
+    def notes(self, now: Instant) -> tuple[str, ...]:
+        """What people should know, although it needs no attention."""
 
 
 class OwnStatus:
@@ -69,7 +77,7 @@ class OwnStatus:
         """Describes the rival that may still hold the name."""
         self.doubts: str | None = None
         """What is doubtful in the configuration. It is published with what the component misreads."""
-        self._problems: dict[str, str | None] = {}
+        self._problems: dict[str, str | tuple[str, ...] | None] = {}
         """Problem texts, by field of the status."""
         self._held_at = inf
         self._outdated = False
@@ -113,6 +121,12 @@ class OwnStatus:
         text = text and text[:PROBLEM_MAX]
         if text != self._problems.get(field):
             self._problems[field] = text
+            self._outdated = True
+
+    def note(self, notes: tuple[str, ...]) -> None:
+        """Set the notes of the status."""
+        if notes != (self._problems.get("notes") or ()):
+            self._problems["notes"] = notes or None
             self._outdated = True
 
     def received(self, status: Decoded, now: Instant, *, retained: bool = False) -> None:

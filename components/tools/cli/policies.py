@@ -1,13 +1,14 @@
 """The thresholds and policy of each workload, and their source: the configuration, or a label of its container."""
 
 from collections.abc import Collection
+from contextlib import suppress
 from typing import Any, Final
 
 from pydantic import BaseModel
 from rich.console import Console
 
 from components.common.labelled import policy_for, stable_name, thresholds_for
-from components.common.pullpiri.models import ModelError
+from components.common.pullpiri.models import ModelError, read_models
 from components.common.pullpiri.policies import with_models
 from components.common.settings import PolicySettings, Settings
 from components.common.settings_lookup import first_match
@@ -22,6 +23,14 @@ _UNSET: Final = {"patience": "unset"}
 """Its default value has no effect."""
 
 
+def model_warnings(settings: Settings) -> list[str]:
+    """The warnings about this machine's copies of Pullpiri's models. An older control plane publishes none."""
+    warnings: list[str] = []
+    with suppress(ModelError):  # they may be on the control plane's machine only
+        read_models(settings.pullpiri.models, warnings.append)
+    return warnings
+
+
 def show_policies(
     states: dict[Key, ResourceState], settings: Settings, screen: Console, observed: Collection[Key] = ()
 ) -> None:
@@ -30,9 +39,7 @@ def show_policies(
     `observed` is what PolicyManager reports: no file tells of `up --observe`.
     """
     try:
-        of_file, settings = len(settings.warnings), with_models(settings)
-        for warning in settings.warnings[of_file:]:
-            screen.print(warning, style="yellow")
+        settings = with_models(settings)
     except ModelError as error:  # they may be on the control plane's machine only
         screen.print(f"policies are shown without Pullpiri's models: {printable(str(error))}", style="dim")
     rows = []

@@ -17,7 +17,7 @@ from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK
 from components.tools.cli.journals import add_journals
 from components.tools.cli.options import Configured, Json, Needs, Scope
-from components.tools.cli.policies import show_policies
+from components.tools.cli.policies import model_warnings, show_policies
 from components.tools.cli.screen import ROOM_HEADS, STYLE_OF_LEVEL, ago, console, printable, show_table, styled
 from components.tools.overview.attention import Need, all_clear, attention, grouped, notes
 from components.tools.overview.conditions import presence_of
@@ -98,7 +98,9 @@ def show(overview: Overview, screen: Console, settings: Settings, selection: Sel
     wrong = [need for need in attention(overview, now_ms()) if selection.has(need.node, need.workload)]
     verdict = f"✗ {len(wrong)} {'things need' if len(wrong) > 1 else 'thing needs'} attention"
     noted = [
-        replace(one, text=f"note: {one.text}") for one in notes(overview) if selection.has(one.node, one.workload)
+        replace(one, text=f"note: {one.text}")
+        for one in notes(overview, model_warnings(settings))
+        if one.node is None or selection.has(one.node, one.workload)
     ]
     colour = "red" if wrong else "yellow" if noted else "green"
     screen.print(verdict if wrong else f"✓ {all_clear(noted)}", style=f"bold {colour}")

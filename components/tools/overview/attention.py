@@ -2,7 +2,7 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Sized
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -65,10 +65,12 @@ def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
     return sorted(found, key=lambda need: need.level is not Level.BAD)
 
 
-def notes(overview: Overview) -> list[Need]:
-    """What needs no attention, but forbids saying that all is well."""
+def notes(overview: Overview, more: Iterable[str] = ()) -> list[Need]:
+    """What needs no attention, but forbids saying that all is well. `more` is what the caller knows itself."""
+    told = (text for one in overview.components.values() if not away(one) for text in one.notes or ())
+    doubts = [Need(text, Level.WARN, f"note {text}") for text in dict.fromkeys((*told, *more))]
     starving = in_order(key for key, health in overview.health.items() if health.starving)
-    return [
+    return doubts + [
         Need(
             dotted(name, node, text), Level.QUIET, f"starving {node}/{name}", node, name, "throttled and unwatched"
         )
@@ -77,10 +79,12 @@ def notes(overview: Overview) -> list[Need]:
     ]
 
 
-def all_clear(noted: Sized) -> str:
+def all_clear(noted: Collection[Need]) -> str:
     """The verdict when nothing needs attention, with these `notes`."""
     if not noted:
         return "all is well"
+    if any(one.workload is None for one in noted):
+        return "nothing needs attention, but `piriscale status` has notes"
     who = f"{len(noted)} containers are" if len(noted) > 1 else "1 container is"
     return f"nothing needs attention, but {who} throttled"
 
