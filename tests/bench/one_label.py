@@ -15,7 +15,7 @@ from tests.bench.idle import cpu_seconds
 from tests.bench.report import Report
 from tests.fixtures import programs
 from tests.fixtures.vehicle_programs import Camera, Dds, Grpc, Redis
-from tests.system.bench import running
+from tests.system.bench import NODE, running
 
 PROGRAMS = {"ffmpeg": Camera, "ddsperf": Dds, "redis": Redis, "grpc": Grpc}
 PEAKS = 3
@@ -27,12 +27,15 @@ def run(scale, progress):
     limits = {name: max(0.01, round(need[name] / 3, 2)) for name in PROGRAMS}
     scaled, used = play(limits, seconds, progress, report)
     for name in PROGRAMS:
-        more = [ours - theirs for ours, theirs in zip(scaled[name], free[name], strict=True)]
-        report.add(f"{name}: late more than without limits, first peak", more[0], "s", most=2, absolute=True)
-        report.add(f"{name}: the same, later peaks together", sum(more[1:]), "s", most=0.5, absolute=True)
         report.remarks.append(
             f"{name} needs {need[name]:.2f} CPU; seconds late {scaled[name]}, without limits {free[name]}"
         )
+        if max(free[name]) > seconds / 4:
+            report.remarks.append(f"{name} is not judged: the machine is too busy, even without limits")
+            continue
+        more = [max(0, ours - theirs) for ours, theirs in zip(scaled[name], free[name], strict=True)]
+        report.add(f"{name}: late more than without limits, first peak", more[0], "s", most=2, absolute=True)
+        report.add(f"{name}: the same, later peaks together", sum(more[1:]), "s", most=0.5, absolute=True)
     report.add("CPU of xz during the peaks", used["xz"], "CPU", baseline=need["xz"])
     return report
 
@@ -64,4 +67,7 @@ def play(limits, seconds, progress, report):
         if system:
             done = [one for one in system.client.heard("scaling/status") if one.get("outcome") == "COMPLETED"]
             report.add("scalings", len(done), "")
+            demands = system.client.heard(f"scaling/demand/{NODE}/xz")
+            if why := demands and demands[-1].get("not_borrowing"):
+                report.remarks.append(f"xz did not borrow: {why}")
         return late, used
