@@ -100,6 +100,11 @@ class Component:
         """None when all is well, else what is wrong, in words."""
         return None
 
+    @property
+    def starting(self) -> bool:
+        """Whether it still does the work of its start. Any thread may ask."""
+        return False
+
     def subscriptions(self) -> Sequence[Subscription]:
         """The topics to subscribe to. Metrics use QoS 0: with QoS 1, a flood of them would delay all else."""
         topics = [topic_of(kind) for kind in self.handlers if issubclass(kind, Message)]

@@ -116,6 +116,11 @@ class NodeAgent(Component):
         return self._lost or self._snapshots.problem or self._info.problem
 
     @property
+    def starting(self) -> bool:
+        """Until the first snapshot."""
+        return self._snapshots.last is None
+
+    @property
     def due_at(self) -> float | None:
         """When the next sample or snapshot is due; None while updates are under way."""
         if not self._commands.turns.idle:

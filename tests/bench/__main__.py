@@ -19,6 +19,7 @@ BENCHMARKS = {
     "metrics-in": "metrics_in",
     "burst": "burst",
     "footprint": "footprint",
+    "ignition": "ignition",
     "growth": "growth",
     "scale-out": "scale_out",
     "relief": "relief.run",

@@ -97,3 +97,12 @@ def test_the_command_writes_all_units_and_names_itself_in_them(tmp_path: Path) -
         text = (tmp_path / unit).read_text(encoding="utf-8")
         assert "ExecStart=/usr/local/bin/piriscale run" in text
         assert "/opt/piriscale" not in text
+
+
+@pytest.mark.parametrize("observer", ["dashboard", "debug-tap"])
+def test_the_chain_is_ready_before_an_observer_starts(observer: str) -> None:
+    text = (UNITS / f"piriscale@{observer}.service.d/order.conf").read_text(encoding="utf-8")
+    after = " ".join(re.findall(r"(?m)^After=(.*)", text)).split()
+    assert {*after, "piriscale@dashboard.service", "piriscale@debug-tap.service"} == set(INSTANCES)
+    for unit in ("piriscale@.service", "piriscale-agent.service"):
+        assert "Type=notify" in (UNITS / unit).read_text(encoding="utf-8").splitlines()

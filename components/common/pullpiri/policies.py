@@ -2,12 +2,15 @@
 
 import logging
 import math
+from typing import TYPE_CHECKING
 
 from components.common.pullpiri.labels import labels_by_name
-from components.common.pullpiri.models import Described, read_models
 from components.common.settings import PolicySettings, Settings
 from schemas.labels import OwnPolicy
 from schemas.limits import SETTINGS, Limits
+
+if TYPE_CHECKING:
+    from components.common.pullpiri.models import Described
 
 _log = logging.getLogger(__name__)
 
@@ -20,6 +23,8 @@ def with_models(settings: Settings) -> Settings:
     """
     if not settings.pullpiri.models:
         return settings
+    from components.common.pullpiri.models import read_models  # noqa: PLC0415 - loads YAML
+
     warnings: dict[str, None] = {}  # each once, although a merged map is read for each container
     try:
         found = read_models(settings.pullpiri.models, warnings.setdefault)
@@ -38,7 +43,7 @@ def with_models(settings: Settings) -> Settings:
     return settings.model_copy(update={"policy": (*own, *settings.policy)}).labelled(labels, tuple(warnings))
 
 
-def _filled(given: PolicySettings, one: Described, factor: float | None) -> PolicySettings:
+def _filled(given: PolicySettings, one: "Described", factor: float | None) -> PolicySettings:
     grown = {name: math.floor(value * factor) for name, value in one.limits.numbers.items()} if factor else {}
     most = _unlabelled(Limits(**grown), one, "max").merged(given.max)
     return given.model_copy(
@@ -51,7 +56,7 @@ def _filled(given: PolicySettings, one: Described, factor: float | None) -> Poli
     )
 
 
-def _unlabelled(bounds: Limits, one: Described, end: str) -> Limits:
+def _unlabelled(bounds: Limits, one: "Described", end: str) -> Limits:
     """The bounds for which the model has no label such as `cpu-max`. In a policy they would override it.
 
     A misplaced label may only lower a bound.

@@ -14,6 +14,7 @@ from components.common.component import Component
 from components.common.shell.exposition import new_registry
 from components.common.shell.http import LOOPBACK, HealthServer
 from components.common.shell.outbox import Log
+from components.common.shell.readiness import notify_when
 from components.common.shell.shell import Build, Connect, Shell
 from schemas.message import Wire
 
@@ -124,6 +125,7 @@ class Process:
             self._http.start()
         for shell in self.shells:
             shell.start()
+        notify_when(lambda: all(shell.up and not shell.component.starting for shell in self.shells))
 
     def end(self, why: str | None = None) -> None:
         """Let `wait` return; safe to call from a signal handler and from any thread."""

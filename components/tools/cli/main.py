@@ -50,6 +50,8 @@ COMMANDS: Final = {
 }
 """For each command: its module, and the first line of its help. So `piriscale --help` imports none of them."""
 
+_ALLOCATIONS_OF_A_START: Final = 100_000
+"""New objects between two garbage collections. Imports make many objects, and hardly any garbage."""
 _DISK_FULL: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
 """Errors of writing the output. A database reports a full disk as StorageError instead."""
 
@@ -137,6 +139,8 @@ for _name, (_, _summary) in COMMANDS.items():
 def main() -> None:
     """The console script `piriscale`."""
     _prepare_streams()
+    gc.set_threshold(_ALLOCATIONS_OF_A_START)
+    os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")  # the search reads every installed package
     # Podman's library loads these if it finds them: megabytes for a progress bar, and for texts that are no UTF-8.
     for optional in ("rich.progress", "charset_normalizer"):
         sys.modules[optional] = None  # type: ignore[assignment]
