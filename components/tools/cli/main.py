@@ -44,7 +44,7 @@ COMMANDS: Final = {
     "doctor": ("doctor", "Find what is wrong here, and say how to mend it."),
     "schema": ("generated", "Print every topic and message, as AsyncAPI 3.0."),
     "systemd-units": ("generated", "Write piriscale's services for systemd. Starts nothing."),
-    "demo": ("demo.story", "Watch a slow application get CPU from a background job, and become fast."),
+    "demo": ("demo.story", "Watch a service be late once, and not twice, beside a background job."),
     "certs": ("certs", "Make certificates for a bench."),
     "broker-config": ("certs", "Write mosquitto.conf and the access rules."),
 }
