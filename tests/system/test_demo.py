@@ -69,7 +69,9 @@ def folder() -> "Path":
     return Path(tempfile.mkdtemp(prefix="ps-"))
 
 
-@pytest.mark.parametrize("simulated", [False, True], ids=["podman", "simulated"])
+@pytest.mark.parametrize(
+    "simulated", [pytest.param(False, marks=pytest.mark.alone), True], ids=["podman", "simulated"]
+)
 def test_the_demo_is_late_in_its_first_peak_and_ready_for_the_second(folder: Path, simulated: bool) -> None:
     require(has_mosquitto(), "mosquitto")
     require(simulated or missing() is None, missing() or "")

@@ -25,5 +25,5 @@ def test_the_demo_shows_a_higher_limit_and_a_faster_application(tmp_path: Path, 
         finished = machine.run(*PYTHON, "-c", PIRISCALE, "demo", "--json", timeout_s=600)
     assert finished.exit_code == 0, finished.stderr
     result = json.loads(finished.stdout)
-    assert result["before"]["cpu_limit"] == 200 < result["after"]["cpu_limit"]
+    assert result["before"]["cpu_limit"] == 100 < result["after"]["cpu_limit"]
     assert result["before"]["throttled_percent"] > 0

@@ -12,12 +12,11 @@ from typing import Final
 
 from components.node_agent.podman.private import PrivatePodman, PrivatePodmanError, missing
 from components.node_agent.simulated import TOTAL_MIN
-from components.tools.cli.demo.service import CPU_S
 from components.tools.cli.errors import CliError
 from schemas.limits import Limits
 
 END_WITHIN_S: Final = 15.0
-CREATED_MILLICORES: Final = 200
+CREATED_MILLICORES: Final = 100
 PYTHON: Final = "/usr/bin/python3"
 SHARED: Final = ("/usr", "/lib", "/lib64")
 """The host's Python and libraries, read-only in the container, so that no image must be fetched."""
@@ -46,12 +45,12 @@ class Application:
     """For people: "podman 4.3.1"."""
     agent: str
     """The lines of [node_agent] that lead the agent to it."""
-    request: Callable[[Limits], Response]
-    """One request. It gets the limits that piriscale reports. Raises OSError when there is no answer."""
+    request: Callable[[int, Limits], Response]
+    """One request. It gets its CPU time in ms, and the limits that piriscale reports. Raises OSError."""
 
 
-def _request_simulated(reported: Limits) -> Response:
-    time.sleep(1000 * CPU_S / (reported.cpu_limit or 1000))
+def _request_simulated(cpu_ms: int, reported: Limits) -> Response:
+    time.sleep(cpu_ms / (reported.cpu_limit or 1000))
     return Response(reported)
 
 
@@ -85,15 +84,16 @@ def contained(folder: Path) -> Iterator[Application]:
             runtime = f"podman {podman.command('version', '--format', '{{.Client.Version}}')}"
             try:
                 agent = f'podman_url = "{podman.url}"'
-                yield Application(name, job, total, 1000, runtime, agent, lambda _: _request(port))
+                yield Application(name, job, total, 1000, runtime, agent, lambda cpu_ms, _: _request(port, cpu_ms))
             except CliError as error:
                 raise CliError(f"{error}\n{podman.command('logs', name)}".rstrip()) from error
     except PrivatePodmanError as error:
         raise CliError(str(error)) from error
 
 
-def _request(port: int) -> Response:
+def _request(port: int, cpu_ms: int) -> Response:
     with socket.create_connection(("127.0.0.1", port), timeout=10) as connection:
+        connection.sendall(bytes([cpu_ms]))
         words = connection.recv(4096).decode().split()
     if not words:
         raise OSError("it closed the connection")

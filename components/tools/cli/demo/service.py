@@ -1,6 +1,6 @@
 """The application of the demo, alone in its container: `python3 service.py PORT`.
 
-It works for 50 ms of CPU time for each connection. Then it answers with what the kernel says of its cgroup.
+A request is one byte: its cost in milliseconds of CPU time. The answer is what the kernel says of its cgroup.
 """
 
 import socketserver
@@ -8,7 +8,6 @@ import sys
 import time
 from pathlib import Path
 
-CPU_S = 0.05
 CGROUP = Path("/sys/fs/cgroup")
 FILES_V2 = ("cpu.max", "memory.max", "cpu.stat")
 FILES_V1 = ("cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us", "memory/memory.limit_in_bytes", "cpu/cpu.stat")
@@ -19,7 +18,7 @@ class Handler(socketserver.BaseRequestHandler):
 
     def handle(self) -> None:
         """Work, then answer."""
-        until = time.process_time() + CPU_S
+        until = sum(self.request.recv(1)) / 1000 + time.process_time()
         while time.process_time() < until:
             sum(range(1000))
         files = FILES_V2 if (CGROUP / FILES_V2[0]).exists() else FILES_V1

@@ -50,17 +50,19 @@ from schemas.wording import describe
 
 NODE: Final = "demo-ecu"
 THRESHOLD_MS: Final = 180.0
-"""An answer costs 50 ms of CPU: it takes about 250 ms with 200m CPU, and about 120 ms with 400m."""
+CALM_CPU_MS: Final = 2
+PEAK_CPU_MS: Final = 30
+"""The cost of an answer. In a peak it takes about 300 ms with 100m CPU, and at most half that with 200m."""
 READY_WITHIN_S: Final = 90.0
 FAST_WITHIN_S: Final = 90.0
 PERIOD_S: Final = 0.2
-"""In a peak: the time from the start of one request to the start of the next, unless the request takes longer."""
+"""The time from the start of one request to the start of the next, unless the request takes longer."""
 PAUSE_S: Final = 0.03
 """The shortest time for taking in messages between two requests."""
 STEADY_MS: Final = 2000
 """The first peak ends when the application has been fast for this long. The second lasts as long."""
 CALM_S: Final = 3.0
-CALM_PERIOD_S: Final = 1.0
+"""Before each peak. A verdict needs to know how much the latency varies by itself."""
 BARS: Final = "▁▂▃▄▅▆▇█"
 BARS_MAX: Final = 64
 
@@ -118,7 +120,7 @@ def demo(
 
 
 def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simulated: bool) -> dict[str, Any]:
-    what = "SIMULATED: only the chain is real" if simulated else "two containers, each with 0.2 CPU"
+    what = "SIMULATED: only the chain is real" if simulated else "two containers, each with 0.1 CPU"
     screen.print(f"• starting the application and a background job ({what})")
     application = SIMULATED if simulated else cleanup.enter_context(contained(folder))
     screen.print("• starting piriscale: a broker of its own and all components")
@@ -142,9 +144,9 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
         _wait_for("the background job", system, story.borrowed_by_the_job)
         if simulated:
             story.starve(application.workload)
-        warm_up = _wait_for("the application", system, lambda: application.request(story.reported_limits()))
+        _wait_for("the application", system, lambda: application.request(CALM_CPU_MS, story.reported_limits()))
         screen.print(f"• an ECU measures {application.workload}; late means above {THRESHOLD_MS:.0f} ms")
-        result = story.run(warm_up)
+        result = story.run()
     except CliError as error:
         raise CliError(f"{error}\n{last_lines(log)}") from error
     _show_result(screen, result, [one.latency_ms for one in story.samples[-BARS_MAX:]])
@@ -167,6 +169,7 @@ class Sample(NamedTuple):
     """One request to the application."""
 
     at_ms: int
+    cpu_ms: int
     latency_ms: float
     response: Response
 
@@ -186,7 +189,6 @@ class Story:
         self._demands: dict[str, WorkloadDemand] = {}
         self._last = Response(Limits())
         self.samples: list[Sample] = []
-        """Without the warm-up request. That one is quicker, because the container has unused quota."""
 
     def reported_limits(self) -> Limits:
         """The application's limits as piriscale reports them. Raises CliError until it also measures their use."""
@@ -217,24 +219,26 @@ class Story:
         demand = self._demands.get(self._application.job)
         return (demand.borrowed or 0) if demand else 0
 
-    def _sample(self) -> None:
+    def _sample(self, cpu_ms: int) -> None:
         """Send one request, and publish its latency as an ECU would. Raises OSError."""
         began = time.perf_counter()
-        self._last = self._application.request(self._state.actual or Limits())
+        self._last = self._application.request(cpu_ms, self._state.actual or Limits())
         latency_ms = round((time.perf_counter() - began) * 1000, 2)
-        self.samples.append(Sample(now_ms(), latency_ms, self._last))
+        self.samples.append(Sample(now_ms(), cpu_ms, latency_ms, self._last))
         self._session.publish(AppMetrics(node=NODE, workload_id=self._application.workload, latency_ms=latency_ms))
 
-    def run(self, warm_up: Response) -> dict[str, Any]:
-        """Two peaks, and a calm between them. Returns the result, as `--json` prints it."""
-        give_up, self._last = time.monotonic() + FAST_WITHIN_S, warm_up
+    def run(self) -> dict[str, Any]:
+        """Two peaks, each after a calm. Returns the result, as `--json` prints it."""
+        self._rest()
+        give_up, earlier, rested = time.monotonic() + FAST_WITHIN_S, len(self.samples), self._last
         self._screen.print("• first peak")
         self._sample_until(lambda: any(self._timelines), give_up)
-        before = _summary(self.samples, warm_up)
+        # The first request is quicker, because the container has unused quota.
+        before = _summary(self.samples[earlier + 1 :] or self.samples[earlier:], rested)
         self._sample_until(self._is_steady, give_up)
         recent = self._recent()
         after = _summary(recent, replace(recent[0].response if recent else self._last, limits=self._last.limits))
-        first_peak = self._lateness("first", self.samples)
+        first_peak = self._lateness("first", self.samples[earlier:])
         self._rest()
         second_peak, rested = self._second_peak()
         again = _summary(second_peak, rested)
@@ -256,7 +260,7 @@ class Story:
         }
 
     def _rest(self) -> None:
-        self._sample_until(lambda: False, time.monotonic() + CALM_S, CALM_PERIOD_S)
+        self._sample_until(lambda: False, time.monotonic() + CALM_S, CALM_CPU_MS)
         service, job = self._application.workload, self._application.job
         kept, borrowed = CPU.words(self._last.limits.cpu_limit), CPU.words(self._borrowed)
         self._screen.print(f"• after {CALM_S:g} calm seconds {service} has {kept}, and {job} borrows {borrowed}")
@@ -275,11 +279,11 @@ class Story:
         self._screen.print(f"• in the {which} peak {told}", style="bold yellow" if late else "bold green")
         return {"answers": len(peak), "late": late}
 
-    def _sample_until(self, done: Callable[[], bool], give_up: float, period_s: float = PERIOD_S) -> None:
+    def _sample_until(self, done: Callable[[], bool], give_up: float, cpu_ms: int = PEAK_CPU_MS) -> None:
         while not done() and (began := time.monotonic()) < give_up:
             with contextlib.suppress(OSError):
-                self._sample()
-            self._listen(max(PAUSE_S, began + period_s - time.monotonic()))
+                self._sample(cpu_ms)
+            self._listen(max(PAUSE_S, began + PERIOD_S - time.monotonic()))
 
     def _listen(self, seconds: float) -> None:
         for delivery in self._session.until(time.monotonic() + seconds):
@@ -325,7 +329,7 @@ class Story:
         self._screen.print(text.append(f": {printable(step.text)}" if step.text else "", "default"))
 
     def _recent(self) -> list[Sample]:
-        return [one for one in self.samples if one.at_ms >= now_ms() - STEADY_MS]
+        return [one for one in self.samples if one.cpu_ms == PEAK_CPU_MS and one.at_ms >= now_ms() - STEADY_MS]
 
     def _is_steady(self) -> bool:
         """Whether the limits are synchronized, and the application has been fast for a while since."""
