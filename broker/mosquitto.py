@@ -15,26 +15,29 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Final
+from tempfile import TemporaryFile
+from typing import BinaryIO, Final
 
 import psutil
 
 from broker import leash
 from broker.backoff import Backoff
 from broker.configuration import MosquittoConfiguration
+from broker.disk import REFUSALS, unless_refused
 from broker.options import BrokerOptions
 from broker.probe import Probe
 
 _log = logging.getLogger(__name__)
 
-ANSWER_S: Final = 10.0
-"""How long a started Mosquitto may take until its port answers."""
+ANSWER_S: Final = 120.0
+"""How long a started Mosquitto may take until its port answers. A second try would be no quicker."""
 END_S: Final = 5.0
 """How long Mosquitto may take to save its messages and exit."""
 SIGNAL_AGAIN_S: Final = 0.5
 LOG_BYTES_MAX: Final = 5 * 1024 * 1024
 """Above this size the log is moved to `mosquitto.log.1`."""
 LOG_CHECK_S: Final = 60.0
+FOLDER_RETRY_S: Final = 0.5
 LOG_TAIL_LINES: Final = 5
 
 _UNREAD: Final = "Error: Couldn't open database."
@@ -79,6 +82,9 @@ class ManagedBroker:
         self._configuration = replace(configuration, socket=self.socket)
         self._log_from = 0
         self._command: list[str] = []
+        self._owner = (os.geteuid(), os.getegid())
+        self._in_memory: list[int] = []
+        """The descriptor of its configuration, if the disk did not take that."""
         self._lock = threading.Lock()
         self._stopping = threading.Event()
         self._settled = threading.Event()
@@ -111,24 +117,51 @@ class ManagedBroker:
             _end(process)
         if self._thread.ident is not None:
             self._thread.join()
+        while self._in_memory:
+            os.close(self._in_memory.pop())
         self.problem = "stopped"
 
     def _prepare(self, program: str) -> None:
         data, written = self._directory / "data", self._directory / "mosquitto.conf"
+        with suppress(OSError):  # reported below
+            self._directory.mkdir(parents=True, exist_ok=True)
+            self._directory.chmod(0o755)
+        existing = next(one for one in written.parents if one.exists())
+        if os.geteuid() == 0 and (account := account_for(existing)):
+            self._owner = (account.pw_uid, account.pw_gid)
+        try:
+            self._make_folders()
+            written.write_text(self._configuration.text(data, "root"), encoding="utf-8")  # the leash sets the user
+        except OSError as error:
+            if error.errno not in REFUSALS:
+                raise
+            _log.error("mosquitto saves nothing until %s can be written: %s", self._directory, error.strerror)
+            written = self._configure_in_memory(data)
+        ids = (os.getpid(), *self._owner)
+        self._command = [sys.executable, "-I", "-S", leash.__file__, *map(str, ids), program, "-c", str(written)]
+
+    def _configure_in_memory(self, data: Path) -> Path:
+        if self.socket is not None:
+            try:
+                TemporaryFile(dir=self.socket.parent).close()
+            except OSError:
+                _log.error("the broker has no Unix socket until it is started again")
+                self.socket = None
+        self._in_memory.append(descriptor := os.memfd_create("mosquitto.conf"))
+        os.write(descriptor, replace(self._configuration, socket=self.socket).text(data, "root").encode())
+        return Path(f"/proc/self/fd/{descriptor}")
+
+    def _make_folders(self) -> None:
+        data, (user, group) = self._directory / "data", self._owner
         data.mkdir(parents=True, exist_ok=True)
         self._directory.chmod(0o755)
         data.chmod(0o700)
-        account = account_for(self._directory) if os.geteuid() == 0 else None
-        user, group = (account.pw_uid, account.pw_gid) if account is not None else (os.geteuid(), os.getegid())
         for path in (data, *data.iterdir()):
             os.chown(path, user, group, follow_symlinks=False)
         if self.socket == self._directory / SOCKET:
             self.socket.parent.mkdir(exist_ok=True)
             self.socket.parent.chmod(0o755)
             os.chown(self.socket.parent, user, group)
-        written.write_text(self._configuration.text(data, "root"), encoding="utf-8")  # the leash sets the user
-        ids = (os.getpid(), user, group)
-        self._command = [sys.executable, "-I", "-S", leash.__file__, *map(str, ids), program, "-c", str(written)]
 
     def _watch(self) -> None:
         """Restart Mosquitto whenever it ends. Only this thread starts it: a child ends with its parent thread."""
@@ -158,7 +191,8 @@ class ManagedBroker:
         try:
             self.problem = self._await_answer(process)
             if self.problem is None:
-                spare.unlink(missing_ok=True)
+                with unless_refused():
+                    spare.unlink(missing_ok=True)
                 self._open_socket()
                 self._settled.set()
                 self._await_end(process)
@@ -182,9 +216,14 @@ class ManagedBroker:
             finally:
                 os.close(descriptor)
 
+    def _open_log(self) -> BinaryIO:
+        with unless_refused(), suppress(FileNotFoundError):  # its folder may not exist yet
+            return self.log_file.open("ab")
+        return Path(os.devnull).open("ab")
+
     def _spawn(self) -> subprocess.Popen[bytes] | None:
         self._trim_log()
-        with self._lock, self.log_file.open("ab") as log:
+        with self._lock, self._open_log() as log:
             if self._stopping.is_set():
                 return None
             self._log_from = log.tell()
@@ -194,6 +233,7 @@ class ManagedBroker:
                 stdout=log,
                 stderr=log,
                 cwd="/",
+                pass_fds=self._in_memory,
                 start_new_session=True,  # Ctrl-C must not reach it; we stop it after the components
             )
             return self._process
@@ -213,7 +253,11 @@ class ManagedBroker:
         waiter = threading.Thread(target=process.wait, name="mosquitto-end", daemon=True)
         waiter.start()
         while waiter.is_alive():
-            waiter.join(LOG_CHECK_S)
+            homeless = bool(self._in_memory) and not (self._directory / "data").exists()
+            waiter.join(FOLDER_RETRY_S if homeless else LOG_CHECK_S)
+            if homeless:
+                with suppress(OSError):
+                    self._make_folders()
             self._trim_log()
 
     def _trim_log(self) -> None:
@@ -251,12 +295,13 @@ def _socket_in(directory: Path) -> Path | None:
 def _spare_of(saved: Path) -> Path:
     """A second name for the database, if there is one. Mosquitto 2.1 replaces a file that it cannot read."""
     spare = saved.with_suffix(".spare")
-    spare.unlink(missing_ok=True)
-    if saved.exists():
-        try:
-            spare.hardlink_to(saved)
-        except OSError:  # not every file system has links
-            shutil.copy(saved, spare)
+    with unless_refused():
+        spare.unlink(missing_ok=True)
+        if saved.exists():
+            try:
+                spare.hardlink_to(saved)
+            except OSError:  # not every file system has links
+                shutil.copy(saved, spare)
     return spare
 
 

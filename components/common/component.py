@@ -78,6 +78,8 @@ class Component:
     """For an agent: its node's name. For one of several MonitoringServers: its share of the nodes."""
     persistent: bool = False
     """Whether the broker keeps requests for the component while it is away."""
+    stands_in: bool = False
+    """Whether it only tells why the real one cannot start. It is never ready, and has its own client id."""
     raw: bool = False
     """Whether the component receives deliveries undecoded."""
     observes_only: bool = False

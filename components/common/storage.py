@@ -1,6 +1,7 @@
 """The components' SQLite files: synced before messages are sent, set aside when broken, versioned."""
 
 import contextlib
+import errno
 import fcntl
 import logging
 import os
@@ -11,6 +12,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
+from broker.disk import REFUSALS
 from components.common.readonly import open_readonly
 
 _log = logging.getLogger(__name__)
@@ -21,10 +23,32 @@ CACHE_KIB: Final = 256
 PAGE_BYTES: Final = 1024
 """Of a new file. Each commit writes whole pages, for each table and index, and most rows are smaller than this."""
 PRIVATE: Final = 0o600
+_REFUSALS: Final = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN)
+_REMEDY: Final = "; free space, or make it writable"
 
 
 class StorageError(Exception):
     """The database cannot be written (full or read-only disk, for example). The transaction was undone."""
+
+
+class DiskRefusedError(StorageError):
+    """The disk is full, read-only or failing. That may pass, unlike a wrong path."""
+
+    read_only = False
+
+
+def _storage_error(path: Path | None, text: str, error: Exception, remedy: str = "") -> StorageError:
+    """Names the cause, since SQLite calls a full disk an I/O error when it cannot grow its index."""
+    number = error.errno if isinstance(error, OSError) else None
+    if path is None or (number not in REFUSALS and getattr(error, "sqlite_errorcode", 0) & 0xFF not in _REFUSALS):
+        return StorageError(f"{path}: {text}{remedy}")
+    with contextlib.suppress(OSError):
+        disk = os.statvfs(path.parent)
+        if not disk.f_bavail or (disk.f_files and not disk.f_favail):
+            text = text if "disk is full" in text else f"{text}: the disk is full"
+    refused = DiskRefusedError(f"{path}: {text}{_REMEDY}")
+    refused.read_only = number == errno.EROFS
+    return refused
 
 
 def _keep_private(path: Path) -> None:
@@ -75,7 +99,7 @@ class Database:
             self._wal = None if path is None else self._descriptor(f"{path}-wal")
         except (sqlite3.Error, OSError) as error:
             self.close()
-            raise StorageError(f"{path}: cannot open the database: {error}") from error
+            raise _storage_error(path, f"cannot open the database: {error}", error) from error
 
     def _descriptor(self, name: str) -> int:
         """Open a file beside the database, until `close`."""
@@ -130,7 +154,7 @@ class Database:
                 if source.exists():
                     source.rename(self.set_aside.with_name(self.set_aside.name + suffix))
         except OSError as error:
-            raise StorageError(f"{self.path}: {why}, and it cannot be set aside: {error}") from error
+            raise _storage_error(self.path, f"{why}, and it cannot be set aside: {error}", error) from error
         _log.error("%s: %s; set aside as %s, the state is rebuilt from what runs", self.path, why, self.set_aside)
 
     @contextlib.contextmanager
@@ -142,7 +166,7 @@ class Database:
             with self._connection:  # commits, or rolls back after any exception
                 yield self._connection
         except sqlite3.Error as error:
-            raise self._failed(f"{self.path}: {error}; free space, or make it writable") from error
+            raise self._failed(error, _REMEDY) from error
         self.unsynced = True
         if self._connection.total_changes > changes:  # a transaction without changes succeeds on a full disk, too
             self.problem = None
@@ -153,10 +177,11 @@ class Database:
             connection.execute(f"PRAGMA user_version = {len(self._migrations)}")
         self.problem = None
 
-    def _failed(self, problem: str) -> StorageError:
-        self.problem = problem
+    def _failed(self, error: sqlite3.Error, remedy: str = "") -> StorageError:
+        failure = _storage_error(self.path, str(error), error, remedy)
+        self.problem = str(failure)
         self.failures += 1
-        return StorageError(problem)
+        return failure
 
     def sync(self) -> None:
         """Wait until all transactions are on disk.
@@ -177,7 +202,7 @@ class Database:
         try:
             return self._connection.execute(statement, values).fetchall()
         except sqlite3.Error as error:
-            raise self._failed(f"{self.path}: {error}") from error
+            raise self._failed(error) from error
 
     def close(self) -> None:
         """Close the file, and let another process have it."""

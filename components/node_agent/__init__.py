@@ -45,6 +45,7 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
         watch=partial(runtime.watch, post),
         release=release,
         store_boot=store.store_boot,
+        check_store=store.check,
         machine=machine_id(),
     )
 

@@ -55,11 +55,13 @@ class NodeAgent(Component):
         release: Callable[[], None] = lambda: None,
         store_boot: Callable[[int], bool] = lambda _boot_id: False,
         machine: str | None = None,
+        check_store: Callable[[], str | None] = lambda: None,
     ) -> None:
         """`node_use` measures the node's usage. `clock` gives calls the seconds of `Instant.monotonic`.
 
         `watch` subscribes to changes in the runtime. `release` closes what the agent uses.
         `store_boot` makes the next boot_id larger than the given one, and returns whether that was stored.
+        `check_store` returns why no intent can be stored.
         """
         mine = settings.node_agent
         self.instance = mine.node
@@ -69,6 +71,7 @@ class NodeAgent(Component):
         self._watch = watch
         self._release = release
         self._store_boot = store_boot
+        self._check_store = check_store
         self.renewal: str | None = None
         self._may_restart_at = math.inf
         self._lost: str | None = None
@@ -113,7 +116,7 @@ class NodeAgent(Component):
     @property
     def problem(self) -> str | None:
         """Why the agent cannot observe or change containers; None: it can."""
-        return self._lost or self._snapshots.problem or self._info.problem
+        return self._check_store() or self._lost or self._snapshots.problem or self._info.problem
 
     @property
     def starting(self) -> bool:

@@ -10,9 +10,13 @@ import json
 import logging
 import os
 import threading
+import time
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
+
+from broker.disk import REFUSALS
 
 _log = logging.getLogger(__name__)
 
@@ -20,6 +24,7 @@ SLOT_BYTES: Final = 512
 """One sector, so that a slot is never half written."""
 SLOTS: Final = 256
 _EMPTY: Final = b"\n" * SLOT_BYTES
+RETRY_S: Final = 3.0
 MACHINE_LENGTH: Final = 8
 CARDS_MAX: Final = 8
 
@@ -55,29 +60,56 @@ class FileStore:
     """A directory with `boot`, a number, and `intents`, a row of slots."""
 
     def __init__(self, directory: Path) -> None:
-        """Make what is missing. Raises StoreError when the directory cannot be used."""
+        """Make what is missing. Raises StoreError when the directory is wrong, but not for a full disk."""
         self._directory = directory
         self._lock = threading.Lock()
         self._slots: dict[str, _Slot] = {}
         """By container id."""
+        self._file = -1
+        self._problem: str | None = None
+        self._retry_at = 0.0
+        self._unstored_boot: int | None = None
         try:
-            directory.mkdir(parents=True, exist_ok=True)
-            self._file = os.open(directory / "intents", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-            self._read_slots()
-            # The kernel may have cached the file as one large folio, which each slot's write would dirty whole.
-            os.posix_fadvise(self._file, 0, 0, os.POSIX_FADV_DONTNEED)
+            with suppress(FileNotFoundError):
+                self._read_slots((directory / "intents").read_bytes())
+            self._open()
         except OSError as error:
-            raise StoreError(
-                f"{directory}: {error}; make it writable, or set node_agent.state_dir to a directory that is"
-            ) from error
+            if error.errno not in REFUSALS:
+                raise StoreError(
+                    f"{directory}: {error}; make it writable, or set node_agent.state_dir to a directory that is"
+                ) from error
+            _log.error("%s", self._refused(error))
 
-    def _read_slots(self) -> None:
-        body = os.pread(self._file, SLOTS * SLOT_BYTES, 0)
-        if len(body) < SLOTS * SLOT_BYTES:
-            os.pwrite(self._file, _EMPTY * SLOTS, 0)
-            os.fsync(self._file)
-            _sync_directory(self._directory)
-            return
+    def _open(self) -> None:
+        """Give the file its full size, and write its last slot again to see that the disk takes it."""
+        if self._file < 0:
+            self._directory.mkdir(parents=True, exist_ok=True)
+            self._file = os.open(self._directory / "intents", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        while (size := os.fstat(self._file).st_size) < SLOTS * SLOT_BYTES:  # a full disk takes only a part
+            os.pwrite(self._file, (_EMPTY * SLOTS)[size:], size)
+        os.pwrite(self._file, os.pread(self._file, SLOT_BYTES, size - SLOT_BYTES), size - SLOT_BYTES)
+        os.fsync(self._file)
+        _sync_directory(self._directory)
+        # The kernel may have cached the file as one large folio, which each slot's write would dirty whole.
+        os.posix_fadvise(self._file, 0, 0, os.POSIX_FADV_DONTNEED)
+        self._problem = None
+
+    def _refused(self, error: OSError) -> StoreError:
+        self._problem = f"{self._directory}/intents: {error}; free space, or make it writable"
+        return StoreError(self._problem)
+
+    def check(self) -> str | None:
+        """Why no intent can be stored; None: it can. Now and then it tries again what the disk has refused."""
+        if (self._problem or self._unstored_boot) and time.monotonic() >= self._retry_at:
+            self._retry_at = time.monotonic() + RETRY_S
+            with self._lock, suppress(OSError):
+                if self._problem:
+                    self._open()
+                if self._unstored_boot:
+                    self._write_boot(self._unstored_boot)
+        return self._problem
+
+    def _read_slots(self, body: bytes) -> None:
         for number in range(SLOTS):
             text = body[number * SLOT_BYTES : (number + 1) * SLOT_BYTES].strip()
             try:
@@ -98,11 +130,14 @@ class FileStore:
                 raise StoreError(f"{SLOTS} writes have an unknown outcome at once; wait until some are settled")
             self._slots[container_id] = _Slot(number, origin)
         try:
+            if self._problem:
+                with self._lock:
+                    self._open()
             os.pwrite(self._file, record.ljust(SLOT_BYTES), number * SLOT_BYTES)
             os.fdatasync(self._file)
         except OSError as error:
             self.end(container_id)
-            raise StoreError(f"{self._directory}/intents: {error}; free space, or make it writable") from error
+            raise self._refused(error) from error
 
     def end(self, container_id: str) -> None:
         """Empty the slot. Not synced: a stale intent only makes the next agent wait."""
@@ -129,6 +164,7 @@ class FileStore:
             _log.error("%s: %s; counting from the clock", path, error)
             last = 0
         boot = boot_after(last, epoch_s)
+        self._unstored_boot = boot
         self.store_boot(boot)
         return boot
 
@@ -136,21 +172,26 @@ class FileStore:
         """Store a boot id, so that the next one is larger. Logs a failure, and returns False then."""
         path = self._directory / "boot"
         try:
-            fresh = path.with_suffix(".new")
-            with fresh.open("w", encoding="ascii") as file:
-                file.write(str(boot))
-                file.flush()
-                os.fsync(file.fileno())
-            fresh.replace(path)
-            _sync_directory(self._directory)
+            self._write_boot(boot)
         except OSError as error:
             _log.error("%s: %s; if the clock goes back, the next boot may be taken for an old one", path, error)
             return False
         return True
 
+    def _write_boot(self, boot: int) -> None:
+        fresh = self._directory / "boot.new"
+        with fresh.open("w", encoding="ascii") as file:
+            file.write(str(boot))
+            file.flush()
+            os.fsync(file.fileno())
+        fresh.replace(self._directory / "boot")
+        _sync_directory(self._directory)
+        self._unstored_boot = None
+
     def close(self) -> None:
         """Close the file."""
-        os.close(self._file)
+        if self._file >= 0:
+            os.close(self._file)
 
 
 def _sync_directory(directory: Path) -> None:

@@ -32,7 +32,7 @@ def machine(tmp_path: Path) -> Path:
     shutil.copytree(UNITS, units, ignore=shutil.ignore_patterns("*.md", "*.sysusers"))
     (units / "podman.socket").write_text("[Socket]\nListenStream=/run/podman/podman.sock\nAccept=yes\n")
     (units / "podman@.service").write_text("[Service]\nExecStart=/bin/true\n")
-    for program in ("opt/piriscale/bin/piriscale", "bin/true", "bin/kill"):
+    for program in ("opt/piriscale/bin/piriscale", "bin/true", "bin/kill", "usr/bin/mkdir"):
         (root / program).parent.mkdir(parents=True, exist_ok=True)
         (root / program).write_text("#!/bin/sh\n")
         (root / program).chmod(0o755)

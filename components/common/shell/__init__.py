@@ -17,4 +17,5 @@ turn 30 ms later, so that they delay no scaling.
 machines keeps a node's name. `run` joins several components in a process: if one stops for good, all do, unless it
 was replaced or is not needed. `counters`, `exposition` and `http` serve /metrics and /healthz, without Starlette,
 which an agent must not load. `logs` writes one line for each event. `readiness` tells systemd.
+`standby` stands in for a component whose disk refuses at its start.
 """

@@ -124,6 +124,7 @@ class Dispatcher:
         """Publish whether the component can do its work."""
         if not self._status.held:
             return
+        is_ready = is_ready and not self._component.stands_in
         self._status.state = ConnectionState.READY if is_ready else ConnectionState.INIT
         self.publish([self._status.now()])
 

@@ -243,6 +243,9 @@ class Shell:
         """Something may be due soon, or the component may have to restart."""
         self._pause_s = TICK_S
         self._tick_within(self._until_due(TICK_S))
+        self._renew_if_asked()
+
+    def _renew_if_asked(self) -> None:
         if self.component.renewal is not None and not self._stopping:
             self.renewal = self.component.renewal
             _log.warning("restarts: %s", self.renewal)
@@ -271,6 +274,7 @@ class Shell:
         shared_at = round((now + self._pause_s) / TICK_S) * TICK_S  # one wake-up serves all components
         self._tick_within(self._until_due(max(shared_at - time.monotonic(), TICK_S / 2)))
         self._pause_s = min(self._pause_s * GROWTH, IDLE_TICK_S)
+        self._renew_if_asked()
 
     def _denial(self) -> str | None:
         """What the broker's access rules deny the component, as far as it can notice. Any thread may ask."""

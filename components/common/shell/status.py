@@ -171,8 +171,9 @@ def identity_of(
 ) -> Identity:
     """How a component connects. The shell always subscribes to the component's own status."""
     own = () if subscribes_to(component, status.topic) else (Subscription(status.topic),)
+    instance = "standby" if component.stands_in else component.instance
     return Identity(
-        client_id=client_id_of(component.role, component.instance, topic_prefix, component.machine),
+        client_id=client_id_of(component.role, instance, topic_prefix, component.machine),
         subscriptions=(*component.subscriptions(), *own),
         persistent=component.persistent,
         will=status.frame(ConnectionState.LOST, wire),

@@ -12,7 +12,7 @@ from prometheus_client import Metric
 
 from components.common.component import Instant, Output
 from components.common.metrics import gauges, totals
-from components.common.storage import Database, StorageError
+from components.common.storage import Database, DiskRefusedError, StorageError
 from components.policy_manager.need import SPAN_S, Span
 from components.policy_manager.sizing.advice import advise
 from components.policy_manager.sizing.profile import Profile
@@ -60,6 +60,8 @@ class Sizing:
         try:
             self._database = Database(path, MIGRATIONS)
             self._load()
+        except DiskRefusedError:  # PolicyManager waits for its disk, instead of forgetting this whole drive
+            raise
         except StorageError as error:
             _log.warning("recommendations will not survive a restart: %s", error)
             self._database = Database(None, MIGRATIONS)

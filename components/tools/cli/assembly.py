@@ -46,7 +46,12 @@ def builder_of(role: Role, settings: Settings) -> Build:
     """What makes this component; its package is imported now."""
     folder = "components.tools" if role in TOOLS else "components"
     package = importlib.import_module(f"{folder}.{role}")
-    return partial(package.build, settings)
+    build = partial(package.build, settings)
+    if role not in WITH_DATABASE:
+        return build
+    from components.common.shell.standby import patiently  # loads SQLite
+
+    return patiently(role, build)
 
 
 def places_of(component: Component, settings: Settings) -> list[tuple[str, str]]:

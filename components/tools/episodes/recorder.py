@@ -61,7 +61,7 @@ class Recorder(Component):
         self.handlers = {Delivery: self._on_delivery}
         self.revision = 0
         """Grows whenever stored episodes change."""
-        self.durable = store.database.path is not None
+        self.durable = store.path is not None
         self._store = store
         self._keep_s = keep_s
         self._signs = signs
@@ -73,7 +73,8 @@ class Recorder(Component):
         self._lost = 0
         self._failure: str | None = None
         self._now = Instant(0.0, 0)
-        self._write_at = self._prune_at = math.inf
+        self._prune_at = math.inf
+        self._write_at = math.inf if store.is_open else 0.0
 
     @property
     def problem(self) -> str | None:
@@ -200,7 +201,7 @@ class Recorder(Component):
     def _find(self, episode_id: str) -> Episode | None:
         if episode_id in self._episodes:
             return self._episodes[episode_id]
-        body = self._store.episode(episode_id)
+        body = self._store.episode(episode_id) if self._store.is_open else None
         return self._restored(body) if body else None
 
     def _restored(self, body: str) -> Episode | None:

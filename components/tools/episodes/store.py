@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from components.common.readonly import open_readonly
-from components.common.storage import Database, StorageError
+from components.common.storage import Database, DiskRefusedError, StorageError
 
 _MIGRATIONS: Final = (
     """
@@ -120,8 +120,27 @@ class Store:
     """The writer. All methods raise StorageError."""
 
     def __init__(self, path: Path | None, max_bytes: int) -> None:
-        """Open or create the file; None: in memory."""
-        self.database = Database(path, _MIGRATIONS)
+        """Open or create the file; None: in memory. On a full disk, each later use tries that again."""
+        self.path, self._max_bytes = path, max_bytes
+        self._database: Database | None = None
+        try:
+            self._open()
+        except DiskRefusedError as error:
+            if error.read_only:  # such as a page in a container without a volume
+                raise
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the file could be opened so far."""
+        return self._database is not None
+
+    @property
+    def database(self) -> Database:
+        """The open file."""
+        return self._database or self._open()
+
+    def _open(self) -> Database:
+        self._database, max_bytes = Database(self.path, _MIGRATIONS), self._max_bytes
         page_bytes = self._number("PRAGMA page_size")
         pages = max_bytes // page_bytes
         self._pages_max = pages - 2 * pages // LOG_SHARE - BATCH_BYTES // page_bytes
@@ -135,9 +154,12 @@ class Store:
                 connection.execute("INSERT OR IGNORE INTO writer VALUES (1)")
                 connection.execute(_INTERRUPT)
             self.database.query("PRAGMA wal_checkpoint(TRUNCATE)")
+        return self._database
 
     def close(self) -> None:
         """Close the file. It is whole without its write-ahead log then."""
+        if not self.is_open:
+            return
         with suppress(StorageError), self.database.transaction() as connection:
             connection.execute("DELETE FROM writer")
         self.database.close()

@@ -1,0 +1,15 @@
+"""Tells a disk that takes nothing at present from a path or a right that is wrong."""
+
+import errno
+from contextlib import AbstractContextManager
+from typing import Final
+
+REFUSALS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EROFS})
+"""Such an error may pass without a restart, so it ends no process."""
+
+
+class unless_refused(AbstractContextManager[None]):  # noqa: N801 - reads like `suppress`
+    """Skips the rest of a block if the disk refuses. Other errors are raised."""
+
+    def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> bool:
+        return isinstance(error, OSError) and error.errno in REFUSALS
