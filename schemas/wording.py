@@ -105,4 +105,5 @@ def override_remedy(unit: UnitReport, desired: Limits | None) -> str:
     return (
         f"until the next boot, an override hides the {own} of {unit.name}. "
         f"To end it, run as {user}: rm {shlex.join(left)} && {systemctl} daemon-reload"
+        f" && {systemctl} try-restart {shlex.quote(unit.name)}"
     )

@@ -14,7 +14,7 @@ UNIT = UnitReport(
 )
 TOLD = (
     "until the next boot, an override hides the CPUQuota=90% of nav.service. "
-    "To end it, run as root: rm /run/q.conf && systemctl daemon-reload"
+    "To end it, run as root: rm /run/q.conf && systemctl daemon-reload && systemctl try-restart nav.service"
 )
 
 

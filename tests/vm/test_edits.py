@@ -157,14 +157,15 @@ def test_release_and_status_name_the_override_and_their_command_ends_it(owner):
 
 
 def test_a_purge_removes_only_our_overrides_and_names_those_that_stay(owner):
-    owner.scale(["file"], cpu_limit=200)
+    owner.scale(["file"], cpu_limit=700)
     owner.scale(["other"], cpu_limit=500, memory_limit=300)
     owner.systemctl("set-property --runtime early-drop-in CPUQuota=33%")
     owner.systemctl("stop piriscale-agent")
     told = do(owner.machine, "dpkg --purge piriscale")
     named = set(re.findall(r"piriscale: (\S+)\.service keeps", told)) - {"late"}
     assert named == {"other", "early-drop-in", *([] if owner.root else ["file"])}
-    owner.eventually(owner.cpu, {"file": 900 if owner.root else 200, "early-drop-in": 330})
+    owner.systemctl("restart file")
+    owner.eventually(owner.cpu, {"file": 900 if owner.root else 700, "early-drop-in": 330})
     assert owner.kernel("memory.max")["other"] == 300 * MIB
     owner.do("\n".join(set(re.findall(r"rm '.*", told))))
     owner.eventually(owner.cpu, {"file": 900, "early-drop-in": 900})

@@ -125,7 +125,8 @@ class Overrides:
             if mark.stated != stated[SETTINGS[name].limit]
             or (mark.container != container.id and mark.deployment != self._deployment(container))
         }
-        hiding -= self._restore(container, unit, {name: own[name] for name in outdated & hiding})
+        # Also where systemd shows the owner's value: a daemon-reload may not have brought it to the kernel yet.
+        hiding -= self._restore(container, unit, {name: own[name] for name in outdated})
         try:
             for name, mark in ours.items():
                 if name not in hiding:
