@@ -209,7 +209,8 @@ def _of_performance(one: _Performance) -> _Words:
             text = joined(one.reason or one.outcome, one.message)
             return "outcome reported" if one.action_id else "no scaling", text, LEVEL_OF_OUTCOME[one.outcome]
         case PerfEffect():
-            return verdict_of(one), one.message or result_of(one), level_of_effect(one)
+            text = listed(one.message, one.doubt) if one.message else result_of(one)
+            return verdict_of(one), text, level_of_effect(one)
 
 
 def _of_action(one: _Action, why: str) -> _Words:
