@@ -63,7 +63,8 @@ class Episode:
     untold: Ending | None = None
     """How it ended in silence. Its recovery event follows when good samples come again."""
 
-    def note_load(self, cpu: int, memory_limit: int | None) -> None:
-        """Note the use in an event that tells it late. The first one counts."""
-        if self.load is None and cpu >= LOAD_MILLICORES:
+    def note_load(self, cpu: int, memory_limit: int | None, changed_at: float) -> None:
+        """Note the use in an event that tells it late. After a raise, that may be a queue's draining."""
+        counts = self.load is None or changed_at < self.first_bad_at
+        if counts and cpu >= (self.load.cpu if self.load else LOAD_MILLICORES):
             self.load = Load(cpu, memory_limit)

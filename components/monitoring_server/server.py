@@ -249,7 +249,7 @@ class MonitoringServer(Component):
         episode.grade = workload.grade(episode, now.monotonic)
         late = any(one.tells_lateness and one.over for one in event.indicators)
         if late and event.usage and event.limits and not workload.starting(now.monotonic):
-            episode.note_load(event.usage.cpu, event.limits.memory_limit)
+            episode.note_load(event.usage.cpu, event.limits.memory_limit, workload.changed_at)
         killed = event.strain and event.strain.oom_kills and event.limits and event.limits.memory_limit
         episode.killed_at_limit_mib, workload.pending_kills = killed or 0, None
         return [event, self._open.update(workload, episode, now)]

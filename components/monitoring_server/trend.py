@@ -2,6 +2,8 @@
 
 import math
 from array import array
+from collections.abc import Sequence
+from itertools import dropwhile, takewhile
 from statistics import NormalDist, median_low
 from typing import Final
 
@@ -11,7 +13,12 @@ from schemas.message import LARGEST_INTEGER
 from schemas.performance import Trend
 
 SAMPLES_KEPT: Final = 64
-BEND_PER_SIGMA: Final = math.sqrt(6) * NormalDist().inv_cdf(0.75)
+SAMPLES_FOR_NOISE: Final = 8
+"""Among fewer, a single step looks like noise."""
+SAMPLES_AT_LIMIT: Final = 3
+"""The first sample of a saturation may tell of the time before it. The median of three does not."""
+DEVIATION_PER_SIGMA: Final = NormalDist().inv_cdf(0.75)
+BEND_PER_SIGMA: Final = math.sqrt(6) * DEVIATION_PER_SIGMA
 """The median second difference of normal noise. A slope has none, and a step only two."""
 CHANCE_SIGMAS: Final = 3
 """Noise reaches so many standard deviations from the median."""
@@ -21,46 +28,78 @@ SAMPLES_BEHIND: Final = 2
 """A sample tells of the interval before it, and that may hold work from the one before."""
 
 
+def _noise(values: Sequence[float]) -> float:
+    """The standard deviation of samples, without their steps and slopes."""
+    bends = [abs(values[at - 2] - 2 * values[at - 1] + values[at]) for at in range(2, len(values))]
+    return median_low(bends or [0.0]) / BEND_PER_SIGMA
+
+
+def _recent_noise(newest_first: Sequence[float]) -> float:
+    """The noise of all samples, or of the newest if that is more: it may have begun only lately."""
+    if len(newest_first) < SAMPLES_FOR_NOISE:
+        return 0.0
+    return max(_noise(newest_first), _noise(newest_first[: 2 * SAMPLES_FOR_NOISE]))
+
+
+def _spread(values: Sequence[float]) -> float:
+    """The standard deviation of samples, without their outliers."""
+    middle = median_low(values)
+    return median_low(abs(one - middle) for one in values) / DEVIATION_PER_SIGMA
+
+
 class TrendMeter:
     """Unlike a window, it outlasts changes of limits."""
-
-    __slots__ = ("_before_at_limit", "_count", "_ring", "_threshold", "_worst_at", "_worst_miss")
 
     def __init__(self, threshold: Threshold) -> None:
         self._threshold = threshold
         self._ring, self._count = array("d", [0.0]) * SAMPLES_KEPT, 0
+        self._saturated = 0
+        """How many of the newest samples came while the container was saturated."""
         self._worst_miss, self._worst_at = 0.0, NEVER
+        self._noise_before = 0.0
         self._before_at_limit: float | None = None
 
-    def add(self, value: float, now: float) -> None:
+    def add(self, value: float, now: float, *, saturated: bool = False) -> None:
         """Add a sample."""
         self._ring[self._count % SAMPLES_KEPT] = value
         self._count += 1
+        self._saturated = self._saturated + 1 if saturated else 0
         if (miss := self._miss(value)) > NEAR_WORST * self._worst_miss:
             self._worst_miss, self._worst_at = max(miss, self._worst_miss), now
 
-    @property
-    def _values(self) -> list[float]:
-        return [self._ring[at % SAMPLES_KEPT] for at in range(max(0, self._count - SAMPLES_KEPT), self._count)]
+    def _newest_first(self) -> list[float]:
+        return [
+            self._ring[(self._count - 1 - age) % SAMPLES_KEPT] for age in range(min(self._count, SAMPLES_KEPT))
+        ]
 
     def _miss(self, value: float) -> float:
         return (value - self._threshold.value) * (-1 if self._threshold.lower_is_worse else 1)
 
-    def begin_episode(self, now: float, *, was_saturated: bool) -> None:
-        """Forget the worst of earlier times."""
-        self._worst_miss, self._worst_at = max([0.0, *map(self._miss, self._values[-1:])]), now
-        usual = median_low(self._values) if was_saturated and self._values else None
-        self._before_at_limit = usual if usual is not None and self._miss(usual) <= 0 else None
+    def _in_time(self, value: float) -> bool:
+        return self._miss(value) <= 0
 
-    def trend(self, now: float, interval_s: float, least_noise: float = 0.0) -> Trend:
-        """The trend in the open episode. `interval_s` is the time between two samples."""
-        values = self._values
-        bends = [abs(values[at - 2] - 2 * values[at - 1] + values[at]) for at in range(2, len(values))]
-        noise = median_low(bends or [0.0]) / BEND_PER_SIGMA
+    def begin_episode(self, now: float) -> None:
+        """Note how the metric was before, and forget the worst of earlier times."""
+        values = self._newest_first()
+        self._worst_miss, self._worst_at = max([0.0, *map(self._miss, values[:1])]), now
+        before, at_limit = [*dropwhile(lambda one: not self._in_time(one), values)], values[: self._saturated]
+        self._noise_before = _recent_noise(before)
+        was_in_time = len(at_limit) >= SAMPLES_AT_LIMIT and self._in_time(median_low(at_limit))
+        self._before_at_limit = median_low(at_limit) if was_in_time else None
+
+    def trend(self, now: float, interval_s: float, *, in_time: bool = False) -> Trend:
+        """The trend in the open episode. `interval_s` is the time between two samples.
+
+        Throttling scatters a metric too, and a raise cures that. So `in_time` leaves the late time out.
+        """
+        values = self._newest_first()
+        noise = _recent_noise(values)
+        if in_time and (since := [*takewhile(self._in_time, values)]):
+            noise = max(self._noise_before, min(_noise(since), _spread(since)))
         return Trend(
             metric=self._threshold.metric,
-            noise=min(LARGEST_INTEGER, max(noise, least_noise)),
-            crosses_by_chance=bool(values) and -CHANCE_SIGMAS * noise < self._miss(median_low(values)) <= 0,
+            noise=min(LARGEST_INTEGER, noise),
+            crosses_by_chance=noise > 0 and -CHANCE_SIGMAS * noise < self._miss(median_low(values)) <= 0,
             improving_s=round(now - self._worst_at + SAMPLES_BEHIND * interval_s, 3),
             before_at_limit=self._before_at_limit,
         )

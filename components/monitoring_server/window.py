@@ -163,12 +163,6 @@ class Window:
         return self._within >= self._full.bit_length()
 
     @property
-    def good_range(self) -> float:
-        """How far the samples lie apart if all are within the threshold; else 0."""
-        values = [value for _, value in self._samples]
-        return max(values) - min(values) if values and self.calm else 0.0
-
-    @property
     def indicator(self) -> Indicator:
         """The median of the last samples, with the threshold. If two samples are in the middle, the worse one."""
         metric, below = self.threshold.metric, self.threshold.lower_is_worse

@@ -3,7 +3,7 @@
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from components.common.signs import cache_is_short, spends_quota
+from components.common.signs import cache_is_short
 from components.common.stated_latency import StatedLatency
 from components.monitoring_server.confirmation import Confirmation
 from components.monitoring_server.episode import Episode
@@ -25,8 +25,6 @@ EPISODES_SOON: Final = 10
 """This many episodes may begin in a burst; after that, one per second."""
 KILL_PENDING_S: Final = 30.0
 """How long a kill waits for its event. The labels that give the threshold may come after it."""
-SATURATED_BEFORE_S: Final = 3.0
-"""A queue would have made a workload late by then. One that is saturated for longer takes whatever it gets."""
 NAMES_KEPT: Final = 8
 """Of the values without a threshold, this many are remembered, to tell what an application does publish."""
 _is_calm: Final = attrgetter("calm")
@@ -96,7 +94,7 @@ class Workload:
         self._paces = {one.metric: self._paces.get(one.metric) or Pace() for one in of_app}
         self.app_windows = tuple(Window(one, rules.settings, self._paces[one.metric]) for one in of_app)
         self._meters = {window: TrendMeter(window.threshold) for window in self.app_windows}
-        self._saturated_since: float | None = None
+        self._saturated = False
         uses = {one.metric: Window(one, rules.settings) for one in rules.thresholds if one not in of_app}
         self._cpu, self._throttled, self._memory = uses.get(CPU), uses.get(THROTTLED), uses.get(MEMORY)
         self._uses = tuple(uses.values())
@@ -174,8 +172,9 @@ class Workload:
         if self.greedy is not None:
             self.greedy.add(now, span_s, shown=takes_all(use) and self._kernel_decides(now))
         throttled = use.cpu_throttled_percent
-        saturated = throttled and self.rules.signs.saturated(use.usage.cpu, use.limits.cpu_limit, throttled)
-        self._saturated_since = (self._saturated_since or now) if saturated else None
+        self._saturated = bool(
+            throttled and self.rules.signs.saturated(use.usage.cpu, use.limits.cpu_limit, throttled)
+        )
 
     def _add_memory(
         self, window: Window, before: ContainerUse | None, use: ContainerUse, span_s: float, now: float
@@ -222,7 +221,7 @@ class Workload:
                 self.app[name] = (value, now)
         for window in self.app_windows:
             if (name := window.threshold.metric) in measures:
-                self._meters[window].add(measures[name], now)
+                self._meters[window].add(measures[name], now, saturated=self._saturated)
                 burst_at = self._paces[name].burst_at
                 window.add(
                     measures[name], now, already_reported=burst_at is not None and burst_at <= self.acted_at
@@ -338,9 +337,8 @@ class Workload:
         """Open an episode about the metrics that are over their threshold."""
         self.episode = episode
         episode.windows.update(self._breached_windows(now))
-        saturated_s = episode.first_bad_at - (self._saturated_since or now)
-        for window, meter in self._meters.items():
-            meter.begin_episode(now, was_saturated=saturated_s >= SATURATED_BEFORE_S + (window.interval_s or 0))
+        for meter in self._meters.values():
+            meter.begin_episode(now)
 
     def end_episode(self, untold: Ending | None = None) -> None:
         """Close the open episode, if there is one. `untold` is its ending if no event has told that."""
@@ -412,15 +410,9 @@ class Workload:
         return tuple(window.indicator for window in (*about, *rest))
 
     def trends(self, episode: Episode, now: float) -> tuple[Trend, ...]:
-        """How the application's metrics in the episode have moved.
-
-        If a workload is in time and still takes all it gets, no draining queue explains why its samples differ.
-        """
-        soaks = self.use is not None and spends_quota(self.use.usage.cpu, self.use.limits.cpu_limit)
+        """How the application's metrics in the episode have moved."""
         about = (one for one in self.app_windows if one in episode.windows)
-        return tuple(
-            self._meters[one].trend(now, one.interval_s or 0, one.good_range if soaks else 0) for one in about
-        )
+        return tuple(self._meters[one].trend(now, one.interval_s or 0, in_time=one.calm) for one in about)
 
     def _reported_windows(self, now: float) -> list[Window]:
         """The metrics over their threshold. Else those of the episode that are not well yet, else all of them."""

@@ -33,6 +33,13 @@ class Reading:
         """By what share the metric is better than before; negative: worse."""
         return (before.value - self.value) / max(abs(before.value), 1e-9) * (-1 if self.lower_is_worse else 1)
 
+    @property
+    def in_time(self) -> bool:
+        """Whether it is an application's metric, and within its threshold."""
+        if self.threshold is None or self.metric in USE_METRICS:
+            return False
+        return self.value >= self.threshold if self.lower_is_worse else self.value <= self.threshold
+
     def beyond_noise(self, other: float) -> bool:
         """Whether the value is further from another than chance explains."""
         return abs(self.value - other) > NOISE_SPAN * (self.trend.noise if self.trend else 0)

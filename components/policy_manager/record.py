@@ -155,6 +155,8 @@ class Record:
     """What it used before this moment is no peak: the raise that allowed it did not help."""
     results: tuple[Result, ...] = ()
     """The verdicts that are not published yet."""
+    last_help: Result | None = None
+    """The last raises that helped, until a later episode is past the time to doubt them."""
     growth: Growth | None = None
     needed_baseline_at: Annotated[float, Field(alias="needed_own_at")] = LONG_AGO
     """When the workload last needed its baseline, as a lender."""

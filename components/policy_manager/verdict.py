@@ -19,6 +19,8 @@ CLEAR_DROP: Final = 0.3
 """A use has clearly dropped when it is lower by this share."""
 TURNS_WITHIN_S: Final = 3.0
 """A queue shrinks once there is CPU enough. A metric that stays at its worst for longer has another cause."""
+RELAPSE_S: Final = 60.0
+"""A few samples can hide a metric's noise. An episode within this time after a verdict may show it."""
 
 
 def at_recovery(facts: Facts, event: PerfEvent) -> Record:
@@ -38,11 +40,12 @@ def at_recovery(facts: Facts, event: PerfEvent) -> Record:
 
 def while_late(facts: Facts, previous: Reading | None) -> Record:
     """The record after an event of an episode that goes on. `previous` is the reading of the event before."""
+    facts = replace(facts, record=_after_relapse(facts))
     record, episode = facts.record, facts.episode
     steps = episode.steps or (episode.judged.steps if episode.judged else ())
     if (now := episode.reading) is None or not steps:
         return _resumed(record) if now and _worse_since_giving_up(episode.gave_up, now) else record
-    if not _out_of_patience(facts, now) and _may_still_help(facts, steps, now, previous):
+    if now.in_time or (not _out_of_patience(facts, now) and _may_still_help(facts, steps, now, previous)):
         return record
     before = worst_before(steps)
     if now.metric != before.metric:  # such as a metric that fell silent; the raises wait for its return
@@ -56,6 +59,24 @@ def while_late(facts: Facts, previous: Reading | None) -> Record:
     if better and not _out_of_patience(facts, now):
         return record.with_episode(judged=None if now.metric in USE_METRICS else result)
     return _give_up(replace(facts, record=record), result, undo=facts.policy.undo and not better)
+
+
+def _after_relapse(facts: Facts) -> Record:
+    """The record in which the last help is doubted, if the noise that is known by now explains it."""
+    record, last, now = facts.record, facts.record.last_help, facts.episode.reading
+    if last is None or now is None or now.trend is None or now.metric != last.after.metric:
+        return record
+    if facts.now - last.after.at > RELAPSE_S:
+        return replace(record, last_help=None)
+    if now.trend.crosses_by_chance and (doubt := _within_noise(last.steps, replace(last.after, trend=now.trend))):
+        return replace(record, last_help=None, results=(*record.results, replace(last, doubt=doubt)))
+    return record
+
+
+def _within_noise(steps: Sequence[Step], after: Reading) -> str:
+    if after.trend is None or after.beyond_noise(worst_before(steps).value):
+        return ""
+    return f"that is within its noise of ± {rounded(after.trend.noise)}"
 
 
 def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bool) -> Result:
@@ -74,11 +95,11 @@ def _doubt(steps: Sequence[Step], after: Reading) -> str:
     """Why a better metric is no evidence for the raises; empty: it is."""
     if (trend := after.trend) is None:
         return ""
-    if not after.beyond_noise(worst_before(steps).value):
-        return f"that is within its noise of ± {rounded(trend.noise)}"
+    if doubt := _within_noise(steps, after):
+        return doubt
     if any(MEMORY_LIMIT in step.target for step in steps):  # a cache takes its time to fill
         return ""
-    if trend.before_at_limit is not None and after.same(replace(after, value=trend.before_at_limit)):
+    if trend.before_at_limit is not None and not after.better_than(replace(after, value=trend.before_at_limit)):
         return "it was as good at its earlier limit, so that may be noise"
     delay_s = after.at - trend.improving_s - steps[-1].at
     return f"it stayed as bad for {delay_s:.0f} s after the last raise" if delay_s > TURNS_WITHIN_S else ""
@@ -139,7 +160,8 @@ def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
     if verdict.in_vain and CPU_LIMIT in result.came_from:
         keeps_raise = record.episode is None and not result.peak_need  # as spare, whose use is no peak either
         record = record.without_peaks_above(result.peak_need, UNTIL_NEXT_RAISE if keeps_raise else facts.now)
-    return replace(record, results=record.results[1:]), verdict
+    last_help = result if verdict is RaiseVerdict.HELPED and result.after.in_time else None
+    return replace(record, results=record.results[1:], last_help=last_help), verdict
 
 
 def _was_needed(facts: Facts, result: Result) -> bool | None:

@@ -103,6 +103,15 @@ def test_a_recovery_within_the_noise_proves_nothing(play):
     assert "within its noise" in verdict_of(play.episodes[0])
 
 
+def test_help_is_doubted_when_a_relapse_shows_the_noise(play):
+    play.spin(steady(play))
+    play.added_ms = lambda: 150 if play.cpu("web") == 200 else 60
+    play.until(lambda: verdicts(play) == ["HELPED"], 10)
+    play.added_ms = lambda: play.noise.uniform(0, 145)
+    play.wait(40)
+    assert play.episodes[-1].effect.verdict == "CANNOT_TELL"
+
+
 def test_a_workload_that_stays_late_is_judged_again(play):
     play.spin(steady(play))
     play.added_ms = lambda: 1000 if play.cpu("web") == 200 else 400

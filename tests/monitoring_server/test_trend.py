@@ -12,7 +12,7 @@ from tests.monitoring_server.driver import MonitorDriver
 
 def trend_of(values, *, lower_is_worse=False):
     meter = TrendMeter(Threshold("x", 100, lower_is_worse))
-    meter.begin_episode(0, was_saturated=False)
+    meter.begin_episode(0)
     for at, value in enumerate(values, start=1):
         meter.add(value, at)
     return meter.trend(len(values), 0)
@@ -22,6 +22,20 @@ def trend_of(values, *, lower_is_worse=False):
 def test_neither_a_growing_queue_nor_a_step_is_noise(shape):
     rng = random.Random(1)
     assert trend_of([shape(at) + rng.gauss(500, 20) for at in range(64)]).noise == pytest.approx(20, rel=0.3)
+
+
+@pytest.mark.parametrize(
+    "measured",
+    [[1, 100, 90, 99, 204, 155, 70, 121, 88, 187, 110, 67, 51, 16, 27, 19, 18], [28, 334, 30, 34, 43]],
+    ids=["nginx under wrk", "a slow sender"],
+)
+def test_the_scatter_that_a_raise_cured_is_no_noise(measured):
+    meter = TrendMeter(Threshold("x", 60))
+    for at, value in enumerate(measured):
+        meter.add(value, at)
+        if at == 1:
+            meter.begin_episode(at)
+    assert meter.trend(len(measured), 1, in_time=True).noise < 10
 
 
 def test_a_metric_turns_when_it_was_last_near_its_worst():

@@ -193,6 +193,8 @@ class Episode(BaseModel):
     def add_diagnoses(self, diagnoses: tuple[Diagnosis, ...]) -> bool:
         """Take PolicyManager's newest diagnoses. Returns whether the decisive bottleneck is another one now."""
         before, self.present = self.present, diagnoses[0].bottleneck
+        if self.raised and self.raised_for is None and self.present is not Bottleneck.NONE:
+            self.raised_for = self.present  # a raise can be told before its reason
         finding = self.findings.setdefault(self.present, Finding(diagnoses=diagnoses))
         # After a raise, the evidence against its own limit is that which led to the raise.
         if self.is_late and not (self.raised and self.present in RELIEVED_BY_A_RAISE):
