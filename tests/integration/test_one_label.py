@@ -29,7 +29,7 @@ def test_a_service_that_waits_for_a_processor_gets_weight_and_keeps_it(queues):
     for name in "abc":
         vehicle.add(name, None, needs=1000)
         del vehicle.needs[name]
-    camera = vehicle.serve("camera", None, load=0.4, **SERVICE)
+    camera = vehicle.serve("camera", 800, load=0.4, **SERVICE)
     vehicle.wait(80)
     assert vehicle.changes("camera", "cpu_shares") == [4096]
     assert camera.queued_at < vehicle.seconds - 70
