@@ -13,11 +13,12 @@ from components.common.settings import Settings
 from components.common.settings_lookup import names_workload
 from components.monitoring_server.held_back import rivals_of
 from components.monitoring_server.pace import NEVER
-from components.monitoring_server.rules import Rules, rules_of
+from components.monitoring_server.rules import CPU, THROTTLED, Rules, rules_of
 from components.monitoring_server.workload import KILL_PENDING_S, Workload
 from schemas.labels import OwnPolicy
 from schemas.metrics import ContainerUse, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
+from schemas.scaling import NodeLoans
 
 _log = logging.getLogger(__name__)
 
@@ -78,8 +79,8 @@ class Fleet:
         """Workloads that fell silent."""
         self._full: set[str] = set()
         """Nodes for which the warning about their limit was logged."""
-        self._lenders: dict[str, set[str]] = {}
-        """The workloads that lend capacity, by node. They outlive a `Node`, because loans arrive only once."""
+        self._loans: dict[str, NodeLoans] = {}
+        """Who lends and who borrows, by node. They outlive a `Node`, because loans arrive only once."""
         self._configured = self._settings = settings
         self._silent_s = max(SILENT_S, 2 * settings.monitoring.stale_s)
 
@@ -111,8 +112,13 @@ class Fleet:
         return found
 
     def _rules(self, node: Node, name: str) -> Rules:
-        lends = name in self._lenders.get(node.name, ())
+        loans = self._loans.get(node.name)
+        lends = loans is not None and any(one.lender == name for one in loans.loans)
         rules = rules_of(self._settings, name, node.policies.get(name), lends=lends)
+        if loans and name in (loans.background or ()) and not lends:  # it is meant to use all that it gets
+            rules = replace(
+                rules, thresholds=tuple(one for one in rules.thresholds if one.metric not in (CPU, THROTTLED))
+            )
         return replace(rules, thresholds=()) if name in node.paused else rules
 
     @property
@@ -194,12 +200,12 @@ class Fleet:
             node, (name for name, own in there.items() if own != before.get(name) or name in switched)
         )
 
-    def lend(self, name: str, lenders: set[str]) -> Changes:
-        """Set the current lenders of a node."""
-        before = self._lenders.pop(name, set())
-        if lenders and len(self._lenders) < NODES_MAX:
-            self._lenders[name] = lenders
-        return self._changes(self.nodes[name], sorted(before ^ lenders)) if name in self.nodes else []
+    def lend(self, name: str, loans: NodeLoans | None) -> Changes:
+        """Set the current loans of a node."""
+        self._loans.pop(name, None)
+        if loans and len(self._loans) < NODES_MAX:
+            self._loans[name] = loans
+        return self._changes(self.nodes[name], self.nodes[name].workloads) if name in self.nodes else []
 
     def in_mode(self, mode: str | None) -> Changes:
         """Set the vehicle mode."""

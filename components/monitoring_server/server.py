@@ -345,7 +345,7 @@ class MonitoringServer(Component):
         return out
 
     def _on_loans(self, message: NodeLoans, now: Instant) -> list[Output]:
-        return self._apply(self.fleet.lend(message.node, {one.lender for one in message.loans}), now)
+        return self._apply(self.fleet.lend(message.node, message), now)
 
     def _apply(self, changes: Changes, now: Instant) -> list[Output]:
         """Other rules end an episode. A kill that was waiting for its threshold is judged by them."""
@@ -378,7 +378,7 @@ class MonitoringServer(Component):
         elif item.message is WorkloadHealth:
             self._health.forget((item.values["node"], item.values["workload_id"]))
         elif item.message is NodeLoans:
-            return self._apply(self.fleet.lend(item.values["node"], set()), now)
+            return self._apply(self.fleet.lend(item.values["node"], None), now)
         elif item.message is NodeInfo:
             self._health.forget_node(item.values["node"])
             return self._forget_node(item.values["node"])

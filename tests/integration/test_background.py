@@ -66,7 +66,7 @@ def test_the_weight_goes_first_and_a_busy_borrower_is_not_degraded(lent):
     lent.wait(30)
     assert [one.target for one in lent.actions("xz")] == [Limits(cpu_shares=2), Limits(cpu_limit=CAPACITY)]
     assert (lent.plan("xz").borrowed, lent.plan("xz").extra.cpu, lent.plan("xz").not_borrowing) == (1600, 0, None)
-    assert not any(one.attention for one in lent.all(WorkloadDemand))
+    assert not lent.all(PerfDegraded) and not any(one.attention for one in lent.all(WorkloadDemand))
 
 
 def test_the_loan_follows_the_use_of_others_and_keeps_the_reserve_free(lent):
