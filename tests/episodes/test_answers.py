@@ -100,7 +100,7 @@ def test_friday_is_read_on_monday_from_a_copy_that_stays_as_it_is(tmp_path):
     (tmp_path / "vehicle").mkdir()
     with closing(Drive(tmp_path / "vehicle", epoch_s=time.time() - 70 * 3600)) as drive:
         drive.relieved_episode()
-        drive.clock.epoch_s += 69 * 3600
+        drive.clock.sleep(69 * 3600)
         drive.degrade()
         drive.say(demand("OUTSIDE_LOAD"))
         drive.recover()
@@ -129,7 +129,7 @@ def test_without_a_broker_why_reads_the_data_folder_and_says_so(drive):
 def test_mistakes_are_told_with_a_remedy(drive):
     drive.relieved_episode()
     assert "try web" in drive.cli("why", "wep").stderr
-    for moment in ("3", "friday", "-3d", "", "2026-13-01"):
+    for moment in ("3", "friday", "--3d", "", "2026-13-01"):
         result = drive.cli("history", f"--since={moment}")
         assert (result.exit_code, "such as 3d" in result.stderr) == (2, True)
     drive.component._store.database.query("PRAGMA user_version = 99")

@@ -75,8 +75,10 @@ def test_seven_days_are_kept_and_so_is_what_a_clock_not_yet_set_has_dated(drive)
     start = drive.clock.epoch_s
     for name, epoch_s in (("old", start), ("recent", start + 2 * DAY_S), ("unset", 0)):
         drive.clock.epoch_s = epoch_s
+        drive.boot()
         drive.relieved_episode(name)
     drive.clock.epoch_s = start + 8 * DAY_S
+    drive.boot()
     drive.clock.sleep(PRUNE_S)
     assert [one.workload_id for one in drive.episodes] == ["unset", "recent"]
     assert drive.json("history", "--workload", "old")["actions"] == []

@@ -14,9 +14,10 @@ from pydantic import BaseModel
 from rich.console import Console
 
 from components.action_controller.journal import Ending
-from components.common.history_settings import read_period
+from components.common.clock_steps import STEP_MIN_MS
 from components.common.storage import StorageError
 from components.tools.cli.errors import CliError
+from components.tools.cli.moments import read_moment
 from components.tools.cli.screen import console, show_table
 from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.explanation import cause_of, how_long, raises_of, sparkline, utc, verdict_of
@@ -60,17 +61,13 @@ Dated = TypeVar("Dated", Ending, Decision)
 def parse_moment(text: str) -> int:
     """UTC epoch ms of "3d" (ago), or of a date and time. Without a zone that is UTC, as all tables show it."""
     try:
-        moment = datetime.fromisoformat(text.strip().removesuffix(" UTC"))
-        seconds = moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
-    except ValueError:
-        try:
-            seconds = time.time() - read_period(text)
-        except ValueError:
-            raise typer.BadParameter(f"{text!r}: write how long ago, such as 3d, or '2026-05-08 14:30'") from None
+        seconds = read_moment(text, datetime.fromtimestamp(time.time(), UTC)).timestamp()
+    except (ValueError, OverflowError):
+        raise typer.BadParameter(f"{text!r}: write how long ago, such as 3d, or '2026-05-08 14:30'") from None
     return round(max(0, seconds) * 1000)
 
 
-_WRITE = "3d for three days ago, or '2026-05-08 14:30' in UTC."
+_WRITE = "3d for three days ago, yesterday, or '2026-05-08 14:30' in UTC."
 Since = Annotated[int | None, typer.Option(parser=parse_moment, metavar="WHEN", help=f"Nothing earlier: {_WRITE}")]
 Until = Annotated[int | None, typer.Option(parser=parse_moment, metavar="WHEN", help=f"Nothing later: {_WRITE}")]
 
@@ -126,6 +123,8 @@ def read_kept(path: Path, wanted: Filter, action_ids: Iterable[str]) -> Kept:
 
 def merged(journal: list[Dated], kept: list[Dated], id_of: Callable[[Dated], str]) -> list[Dated]:
     """A journal's entries, and those that only the history has. Each list keeps its order, if clocks jumped."""
+    recorded = {id_of(one): one.at_ms for one in kept}  # only the history corrects times when the clock is set
+    journal = [one for one in journal if recorded.get(id_of(one), 0) - one.at_ms < STEP_MIN_MS]
     known = set(map(id_of, journal))
     return list(heapq.merge(journal, (one for one in kept if id_of(one) not in known), key=lambda one: -one.at_ms))
 

@@ -10,6 +10,7 @@ from pydantic import ValidationError
 from pydantic_core import to_json
 
 from broker.bus import Delivery, Subscription
+from components.common.clock_steps import ClockSteps, corrected
 from components.common.component import Component, Instant, Output
 from components.common.settings import Settings
 from components.common.storage import StorageError
@@ -73,6 +74,7 @@ class Recorder(Component):
         self._lost = 0
         self._failure: str | None = None
         self._now = Instant(0.0, 0)
+        self._steps = ClockSteps()
         self._prune_at = math.inf
         self._write_at = math.inf if store.is_open else 0.0
 
@@ -95,7 +97,7 @@ class Recorder(Component):
 
     def disconnected(self, now: Instant) -> None:
         """The open episodes may end unseen."""
-        self._now = now
+        self._advance(now)
         self._tracker.interrupt()
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
@@ -104,7 +106,7 @@ class Recorder(Component):
 
     def tick(self, now: Instant) -> list[Output]:
         """Write and prune when that is due."""
-        self._now = now
+        self._advance(now)
         if now.monotonic >= self._write_at:
             self._write()
         if now.monotonic >= self._prune_at:
@@ -124,12 +126,32 @@ class Recorder(Component):
         """The newest stored episodes, the open ones as they are now. Raises StorageError."""
         return [episode for episode in map(self._restored, self._store.episodes(wanted)) if episode]
 
+    def _advance(self, now: Instant) -> None:
+        """A clock that is set forward was wrong before. Of one that is set back, that is not known."""
+        if step_ms := self._steps.step_ms(now):
+            self._write()
+            try:
+                if step_ms > 0:
+                    self._shift(step_ms, now.epoch_ms)
+                else:
+                    self._store.keep_times()
+            except StorageError as error:
+                _log.warning("the clock was set, but stored entries keep their times: %s", error)
+        self._now = self._steps.by_present_clock(now)
+
+    def _shift(self, step_ms: int, now_ms: int) -> None:
+        self._entries = [one._replace(at_ms=one.at_ms + step_ms) for one in self._entries]
+        for episode in (self._episodes | self._tracker.fix_starts()).values():
+            episode.since = corrected(episode.since, step_ms, now_ms)
+        self.revision += 1
+        self._store.shift(step_ms, now_ms)
+
     def _on_delivery(self, delivery: Delivery, now: Instant) -> list[Output]:
         if delivery.retained and not may_be_retained(delivery.topic):
             return []
-        self._now = now
+        self._advance(now)
         message: Decoded = decode_once(delivery.topic, delivery.payload)
-        self._tracker.update(message, now)
+        self._tracker.update(message, self._now)
         match message:
             case ScalingAction() if action := proved(message) if self._signs else message:
                 self._actions.setdefault(action.action_id, action)

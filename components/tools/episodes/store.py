@@ -9,6 +9,7 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from components.common.clock_steps import corrected
 from components.common.readonly import open_readonly
 from components.common.storage import Database, DiskRefusedError, StorageError
 
@@ -29,6 +30,7 @@ _SELECT: Final = (
     " AND (ifnull(at_ms < ?, 1) OR kind = 'episode' AND json_extract(body, '$.since') < ?)"
     " AND ({}) ORDER BY seq DESC LIMIT ?"
 )
+_LAST_SEQ: Final = "SELECT ifnull(max(seq), 0) FROM entry"
 LOG_SHARE: Final = 16
 """The write-ahead log is emptied at this fraction of `max_size`. Twice as much is kept free for it."""
 BATCH_BYTES: Final = 256 * 1024
@@ -123,6 +125,8 @@ class Store:
         """Open or create the file; None: in memory. On a full disk, each later use tries that again."""
         self.path, self._max_bytes = path, max_bytes
         self._database: Database | None = None
+        self._earlier_seq = 0
+        """Entries up to this one were recorded by another clock, such as in an earlier run."""
         try:
             self._open()
         except DiskRefusedError as error:
@@ -141,6 +145,7 @@ class Store:
 
     def _open(self) -> Database:
         self._database, max_bytes = Database(self.path, _MIGRATIONS), self._max_bytes
+        self.keep_times()
         page_bytes = self._number("PRAGMA page_size")
         pages = max_bytes // page_bytes
         self._pages_max = pages - 2 * pages // LOG_SHARE - BATCH_BYTES // page_bytes
@@ -179,6 +184,22 @@ class Store:
                     break
         self.database.sync()
 
+    def keep_times(self) -> None:
+        """No later `shift` touches the entries that are stored by now."""
+        self._earlier_seq = self._number(_LAST_SEQ)
+
+    def shift(self, step_ms: int, now_ms: int) -> None:
+        """The clock was set forward: give the entries of this run their true time."""
+        with self.database.transaction() as connection:
+            connection.create_function("corrected", 1, lambda at_ms: at_ms and corrected(at_ms, step_ms, now_ms))
+            connection.execute("UPDATE entry SET at_ms = corrected(at_ms) WHERE seq > ?", (self._earlier_seq,))
+            for kind, key in ((Kind.EPISODE, "$.since"), (Kind.KILL, "$.killed_at")):
+                connection.execute(
+                    "UPDATE entry SET body = json_replace(body, :key, corrected(json_extract(body, :key)))"
+                    " WHERE kind = :kind AND seq > :earlier",
+                    {"key": key, "kind": kind, "earlier": self._earlier_seq},
+                )
+
     def prune(self, before_ms: int) -> None:
         """Delete what was recorded before the first entry that is new enough.
 
@@ -192,6 +213,7 @@ class Store:
                     {"kind": kind, "before": before_ms},
                 )
             connection.execute("DELETE FROM dropped WHERE until_ms < ?", (before_ms,))
+        self._earlier_seq = min(self._earlier_seq, self._number(_LAST_SEQ))  # SQLite uses the last numbers again
 
     def episode(self, episode_id: str) -> str | None:
         """The body of one episode."""

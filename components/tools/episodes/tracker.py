@@ -70,6 +70,7 @@ class Tracker:
         self._lenders: dict[str, set[str]] = {}
         """By node, those whose label lets them lend."""
         self._stated = StatedLatency()
+        self._fixed: set[str] = set()
         self.names = Measures()
         self.left_out = 0
         """Messages about workloads beyond the bound."""
@@ -77,6 +78,12 @@ class Tracker:
     def open_episode(self, key: Key) -> Episode | None:
         """The open episode of a workload."""
         return self._workloads[key].episode if key in self._workloads else None
+
+    def fix_starts(self) -> dict[str, Episode]:
+        """The open episodes by id. No message changes their starts any more, since it may bear the old time."""
+        found = {one.episode.episode_id: one.episode for one in self._workloads.values() if one.episode}
+        self._fixed = set(found)
+        return found
 
     def update(self, message: Decoded, now: Instant) -> None:
         """Take one message in. Other types are ignored."""
@@ -204,7 +211,7 @@ class Tracker:
             self._episode_ids[message.event_id] = episode.episode_id
             if len(self._episode_ids) > EVENTS_MAX:
                 del self._episode_ids[next(iter(self._episode_ids))]
-        elif message.since != episode.since:
+        elif message.since != episode.since and episode.episode_id not in self._fixed:
             episode.since = message.since
             episode.late_ms = max(episode.late_ms, (message.ts or 0) - message.since)
         if begins:

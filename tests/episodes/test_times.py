@@ -1,0 +1,74 @@
+"""Times as people write them, and a clock that is set late."""
+
+import json
+import time
+from contextlib import closing
+from datetime import UTC, datetime
+
+import pytest
+
+from components.common.clock_steps import ClockSteps
+from components.common.component import Instant
+from components.common.settings import load_settings
+from components.tools.cli.moments import read_moment
+from components.tools.cli.past import Decision, merged
+from tests.episodes.drive import Drive
+
+NOW = datetime(2026, 5, 9, 12, tzinfo=UTC)
+MOMENTS = {
+    "05-08 00:00": ["yesterday", "Yesterday UTC", "2026-5-8", "20260508", "1 day 12 hours ago"],
+    "05-08 09:30": ["2026-05-08 9:30", "Fri 2026-05-08 09:30:00 UTC", "yesterday 9:30", "2026-05-08T11:30+02:00"],
+    "05-09 11:00": ["1 hour ago", "-1h", "60m", "11:00", f"@{NOW.timestamp() - 3600}"],
+    "05-09 12:00": ["now"],
+    "05-10 00:00": ["tomorrow", "+12h", "12h left"],
+}
+
+
+@pytest.mark.parametrize(("text", "meant"), [(text, meant) for meant, texts in MOMENTS.items() for text in texts])
+def test_a_moment_is_read_as_journalctl_reads_it(text, meant):
+    assert read_moment(text, NOW) == datetime.fromisoformat(f"2026-{meant}Z")
+
+
+@pytest.mark.parametrize("text", ["", "7", "ago", "Mon 2026-05-08", "monday", "25:00", "1h30", "08.05.2026"])
+def test_an_unclear_moment_is_refused(text):
+    with pytest.raises(ValueError, match=r"isoformat|another day|hour"):
+        read_moment(text, NOW)
+
+
+@pytest.mark.parametrize(
+    ("text", "minutes"),
+    [("3m", 3), ("3min", 3), ("1w", 10_080), ("7 Days", 10_080), ("Off", 0), ("3 months", 131_490)],
+)
+def test_keep_is_read_and_minutes_that_may_mean_months_get_a_warning(tmp_path, text, minutes):
+    (tmp_path / "p.toml").write_text(f'[history]\nkeep = "{text}"')
+    settings = load_settings(tmp_path / "p.toml")
+    assert settings.history.keep == 60 * minutes
+    assert ("3 minutes" in "".join(settings.warnings)) == (text == "3m")
+
+
+def test_entries_of_this_run_get_their_true_time_when_the_clock_is_set(tmp_path):
+    with closing(Drive(tmp_path, epoch_s=10)) as drive:
+        drive.relieved_episode("earlier-run")
+        drive.boot()
+        drive.relieved_episode("ended")
+        drive.degrade("open")
+        before = {one.workload_id: one.since for one in drive.episodes}
+        step_s = round(time.time() - drive.now.epoch_ms / 1000)
+        drive.clock.epoch_s += step_s
+        drive.say(drive.state.model_copy(update={"ts": drive.now.epoch_ms}))
+        drive.advance(31)
+        moved = {one.workload_id: round((one.since - before[one.workload_id]) / 1000) for one in drive.episodes}
+        assert moved == {"earlier-run": 0, "ended": step_s, "open": step_s}
+        assert all(one.late_ms < 60_000 for one in drive.episodes)
+        told = json.loads(drive.cli("history", "--since", "1 hour ago", "--json").stdout)
+    assert [len(told[part]) for part in ("episodes", "actions", "decisions")] == [2, 3, 1]
+
+
+def test_the_corrected_time_of_the_history_replaces_that_of_a_journal():
+    true = [Decision(1_700_000_000_000, "e1")]
+    assert merged([Decision(5000, "e1")], true, lambda one: one.outcome) == true
+
+
+def test_a_night_asleep_is_no_step_of_the_clock():
+    steps = ClockSteps(iter([0, 30_000]).__next__)
+    assert [steps.step_ms(Instant(5, 5000)), steps.step_ms(Instant(6, 30_006_000))] == [0, 0]
