@@ -4141,6 +4141,10 @@ components:
             type: string
           maxItems: 8
           type: array
+        unseen:
+          maxLength: 4096
+          type: string
+          description: 'with NONE: what its kernel does not count, in words'
       required:
       - bottleneck
       type: object

@@ -50,6 +50,7 @@ class Diagnosis(Frozen):
     workloads: Annotated[tuple[Name, ...], Field(max_length=NAMED_MAX)] = Field(
         (), description="the other workloads that it is about"
     )
+    unseen: Text | None = Field(None, description="with NONE: what its kernel does not count, in words")
 
 
 Diagnoses = Annotated[tuple[Diagnosis, ...], Field(max_length=16)]

@@ -13,6 +13,8 @@ SATURATED_PERCENT: Final = 90.0
 """A sample and the kernel's periods do not begin together, so a full quota can read this low."""
 SATURATED_PERIODS_PERCENT: Final = 75.0
 """A container that is throttled in fewer of its periods empties its queue in between."""
+WAITS: Final = "waits for a processor"
+REREADS: Final = "rereads files from disk"
 REFAULTS_MIN: Final = 64
 """Pages. One stray miss reads 32 with the kernel's default readahead."""
 FULL_PERCENT: Final = 90.0
@@ -23,6 +25,15 @@ def cache_is_short(strain: Strain) -> bool:
     """Whether a container reads pages from disk again that its memory limit has pushed out."""
     has_room = strain.memory_fill_percent is not None and strain.memory_fill_percent < FULL_PERCENT
     return (strain.memory_refaults or 0) >= REFAULTS_MIN and not has_room
+
+
+def unseen_in(strain: Strain) -> tuple[str, ...] | None:
+    """The shortages that the kernel has no counter for; None: this sample leaves counts out, so it cannot tell."""
+    if strain.memory_limit_hits is None or strain.cpu_throttled_ms is None:
+        return None
+    full = (strain.memory_fill_percent or 0) >= FULL_PERCENT
+    unseen = {WAITS: strain.cpu_pressure_percent is None, REREADS: full and strain.memory_refaults is None}
+    return tuple(what for what, is_unseen in unseen.items() if is_unseen)
 
 
 def spends_quota(used: float, limit: int | None) -> bool:

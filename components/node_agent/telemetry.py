@@ -34,8 +34,8 @@ class MachineUse:
         last, self._last = self._last, psutil.cpu_times()
         spent = [max(0.0, now - before) for now, before in zip(self._last[:8], last[:8], strict=True)]
         idle, whole = spent[3] + spent[4], sum(spent)  # idle, and idle while it waits for disks
-        memory, network = psutil.virtual_memory(), psutil.net_io_counters()
-        disks = psutil.disk_io_counters()  # None where there are no disks
+        memory, network = psutil.virtual_memory(), _if_counted(psutil.net_io_counters)
+        disks = _if_counted(psutil.disk_io_counters)  # None where there are no disks
         return NodeMetrics(
             node=node,
             cpu_usage=round(100 * (whole - idle) / whole, 1) if whole else 0.0,
@@ -47,6 +47,14 @@ class MachineUse:
             read_bytes=disks.read_bytes if disks else 0,
             write_bytes=disks.write_bytes if disks else 0,
         )
+
+
+def _if_counted(read: Callable[[], Any]) -> Any:
+    """A kernel without block devices or network statistics must not cost the containers their samples."""
+    try:
+        return read()
+    except (OSError, NotImplementedError):
+        return None
 
 
 class Info:

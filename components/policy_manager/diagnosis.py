@@ -109,7 +109,10 @@ def _nothing_short(node: Node, plan: Plan) -> Diagnosis:
     others = (one for one in node.workloads.values() if one is not plan.workload and not one.stopped)
     throttled = sorted(one.name for one in others if one.sample and DEFAULT_SIGNS.cpu_in(one.sample).throttled)
     uses = f": it uses {CPU.show(used)} CPU and {MEMORY.show(reading.used.memory)}" if reading else ""
-    return _diagnosis(Bottleneck.NONE, f"no sample shows CPU or memory short{uses}", None, *throttled)
+    found = _diagnosis(Bottleneck.NONE, f"no sample shows CPU or memory short{uses}", None, *throttled)
+    if unseen := plan.workload.unseen:
+        return found.model_copy(update={"unseen": f"cannot see whether it {', or '.join(unseen)}"})
+    return found
 
 
 def _diagnosis(bottleneck: Bottleneck, evidence: str, limit: str | None = None, *workloads: str) -> Diagnosis:

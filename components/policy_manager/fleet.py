@@ -111,6 +111,8 @@ class Workload:
     peak_at: float = LONG_AGO
     """When `report` came as the answer to a request, with its peak need of that moment."""
     sample: ContainerUse | None = None
+    unseen: tuple[str, ...] = ()
+    """The shortages that its kernel does not count."""
     usage: Usage | None = None
     """Only once it has been involved."""
     foreign: dict[str, Foreign] = field(default_factory=dict)

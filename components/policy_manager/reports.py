@@ -6,7 +6,7 @@ from dataclasses import replace
 from components.common.label_scope import without
 from components.common.pauses import after
 from components.common.pullpiri.labels import labels_of
-from components.common.signs import Signs
+from components.common.signs import Signs, unseen_in
 from components.policy_manager.fleet import Reported, Workload
 from components.policy_manager.migrations import adopted
 from components.policy_manager.record import LONG_AGO, Record
@@ -60,6 +60,8 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
     for use in metrics.containers:
         if workload := state.known(metrics.node, use.workload_id):
             workload.sample = use
+            if (unseen := unseen_in(use)) is not None:
+                workload.unseen = unseen
             # A service's queue begins to grow before its first event.
             queues = use.cpu_throttled_percent and (workload.declared_service or workload.serves)
             if workload.usage or queues or workload.involved:

@@ -1,5 +1,7 @@
 """A late workload's diagnosis names its cause, and blames nobody else."""
 
+from contextlib import closing
+
 import pytest
 
 from schemas.enums import Reason
@@ -7,6 +9,7 @@ from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse, Strain
 from schemas.node import ContainerReport, NodeSnapshot, Parent
 from tests.cli.fleet import capacity
+from tests.episodes.drive import Drive, demand
 from tests.policy_manager.driver import IDLE, PolicyDriver, degraded, state
 
 WEIGHTED = Limits(cpu_limit=1000, memory_limit=512, cpu_shares=4096)
@@ -61,3 +64,20 @@ def test_a_container_that_is_gone_is_not_throttled_at_the_same_time(manager):
     assert manager.outcome(degraded("e1", usage=IDLE)).diagnoses[0].workloads == ("xz",)
     manager.deliver(state(workload="xz", actual=None, reason=Reason.UNKNOWN_WORKLOAD))
     assert manager.outcome(degraded("e2", usage=IDLE)).diagnoses[0].workloads == ()
+
+
+@pytest.mark.parametrize(
+    ("pressure", "words", "command"),
+    [(None, "cannot see whether it waits", "piriscale doctor"), (0, "nothing of its own", "podman logs")],
+)
+def test_what_the_kernel_does_not_count_is_not_ruled_out(manager, tmp_path, pressure, words, command):
+    sample(manager, "nav", 100, cpu_throttled_ms=0, memory_limit_hits=0, cpu_pressure_percent=pressure)
+    found = manager.outcome(degraded("e", usage=IDLE, limits=WEIGHTED)).diagnoses
+    (tmp_path / "car").mkdir()
+    with closing(Drive(tmp_path / "car")) as drive:
+        drive.degrade()
+        drive.say(demand().model_copy(update={"diagnoses": found}))
+        drive.recover()
+        told = " ".join(drive.text("why", "web"))
+    assert words in told
+    assert command in told

@@ -38,6 +38,12 @@ def test_a_recorder_that_once_reads_its_own_code_again_needs_no_cache():
     assert app.run(60, memory=5, memory_fill_percent=100, limits=TIGHT).recommended.memory_limit == 16
 
 
+def test_a_full_cache_is_not_taken_away_where_the_kernel_counts_no_refaults():
+    told = Observed().run(10, memory=5, memory_fill_percent=100, memory_limit_hits=0, cpu_throttled_ms=0)
+    assert "cannot see whether it rereads files" in told.message
+    assert told.recommended.memory_limit == OWN.memory_limit
+
+
 def start(app, millicores, first_age_s=0, work_ms=0, **signs):
     for second, cpu in enumerate([*millicores, *[0] * 40], start=first_age_s + 1):
         work_ms += cpu

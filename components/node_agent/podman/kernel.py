@@ -100,6 +100,11 @@ class Kernel:
         if top := self.cgroups.root_directory("memory"):
             self.watches.watch_starts(top)
 
+    def _machine_slab(self) -> int:
+        with suppress(OSError, ValueError):
+            return self._machine_memory("SReclaimable")
+        return 0
+
     def _machine_memory(self, kind: str) -> int:
         """A line of /proc/meminfo, bytes. Raises OSError, or ValueError when there is none."""
         for line in read_text(f"{self._root}proc/meminfo").splitlines():
@@ -138,7 +143,7 @@ class Kernel:
             if known is not None and known.placement == placement:
                 return known
             self._enclose(placement)
-            slab = partial(self._machine_memory, "SReclaimable")
+            slab = self._machine_slab
             self._readers[run] = RunReader(self._form, placement, self.watches, f"{self._root}proc", slab)
             if known is not None:
                 self.watches.remove(known.watch)
@@ -209,7 +214,7 @@ class Kernel:
         """The bytes that the container's unit uses, and that the kernel cannot take back."""
         directory = unit_directory(self.cgroups.of(container), "memory_limit")
         try:
-            return self._form.memory_use(directory, partial(self._machine_memory, "SReclaimable")).used
+            return self._form.memory_use(directory, self._machine_slab).used
         except (OSError, ValueError) as error:
             raise _runtime_error(container, error) from error
 

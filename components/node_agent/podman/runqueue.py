@@ -58,8 +58,11 @@ class RunQueue:
     def _share(self, tid: str, now: float) -> float | None:
         """Read one task; None: it has ended."""
         try:
-            waited_us = int(read_text(f"{self._proc}/{tid}/schedstat").split()[1]) // 1000
+            fields = read_text(f"{self._proc}/{tid}/schedstat").split()
+            waited_us = int(fields[1]) // 1000
         except (OSError, ValueError, IndexError):
+            return None
+        if fields == ["0", "0", "0"]:  # the file is there, but counting is switched off
             return None
         task = self._tasks[tid]
         if task.waited_us is not None and now > task.read_at:

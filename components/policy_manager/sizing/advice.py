@@ -4,6 +4,7 @@ import math
 from collections.abc import Iterator
 from typing import Final
 
+from components.common.signs import REREADS
 from components.policy_manager.sizing.profile import BUCKET, Profile, UsageHistogram
 from schemas.limits import CPU, MEMORY, Limits
 from schemas.sizing import Recommendation
@@ -36,7 +37,7 @@ def advise(node: str, workload: str, record: Profile) -> Recommendation:
     if usage.hidden_share > 1 - PERCENTILE and cpu < (own.cpu_limit or math.inf):
         cpu = own.cpu_limit or 0
         cpu_why = f"its need for CPU was hidden: it was late or held back {usage.hidden_share:.0%} of the time"
-    if usage.highest("foreign_kills") and memory < (own.memory_limit or 0):
+    if (usage.highest("foreign_kills") or usage.highest("cache_unseen")) and memory < (own.memory_limit or 0):
         memory = own.memory_limit or 0
     reasons = [cpu_why, memory_why, *_doubts(record)]
     if record.mode:
@@ -61,6 +62,8 @@ def _doubts(record: Profile) -> Iterator[str]:
         yield "its peak was not seen: its working set still grows"
     if record.usage.highest("foreign_kills"):
         yield "its peak was not seen: it was killed because its pod, unit or node ran out of memory"
+    if filled := record.usage.highest("cache_unseen"):
+        yield f"cannot see whether it {REREADS}: it filled {MEMORY.words(filled)}, and its kernel has no counter"
     if not record.start_cpu:
         yield "its start was not seen: restart it while piriscale runs"
     if record.usage.observed_s < ENOUGH_S:

@@ -39,6 +39,8 @@ class Window:
     cpu_cured: int = 0
     memory_cured: int = 0
     """Limits that were granted. Only 0.2.0 wrote these two, and no advice rests on them."""
+    cache_unseen: int = 0
+    """The highest limit that it filled, on a kernel that counts no refaults."""
     working_set: int = 0
     cache_short: int = 0
     """A limit under which it kept reading its files from disk again."""

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Final
 
-from components.common.signs import DEFAULT_SIGNS, cache_is_short
+from components.common.signs import DEFAULT_SIGNS, REREADS, cache_is_short, unseen_in
 from components.policy_manager.need import SPAN_S, Span
 from components.policy_manager.sizing.profile import STARTS_MAX, Profile
 from components.policy_manager.sizing.start import START_S, Start
@@ -90,6 +90,8 @@ class Run:
                 self._refaulted_at = at
             elif at - self._refaulted_at >= SPAN_S:  # a single miss is no habit
                 window.cache_short, self._refaulted_at = limit, None
+        elif limit > window.cache_unseen and REREADS in (unseen_in(use) or ()):
+            window.cache_unseen = limit
         else:
             return False
         return True

@@ -18,7 +18,7 @@ _log = logging.getLogger(__name__)
 MIGRATIONS: Final = (
     "CREATE TABLE records (node TEXT, workload TEXT, body TEXT, PRIMARY KEY (node, workload))",
     "SELECT 1",  # a body has more keys, and each has a default
-    "SELECT 1",  # and `hidden_s`
+    "SELECT 1",  # and `hidden_s`, `cache_unseen`
 )
 ALL_ROWS: Final = "SELECT node, workload, body FROM records"
 PROFILE: Final = TypeAdapter(Profile)

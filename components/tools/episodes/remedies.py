@@ -28,6 +28,8 @@ def remedy_for(episode: Episode) -> Remedy:
         return Remedy("see what was decided", f"piriscale history --node {node} --workload {name}")
     if episode.killed_before_raise:
         return Remedy("create it with more memory, at least", f"--memory={episode.limits.memory_limit}m")
+    if episode.diagnoses[0].unseen:
+        return Remedy(f"see on {node} what its kernel lacks", "piriscale doctor")
     return _against(episode, episode.diagnoses[0])
 
 

@@ -33,7 +33,7 @@ def name_bottleneck(diagnosis: Diagnosis, *, with_workloads: bool = True) -> str
     words, lead = _WORDS[diagnosis.bottleneck]
     noun = f"{kind.noun} limit" if (kind := KINDS.get(diagnosis.limit or "")) else "limit"
     noun = "CPU weight" if diagnosis.limit == "cpu_shares" else noun
-    words = words.format(limit=noun)
+    words = diagnosis.unseen or words.format(limit=noun)
     return (
         words + lead + some_of(diagnosis.workloads) if with_workloads and lead and diagnosis.workloads else words
     )
