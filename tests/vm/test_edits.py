@@ -31,6 +31,11 @@ PLACES = ("file", "quadlet-drop-in", "early-drop-in", "late-drop-in", "property"
 """A workload for each place where a limit can stand."""
 
 
+def places(owner):
+    """A user has one of each kind of quadlet, and one drop-in."""
+    return PLACES if owner.root else ("file", "early-drop-in", "member", "kube-app")
+
+
 def state_everywhere(owner, percent):
     quota = f"CPUQuota={percent}%"
     files = {
@@ -70,39 +75,39 @@ def test_each_starts_with_what_its_owner_states(owner):
     owner.write(f"{owner.quadlets}/kube-app.kube", "[Kube]\nYaml=kube.yaml\n")
     write_other(owner)
     state_everywhere(owner, 20)
-    owner.systemctl("start other", *PLACES)
+    owner.systemctl("start other", *places(owner))
     owner.start_piriscale()
-    owner.until_told(PLACES, None, 200)
+    owner.until_told(places(owner), None, 200)
 
 
 def test_an_edit_ends_a_raise_and_is_told(owner):
-    owner.scale([*PLACES, "other"], cpu_limit=800)
+    owner.scale([*places(owner), "other"], cpu_limit=800)
     state_everywhere(owner, 90)
-    owner.systemctl("restart other", *PLACES)
-    owner.until_told(PLACES, None, 900)
+    owner.systemctl("restart other", *places(owner))
+    owner.until_told(places(owner), None, 900)
     owner.until_told(["other"], 800, 800)
-    assert [line for name in PLACES for line in overrides(owner, name)] == []
+    assert [line for name in places(owner) for line in overrides(owner, name)] == []
     assert "file.service now states CPUQuota=90% (before: CPUQuota=20%)" in owner.piriscale("history")
 
 
 def test_an_edit_while_piriscale_is_stopped_holds_when_it_is_back(owner):
-    owner.scale(PLACES, cpu_limit=950)
+    owner.scale(places(owner), cpu_limit=950)
     owner.systemctl("stop piriscale-agent")
     state_everywhere(owner, 60)
-    owner.systemctl("restart", *PLACES)
+    owner.systemctl("restart", *places(owner))
     owner.start_piriscale()
-    owner.until_told(PLACES, None, 600)
+    owner.until_told(places(owner), None, 600)
 
 
 def test_after_a_reboot_an_edit_holds_and_so_does_a_raise_without_one(owner):
-    owner.scale(PLACES, cpu_limit=800)
+    owner.scale(places(owner), cpu_limit=800)
     owner.systemctl("stop piriscale-agent")
     state_everywhere(owner, 90)
     owner.machine.reboot()
     owner.until(f"systemctl {'' if owner.root else '--user'} is-active default.target")
-    owner.systemctl("start other", *PLACES)
+    owner.systemctl("start other", *places(owner))
     owner.start_piriscale()
-    owner.until_told(PLACES, None, 900)
+    owner.until_told(places(owner), None, 900)
     owner.until_told(["other"], 800, 800)
 
 
@@ -124,7 +129,7 @@ def test_edits_of_memory_and_weight_need_no_restart_and_leave_the_other_raise(ow
 
 
 def test_other_limits_of_the_container_end_the_override_of_its_unit_too(owner):
-    write_other(owner, options="--memory 100m")
+    write_other(owner, options="--memory 400m")
     owner.systemctl("restart other")
     owner.until_told(["other"], None, 500)
 
