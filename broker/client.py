@@ -5,6 +5,7 @@ import contextlib
 import logging
 import time
 import uuid
+from dataclasses import replace
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -25,6 +26,8 @@ WATCH_S: Final = 0.5
 """How long to watch for a second instance, which may be slow to publish."""
 DRAINED_S: Final = 0.005
 """How often a stopping client checks whether all frames are acknowledged."""
+PATIENCE_MAX: Final = 4
+"""After a time-out the next attempt gets twice as long, up to this factor. A slow broker is reached that way."""
 BARRED_S: Final = 300.0
 """For this long a state is not sent again if one of about its size made the broker disconnect."""
 _DISCONNECTS: Final = "the broker disconnects each time it gets it; see its log, its limits and its access rules"
@@ -50,6 +53,7 @@ class MqttBus:
         self._tls = options.tls.context() if options.tls else None
         self._sending = SendQueue(options.queue_frames, options.queue_bytes)
         self._backoff = Backoff()
+        self._patience = 1
         self._takeover = TakeoverWatch(identity)
         self._connection: Connection | None = None
         self._announced: str | None = None
@@ -122,8 +126,11 @@ class MqttBus:
     async def _stay_connected(self) -> None:
         """Stay connected until a fatal error occurs."""
         while True:
+            began = time.monotonic()
             end, granted_at = await self.connect_once()
             now = time.monotonic()
+            timed_out = granted_at is None and now - began >= self._options.connect_timeout_s
+            self._patience = min(2 * self._patience, PATIENCE_MAX) if timed_out else 1
             if granted_at is not None:
                 self._announced = None
                 self._takeover.granted(granted_at)
@@ -147,7 +154,9 @@ class MqttBus:
         Tries the members of a cluster in turn, until one grants the connection or an error is fatal.
         """
         for member in self._options.members:
-            end, granted_at = await self._serve(member)
+            end, granted_at = await self._serve(
+                replace(member, connect_timeout_s=self._patience * member.connect_timeout_s)
+            )
             if granted_at is not None or end.fatal:
                 break
         return end, granted_at

@@ -20,6 +20,7 @@ BENCHMARKS = {
     "burst": "burst",
     "footprint": "footprint",
     "ignition": "ignition",
+    "dependencies": "dependencies",
     "one-label": "one_label",
     "growth": "growth",
     "scale-out": "scale_out",

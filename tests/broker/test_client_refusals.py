@@ -147,6 +147,12 @@ def test_a_broker_that_never_answers_is_given_up_in_time(
     client.wait_connected()
 
 
+def test_a_slow_broker_gets_more_time_at_the_next_attempt(scripted: ScriptedBroker, clients: list[Client]) -> None:
+    scripted.connack = None
+    client = connect(scripted, clients, BrokerOptions(connect_timeout_s=0.1))
+    client.wait(lambda: (open_ := client.bus._connection) and open_._options.connect_timeout_s == 0.4)
+
+
 def test_a_broker_that_stops_answering_pings_is_noticed(scripted: ScriptedBroker, clients: list[Client]) -> None:
     scripted.answers_pings = False
     client = connect(scripted, clients, BrokerOptions(keepalive_s=1))
