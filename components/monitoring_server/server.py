@@ -23,7 +23,7 @@ from components.monitoring_server.partition import Partition
 from components.monitoring_server.unmatched import Unmatched
 from components.monitoring_server.workload import Workload
 from schemas.codec import Cleared, Malformed
-from schemas.enums import EventOutcome, PerfStatus, Reason
+from schemas.enums import EventOutcome, PerfStatus, Reason, SnapshotTrigger
 from schemas.metrics import AppMetrics, AppValue, ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus
@@ -43,6 +43,8 @@ OUTSTANDING_PER_WORKLOAD: Final = 8
 OUTSTANDING_MAX: Final = 20_000
 HOLD_S: Final = 1.0
 """How long an event waits when it cannot be raised now."""
+UNKNOWN_PAUSE_SHARE: Final = 0.25
+"""While PolicyManager does not know a running container, it is asked again after this share of the episode."""
 SWEEP_S: Final = 10.0
 _WITHOUT_CAUSE: Final = frozenset({Reason.NO_BOTTLENECK, Reason.NO_DATA})
 SETTLED_S: Final = 10.0
@@ -319,6 +321,9 @@ class MonitoringServer(Component):
             return []
         if message.reason not in _WITHOUT_CAUSE:
             episode.grade = max(episode.grade, Grade.CONCLUSIVE)
+        elif message.reason is Reason.NO_DATA and workload.use is not None:  # samples came before the snapshot
+            pause_s = max(HOLD_S, now.monotonic - episode.first_bad_at) * UNKNOWN_PAUSE_SHARE
+            self._schedule(workload, episode, now.monotonic + min(pause_s, self._settings.repeat_s))
         episode.outcome = message
         state = self._open.update(workload, episode, now)
         in_force = message.outcome in (EventOutcome.COMPLETED, EventOutcome.INCONSISTENT)
@@ -342,6 +347,8 @@ class MonitoringServer(Component):
         self._unmatched.compare(message, node.workloads)
         if self.fleet.workloads < watched:  # a sweep looks at the episodes of all nodes
             out += self._open.sweep(self.fleet, now.monotonic)
+        if message.trigger is SnapshotTrigger.START:  # at ignition, nobody may have listened so far
+            out += self._repeater.repeat_all(now.monotonic, lambda one: self._events[one.id].node == node.name)
         return out
 
     def _on_loans(self, message: NodeLoans, now: Instant) -> list[Output]:

@@ -1,6 +1,8 @@
 """What holds a late workload back, collected from the decision about it. It steers nothing. Pure."""
 
+from collections import Counter
 from collections.abc import Iterator
+from functools import cached_property
 from typing import Final
 
 from components.common.signs import DEFAULT_SIGNS
@@ -18,7 +20,38 @@ WHOLE_WITHIN: Final = 0.1
 """CPUs. A use this near to a whole number is that of busy threads."""
 
 
-def diagnose(node: Node, plan: Plan) -> tuple[Diagnosis, ...] | None:
+class Survey:
+    """What the diagnoses of one settling ask about the whole node. Each answer is found once."""
+
+    def __init__(self, node: Node) -> None:
+        self.node = node
+
+    @cached_property
+    def throttled(self) -> list[str]:
+        """The names of the running workloads that are throttled, sorted."""
+        running = (one for one in self.node.workloads.values() if not one.stopped)
+        return sorted(one.name for one in running if one.sample and DEFAULT_SIGNS.cpu_in(one.sample).throttled)
+
+    @cached_property
+    def short_dependencies(self) -> dict[str, dict[str, str]]:
+        """By caller: each of its dependencies that is short, with the evidence."""
+        found: dict[str, dict[str, str]] = {}
+        for one in self.node.workloads.values():
+            if one.caller and one.record.episode and one.record.episode.diagnoses:
+                found.setdefault(one.caller.name, {})[one.name] = one.record.episode.diagnoses[0].evidence
+        return found
+
+    @cached_property
+    def parents_use(self) -> Counter[str]:
+        """The millicores that the members of each pod or unit use together, by its id."""
+        used = Counter[str]()
+        for one in self.node.workloads.values():
+            if one.report and one.used and not one.stopped:
+                used.update({parent.id: one.used.cpu for parent in one.report.parents or ()})
+        return used
+
+
+def diagnose(survey: Survey, plan: Plan) -> tuple[Diagnosis, ...] | None:
     """The bottlenecks of a workload, the decisive one first; None: it is in time."""
     if (episode := plan.facts.record.episode) is None:
         return None
@@ -28,14 +61,14 @@ def diagnose(node: Node, plan: Plan) -> tuple[Diagnosis, ...] | None:
         and CPU_LIMIT not in episode.short & plan.facts.limits.keys()
     ):
         short += (_diagnosis(Bottleneck.CPU_LIMIT, plan.facts.account(CPU_LIMIT).why, CPU_LIMIT),)
-    if parent := _exhausted_parent(node, plan):
+    if parent := _exhausted_parent(survey, plan):
         # Tasks under a throttled parent seem to wait for a processor, though one may be idle.
         short = tuple(one for one in short if one.limit != WEIGHT)
         if not any(one.limit == CPU_LIMIT for one in short):
             return (parent, *short)
     if episode.caller is not None:
         return _ranked(plan, short) or None
-    return (*_ranked(plan, short), *_dependencies(node, plan)) or (_nothing_short(node, plan),)
+    return (*_ranked(plan, short), *_dependencies(survey, plan)) or (_nothing_short(survey, plan),)
 
 
 def _ranked(plan: Plan, short: tuple[Diagnosis, ...]) -> tuple[Diagnosis, ...]:
@@ -77,11 +110,10 @@ def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
     return _diagnosis(most.bottleneck, most.why, name) if facts.limits[name] >= most.limit else None
 
 
-def _exhausted_parent(node: Node, plan: Plan) -> Diagnosis | None:
+def _exhausted_parent(survey: Survey, plan: Plan) -> Diagnosis | None:
     """The pod or unit whose members together use its CPU limit. Their own counters show no throttling then."""
     for parent in (plan.workload.report and plan.workload.report.parents) or ():
-        members = (one for one in node.workloads.values() if one.report and parent in (one.report.parents or ()))
-        used, limit = sum(one.used.cpu for one in members if one.used and not one.stopped), parent.limits.cpu_limit
+        used, limit = survey.parents_use[parent.id], parent.limits.cpu_limit
         if limit and plan.facts.episode.about_cpu and plan.facts.signs.near_limit(used, limit):
             name = parent.id.rpartition("/")[2]
             evidence = f"the containers of {name} use nearly all of its {CPU.show(limit)} CPU"
@@ -89,25 +121,19 @@ def _exhausted_parent(node: Node, plan: Plan) -> Diagnosis | None:
     return None
 
 
-def _dependencies(node: Node, plan: Plan) -> Iterator[Diagnosis]:
-    short = {
-        one.name: one.record.episode.diagnoses[0].evidence
-        for one in node.workloads.values()
-        if one.caller is plan.workload and one.record.episode and one.record.episode.diagnoses
-    }
-    if short:
+def _dependencies(survey: Survey, plan: Plan) -> Iterator[Diagnosis]:
+    if short := survey.short_dependencies.get(plan.workload.name):
         evidence = "; ".join(f"{name}: {text}" for name, text in short.items())
         yield _diagnosis(Bottleneck.DEPENDENCY, evidence, None, *short)
 
 
-def _nothing_short(node: Node, plan: Plan) -> Diagnosis:
+def _nothing_short(survey: Survey, plan: Plan) -> Diagnosis:
     reading = plan.facts.episode.reading
     used = reading.used.cpu if reading else 0
     processors = round(used / MILLICORES_PER_CPU)
     if processors and abs(used / MILLICORES_PER_CPU - processors) < WHOLE_WITHIN:
         return _diagnosis(Bottleneck.THREADS, f"it uses {CPU.show(used)} CPU, and a thread can use only one")
-    others = (one for one in node.workloads.values() if one is not plan.workload and not one.stopped)
-    throttled = sorted(one.name for one in others if one.sample and DEFAULT_SIGNS.cpu_in(one.sample).throttled)
+    throttled = [name for name in survey.throttled[: NAMED_MAX + 1] if name != plan.workload.name]
     uses = f": it uses {CPU.show(used)} CPU and {MEMORY.show(reading.used.memory)}" if reading else ""
     found = _diagnosis(Bottleneck.NONE, f"no sample shows CPU or memory short{uses}", None, *throttled)
     if unseen := plan.workload.unseen:

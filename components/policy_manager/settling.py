@@ -8,7 +8,7 @@ from components.common.component import Output
 from components.common.repeater import request_id
 from components.policy_manager import background, dependencies, episodes, law, memory_growth, spare, start, verdict
 from components.policy_manager.claims import is_idle_lender
-from components.policy_manager.diagnosis import diagnose
+from components.policy_manager.diagnosis import Survey, diagnose
 from components.policy_manager.facts import Facts
 from components.policy_manager.fleet import Node, Workload
 from components.policy_manager.messages import action_of, demand_of, describe_dry_run, effects_of, loans_of
@@ -92,9 +92,9 @@ def _record_reasons(node: Node, plans: Sequence[Plan], work: Work) -> None:
         for name, account in plan.facts.record.accounts.items()
         if account.given > account.baseline
     }
-    found = {}
+    found, survey = {}, Survey(node)
     for plan in plans:
-        plan.workload.diagnoses = found[plan.facts.name] = diagnose(node, plan)
+        plan.workload.diagnoses = found[plan.facts.name] = diagnose(survey, plan)
         plan.workload.waits_for_extra = bool(plan.lacks) and any(
             name in plan.lacks and holder != plan.facts.name for name, holder in with_extra
         )
