@@ -2,7 +2,6 @@
 
 import math
 import re
-import threading
 from collections.abc import Iterable, Mapping
 from difflib import get_close_matches
 from enum import StrEnum
@@ -38,7 +37,6 @@ _DRY_RUN: Final = (
     "validate_only",
     "noop",
 )
-_BUILDING: Final = threading.RLock()
 
 Id = Annotated[str, Field(min_length=1, max_length=ID_LENGTH_MAX)]
 Count = Annotated[int, Field(strict=True, ge=0, le=LARGEST_INTEGER)]
@@ -98,7 +96,7 @@ class Message(Frozen):
     only for information: order and freshness never depend on another machine's clock.
     """
 
-    model_config = ConfigDict(extra="ignore", defer_build=True)  # a process uses few of the messages
+    model_config = ConfigDict(extra="ignore")
 
     identity: ClassVar[tuple[str, ...]] = ()
     """The fields needed to answer a message whose other values are invalid; empty: it is never answered."""
@@ -112,13 +110,6 @@ class Message(Frozen):
     wire: Wire | None = Field(
         None, exclude=True, description="the encoding in which it arrived; JSON is answered in JSON; never sent"
     )
-
-    @classmethod
-    def model_rebuild(cls, **options: Any) -> bool | None:
-        """Called at the first use, which two threads may make at once. Older versions of pydantic have no lock."""
-        with _BUILDING:
-            super().model_rebuild(**options)
-            return cls.__pydantic_complete__
 
 
 class Order(Message):
