@@ -153,6 +153,10 @@ class Component:
         """Describes outside senders whose messages make no sense; None: there are none."""
         return None
 
+    def notes(self, now: Instant) -> tuple[str, ...]:
+        """What people should know, although it needs no attention."""
+        return ()
+
     def samples(self) -> "Iterable[Metric]":
         """Its own metric families as they are now, beside those that the shell counts."""
         return ()

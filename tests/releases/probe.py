@@ -86,6 +86,8 @@ def _parameters(value):
         return None
     if isinstance(value, enum.EnumType) or getattr(value, "_is_protocol", False):
         return None
+    if inspect.isclass(value) and hasattr(value, "model_rebuild"):
+        value.model_rebuild()  # until its first use, a deferred model shows its parent's signature
     try:
         parameters = inspect.signature(value).parameters.values()
     except ValueError:  # a class that leaves its constructor to a built-in one
@@ -152,6 +154,21 @@ def labels(written):
     return own_policy(written).model_dump(mode="json", exclude_none=True)
 
 
+def rules(files, labelled):
+    """The policy and the thresholds of navigation_router, under each file with each set of labels."""
+    from components.common.labelled import policy_for, thresholds_for
+    from components.common.pullpiri.policies import with_models
+    from components.common.settings import load_settings
+    from components.node_agent.labels import own_policy
+
+    return [
+        to_jsonable_python(rule(with_models(load_settings(Path(file))), "navigation_router", own_policy(written)))
+        for file in files
+        for written in labelled
+        for rule in (policy_for, thresholds_for)
+    ]
+
+
 def main():
     folder, entry, argument = json.load(sys.stdin)
     for package in PACKAGES:
@@ -163,6 +180,7 @@ def main():
         "topics": topics,
         "settings": lambda: settings(*argument),
         "labels": lambda: labels(argument),
+        "rules": lambda: rules(*argument),
         "readings": lambda: runpy.run_path(str(Path(__file__).with_name("reading.py")))["readings"](argument),
     }
     json.dump(questions[sys.argv[1]](), sys.stdout)

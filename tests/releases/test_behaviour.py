@@ -4,7 +4,9 @@ from itertools import combinations
 
 import pytest
 
+from tests.pullpiri.garage import NAVIGATION
 from tests.releases.release import OURS
+from tests.releases.test_configuration import LABELS, LABELS_OF_THIRD, differences
 
 pytestmark = pytest.mark.slow
 
@@ -125,6 +127,20 @@ def test_what_a_release_read_rightly_is_still_read(releases):
             if is_right != (version in (*right_in, "ours")):
                 faults.append(f"{name}: {version} gives {got}; right is {right}")
     assert not faults, "\n".join(faults)
+
+
+def test_files_labels_and_models_add_up_to_the_same_rules(releases, tmp_path):
+    (tmp_path / "model.yaml").write_text(NAVIGATION)
+    policy = '[[policy]]\nworkload = "nav*"\nobserve = false\npriority = 50\nmax = { cpu = "3" }\n'
+    threshold = '[[monitoring.thresholds]]\nworkload = "*"\nlatency_ms = 90\n'
+    models = f'[pullpiri]\nmodels = ["{tmp_path}"]\nmax_factor = 4\n'
+    for number, text in enumerate(("", policy, threshold, models, policy + threshold + models)):
+        (tmp_path / f"{number}.toml").write_text(text)
+    every = {f"piriscale.{name}": value for name, value in (LABELS | LABELS_OF_THIRD).items()}
+    given = [list(map(str, tmp_path.glob("*.toml"))), [every, *({name: every[name]} for name in every)]]
+    *released, ours = (release.probe("rules", given) for release in releases.values())
+    assert {one.get("priority") for one in ours if one} == {None, 50, 80}
+    assert [differences(theirs, ours) for theirs in released] == [[], []]
 
 
 def test_among_any_two_metrics_a_label_reads_what_the_newest_release_that_chose_one_read(releases):

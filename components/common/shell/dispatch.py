@@ -13,7 +13,7 @@ from broker.bus import Bus, Connected, Delivery
 from components.common.component import Call, Clock, Component, Instant, Output
 from components.common.shell.logs import about
 from components.common.shell.outbox import Log, Outbox
-from components.common.shell.status import Noting, OwnStatus, subscribes_to
+from components.common.shell.status import OwnStatus, subscribes_to
 from schemas.codec import HEAD_BYTES, BadRequest, Decoded, Malformed
 from schemas.codec import decode_once as _decode
 from schemas.enums import ConnectionState
@@ -62,7 +62,6 @@ class Dispatcher:
         self.counters = self._outbox.counters
         self._in_turn = False
         self._status = status
-        self._noting = component if isinstance(component, Noting) else None
         self._wants_status = subscribes_to(component, status.topic)
         self._now = now
         self._retry_after_s = retry_after_s
@@ -174,8 +173,7 @@ class Dispatcher:
             self.publish(outputs)
         self._status.report("problem", self.problem or beside)
         self._status.report("misread", self._component.misread(now))
-        if self._noting:
-            self._status.note(self._noting.notes(now))
+        self._status.note(self._component.notes(now))
         self.publish(self._status.due(now))
         self._announce()
 

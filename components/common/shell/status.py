@@ -6,7 +6,7 @@ machine's agent held the name. If so, the other agent gets time to show that it 
 """
 
 from math import inf
-from typing import Final, Literal, Protocol, runtime_checkable
+from typing import Final, Literal
 
 from broker.access import component_identity
 from broker.bus import Identity, Subscription
@@ -36,14 +36,6 @@ CONTEST_S: Final = 30.0
 def version() -> str:
     """The version of piriscale."""
     return __version__
-
-
-@runtime_checkable
-class Noting(Protocol):
-    """A component that has notes for its status."""
-
-    def notes(self, now: Instant) -> tuple[str, ...]:
-        """What people should know, although it needs no attention."""
 
 
 class OwnStatus:
