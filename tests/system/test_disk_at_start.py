@@ -73,7 +73,7 @@ def test_up_waits_for_its_disk(disk, refuse, ran_before):
         until(lambda: not up.running or "policy_manager is not well" in settings.cli("status").stdout, "told")
         told = " ".join(settings.cli("status").stdout.split())
         assert cause in told
-        assert "forget-node" not in told
+        until(lambda: "forget-node" not in settings.cli("status").stdout, "the agent is there")
         remount(disk, "rw,size=16m,nr_inodes=1000")
         until(works, "it goes on")
         assert settings.cli("scale", "sim-1", "--cpu", "1500m").exit_code == 0

@@ -148,10 +148,9 @@ def _agents(overview: Overview) -> Iterable[Need]:
     for node in sorted({*agents, *overview.nodes}, key=natural):
         status = agents.get(node)
         if status is None or status.state is not ConnectionState.READY:
-            text = (
-                f"the agent of {node} is {presence_of(status).word}: nothing can be scaled there. "
-                f"If the node is gone for good: piriscale forget-node {node}"
-            )
+            text = f"the agent of {node} is {presence_of(status).word}: nothing can be scaled there"
+            if status is None or away(status):
+                text += f". If the node is gone for good: piriscale forget-node {node}"
             yield Need(text, Level.BAD, f"agent {node}", node, why="no agent")
     if not agents:
         text = "no node_agent was ever seen: start one on each node with `piriscale run node_agent`"
