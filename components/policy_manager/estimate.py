@@ -187,11 +187,11 @@ class CpuEstimator:
             load = Load(round(backlog.load * to_limit), self.sampled_at - backlog.seconds)
             self._means.append(_Mean(used, 0, limit if self._backlog else min(used * to_limit, limit)))
         else:
-            # Bursts count if two means in a row have them: the beginning of a load looks like one, too.
+            # Bursts are a peak if three means in a row have them: a load's beginning and its end look alike.
             bursts = min(span.need(latency_ms), limit)
-            repeated = min(bursts, self._means[-1].bursts) if self._means else 0
+            repeated = min(bursts, *(one.bursts for one in self._means)) if len(self._means) == 2 else 0
             load = Load(round(max(used * to_limit, repeated)), since)
-            self._means.append(_Mean(used, bursts, load.millicores))
+            self._means.append(_Mean(used, bursts, max(load.millicores, bursts)))
         self.peak_needs.add(load.millicores, self.sampled_at)
         counts = self.saturated_since == math.inf and load.since > self._started_at + tuning.START_S
         self.load = load if counts else None

@@ -15,7 +15,7 @@ from components.policy_manager.plan import Move, Plan
 from components.policy_manager.record import CPU_LIMIT, WEIGHT
 from schemas.enums import CauseType
 from schemas.labels import OwnPolicy
-from schemas.limits import KINDS, SCALED
+from schemas.limits import KINDS, ROOMS, SCALED
 from schemas.scaling import Cause
 
 PEAK_FRESH_S: Final = 2.0
@@ -100,7 +100,8 @@ def _attainable_demand(plan: Plan, name: str, now: float) -> int | None:
         if (refused.action.target.number(name) or 0) < limit:
             return None
         rises = False
-    if not rises and state.actual is None and not (workload.stopped and name in workload.reported.desired):
+    frees_capacity = workload.stopped and name in workload.reported.desired and name in ROOMS
+    if not rises and state.actual is None and not frees_capacity:
         return None
     return plan.demands[name].limit if rises else min(limit, plan.demands[name].limit)
 

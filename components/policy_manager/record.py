@@ -94,8 +94,6 @@ class Episode:
     urgent: bool = False
     """Whether an application's metric is bad. Else the workload is only busy."""
     about_cpu: bool = False
-    soaks: bool = False
-    """Whether the workload was saturated while it was still in time. Then that is no sign of being late."""
     peak_need: int = 0
     """Its peak need when the episode began."""
     caller: str | None = None

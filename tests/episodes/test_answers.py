@@ -9,7 +9,7 @@ import pytest
 from components.tools.cli.status import Selection
 from components.tools.cli.why import answer
 from components.tools.overview.timeline import Timelines
-from schemas.diagnosis import Bottleneck
+from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT, Bottleneck
 from schemas.enums import CauseType, ConnectionState
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
@@ -54,6 +54,8 @@ REMEDIES = [
     ("PARENT_LIMIT", {"evidence": "see piriscale.scale-unit"}, "Label=piriscale.scale-unit=true"),
     ("NODE_FULL", {"others": ["cam"]}, "piriscale.priority=71"),
     ("NODE_FULL", {"others": ["idle"]}, "piriscale.lend=true"),
+    ("NODE_FULL", {"others": ["cam"], "evidence": IN_HEADROOM}, "piriscale.class=background"),
+    ("NODE_FULL", {"evidence": f"{PEAKS_DO_NOT_FIT}: overcommit = {{ cpu = 1.5 }}"}, "overcommit = { cpu = 1.5 }"),
     ("MAXIMUM", {"limit": "cpu_limit"}, "piriscale.cpu-max=400m"),
     ("THREADS", {}, "podman top web"),
     ("HARDWARE", {}, "podman top web"),

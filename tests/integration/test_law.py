@@ -9,6 +9,7 @@ from schemas.metrics import AppMetrics, Strain
 from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfOutcome
 from schemas.scaling import ScalingControl
 from tests.fixtures.simulated import Fault
+from tests.integration.queues import Service
 from tests.integration.vehicle import NODE
 
 FIRST = {"priority": "100"}
@@ -289,3 +290,56 @@ def test_an_unknown_dependency_is_told_and_the_throttled_container_is_named(queu
     assert [(one.bottleneck, one.workloads) for one in vehicle.plan("front").diagnoses] == [
         (Bottleneck.NONE, ("tiles",))
     ]
+
+
+@pytest.mark.parametrize("live_s", [0.25, 1])
+def test_a_backlog_of_old_samples_gives_a_busy_container_one_raise(node, live_s):
+    vehicle = node()
+    vehicle.latency["app"] = None
+    vehicle.add("app", 100, needs=4000, latency_ms="300")
+    for backlog in (300, 0):
+        for _ in range(12):
+            vehicle.publish(AppMetrics(node=NODE, workload_id="app", latency_ms=20))
+            list(vehicle.run(live_s))
+        for _ in range(backlog):
+            vehicle.publish(AppMetrics(node=NODE, workload_id="app", latency_ms=900))
+    assert vehicle.changes("app") == [200]
+
+
+def test_bursts_below_their_limit_are_a_peak_need_although_the_mean_is_low(queues):
+    vehicle = queues()
+    app = vehicle.serve("app", 100, load=0.3, threshold_ms=100)
+    vehicle.wait(6)
+    app.load, app.together = 0.14, 14
+    vehicle.wait(10)
+    vehicle.add_job()
+    since = vehicle.seconds
+    vehicle.wait(10)
+    assert (vehicle.plan("app").peak_need > 500, vehicle.cpu("app") < 1000, app.late_s(since)) == (True, True, 0)
+
+
+def test_the_members_of_a_model_depend_on_each_other_without_a_label(queues):
+    vehicle = queues()
+    model = {"io.pullpiri.annotations.model": "nav"}
+    front = vehicle.runtime.services["nav_front"] = Service(load=0.02)
+    tiles = vehicle.runtime.services["nav_tiles"] = Service(load=0.4, threshold_ms=None)
+    vehicle.answers_as["nav_front"], front.sampled_at = tiles, vehicle.seconds
+    vehicle.runtime.add("nav_front", Limits(cpu_limit=200), labels={**model, "piriscale.latency-ms": "150"})
+    vehicle.runtime.add("nav_tiles", Limits(cpu_limit=100), labels=model)
+    vehicle.changed()
+    vehicle.until(lambda: vehicle.cpu("nav_tiles") > 400, 8)
+    assert vehicle.actions("nav_tiles")[0].cause.for_workload == "nav_front"
+
+
+def test_the_weight_of_a_stopped_container_is_left_alone(node):
+    vehicle = node(resource_manager={"overcommit": {"cpu": 2.0}}, policy=[{"restore_after_s": 5}])
+    vehicle.add("neighbour", 1900, needs=1900)
+    vehicle.wait(2)
+    vehicle.add("app", 200, needs=300, latency_ms="300")
+    vehicle.until(lambda: vehicle.changes("app", "cpu_shares"), 5)
+    vehicle.wait(2)
+    vehicle.runtime.stop("app")
+    del vehicle.needs["app"]
+    vehicle.changed()
+    vehicle.wait(20)
+    assert "REJECTED" not in vehicle.history()

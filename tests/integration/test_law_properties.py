@@ -5,6 +5,8 @@ import random
 
 import pytest
 
+from schemas.diagnosis import PEAKS_DO_NOT_FIT
+
 SEEDS = [0, 1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 24))]
 CALM = 0.02
 
@@ -83,7 +85,8 @@ def test_under_any_settings_peaks_that_fit_are_late_once_and_the_limits_rest(que
         assert sum(map(vehicle.cpu, [*services, "job"])) <= 0.9 * vehicle.runtime.total.cpu
     for name, one in services.items():
         assert one.late_s(since) == 0, vehicle.history()
-        assert len(vehicle.actions(name, since)) <= 2, vehicle.history()
+        overbooked = PEAKS_DO_NOT_FIT in vehicle.plan(name).message  # by the margin of a low cpu_percent
+        assert overbooked or len(vehicle.actions(name, since)) <= 2, vehicle.history()
         assert vehicle.plan(name).peak_need <= 1.8e5 * loads[name] / vehicle.settings.policy[0].cpu_percent
 
 

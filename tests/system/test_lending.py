@@ -49,9 +49,10 @@ def test_a_full_node_lends_what_sleeps_and_gives_it_back(
         since = bench.client.mark()
         with bench.another_client(packed=True, mqtt5=True) as ecu, reporting(ecu, needs.name, 450):
             bench.client.await_message("perf/degraded", lambda b: b["workload_id"] == needs.name, since=since)
-            request.node.user_properties.append(("granted_s", until_quota(needs, 120_000, PATIENCE_S)))
+            request.node.user_properties.append(("granted_s", until_quota(needs, 100_000, PATIENCE_S)))
             outcome(bench, needs.name, "COMPLETED", since)
-        assert sleeper.quota_and_period[0] == before - 60_000
+        # Its one thread can use no more.
+        assert sleeper.quota_and_period[0] == before - 40_000
         assert [other.quota_and_period[0] for other in others] == [20_000, 20_000]
         os.kill(sleeper.pid, signal.SIGUSR1)
         request.node.user_properties.append(("returned_s", until_quota(sleeper, before, PATIENCE_S)))

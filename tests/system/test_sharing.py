@@ -97,14 +97,16 @@ def story(system, name):
 
 
 def test_nginx_gets_the_cpu_that_xz_took_and_xz_gets_it_back(system, podman):
-    web, port = nginx(podman, "web", labels={"piriscale.priority": 100})
+    web, port = nginx(podman, "soon-first", labels={"piriscale.priority": 100})
     xz = programs.xz(
         podman, "job-xz", threads=CPUS, cpus=0.2, memory_mib=64 * CPUS, labels={"piriscale.priority": 0}
     )
     until(lambda: cpu(xz) >= 0.85 * (FOR_CONTAINERS - 200), story(system, "job-xz"))
     with Users(port, lambda _: 40) as users:
-        until(lambda: cpu(web) > 200 and users.lately() < 0.1, story(system, "web"))
-    assert any(one["cause"].get("for_workload") == "web" for one in heard(system, "scaling/action", "job-xz"))
+        until(lambda: cpu(web) > 200 and users.lately() < 0.1, story(system, "soon-first"))
+    assert any(
+        one["cause"].get("for_workload") == "soon-first" for one in heard(system, "scaling/action", "job-xz")
+    )
     until(lambda: cpu(xz) >= 0.85 * (FOR_CONTAINERS - 200), story(system, "job-xz"))
 
 
@@ -161,7 +163,7 @@ def test_a_busy_program_that_stays_slow_keeps_nothing(system, podman):
     assert {one["helped"] for one in heard(system, "perf/effect", "stuck")} == {False}
 
 
-def test_a_healthy_program_is_not_raised_for_its_start_or_its_health_check(system, podman):
+def test_a_healthy_program_keeps_nothing_of_its_start_and_is_not_raised_for_its_health_check(system, podman):
     def start(name, port, labels):
         options = [f"--health-cmd={HEALTH_CHECK}", "--health-interval=disable"]
         how = {"cpus": 0.2, "memory_mib": 64, "labels": labels, "options": options}
@@ -170,12 +172,13 @@ def test_a_healthy_program_is_not_raised_for_its_start_or_its_health_check(syste
     control, port = start("job-control", free_port(), {}), free_port()
     healthy = start("healthy", port, {"piriscale.latency-ms": 2000, "piriscale.probe": f":{port}/"})
     system.client.await_message(f"metrics/{NODE}/app/healthy", lambda _: True, timeout_s=WITHIN_S)
-    before = cpu_s(healthy)
+    until(lambda: raised(system, "healthy")[-1:] == [200], story(system, "healthy"))
+    before, events = cpu_s(healthy), heard(system, "perf/degraded", "healthy")
     podman.command("healthcheck", "run", "healthy")
     assert cpu_s(healthy) - before > 0.3, "the check ran at the limit"
     assert cpu(control) > 200, "the same start raises a program without a metric"
     assert cpu(healthy) == 200
-    assert not heard(system, "perf/degraded", "healthy")
+    assert heard(system, "perf/degraded", "healthy") == events
 
 
 @pytest.mark.extended

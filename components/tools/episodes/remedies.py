@@ -4,10 +4,11 @@ import re
 from typing import Final, NamedTuple
 
 from components.tools.episodes.episode import Episode, EpisodeState
-from schemas.diagnosis import Bottleneck, Diagnosis
+from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT, Bottleneck, Diagnosis
 from schemas.limits import ROOMS
 from schemas.scaling import PRIORITY_MAX
 
+_OVERCOMMIT: Final = re.compile(r"overcommit = \{ cpu = [\d.]+ \}")
 _UNIT: Final = re.compile(r"scale-unit| (?!user@)[\w@.-]+\.service\b")
 
 
@@ -90,6 +91,12 @@ def _without_rival(episode: Episode, holders: tuple[str, ...]) -> Remedy:
 
 
 def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:
+    if IN_HEADROOM in diagnosis.evidence:
+        return Remedy(
+            "let it run in the headroom of the services: create it with", "--label piriscale.class=background"
+        )
+    if PEAKS_DO_NOT_FIT in diagnosis.evidence and (keys := _OVERCOMMIT.findall(diagnosis.evidence)):
+        return Remedy("if the peaks come at different times, add to [resource_manager]", keys[-1])
     if not diagnosis.workloads:
         return Remedy("see who has more than they need", f"piriscale recommend --node {episode.node}")
     other, rival = diagnosis.workloads[0], episode.rival_priority
