@@ -35,7 +35,7 @@ class Claim:
     search: int = 0
     """What a service tries while its need is not known."""
     need: int = 0
-    """The limit at which it is not held back now."""
+    """The limit at which it is not held back now. A service keeps that, and gets more by `use` or `search`."""
     peak: int = 0
     """What the peaks of a service need."""
     idle: int = 0

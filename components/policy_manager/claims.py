@@ -66,7 +66,7 @@ def _of_service(facts: Facts, whole: Claim) -> Claim:
         service=True,
         use=min(asked, round(_use(facts))),
         search=asked if facts.record.search else 0,
-        need=min(asked, limit if present is None else round(present / tuning.MARGIN)),
+        need=min(asked, limit, limit if present is None else present),
         peak=asked,
     )
 
@@ -76,8 +76,10 @@ def _use(facts: Facts) -> float:
     cpu, limit = facts.usage.cpu, facts.limits[CPU_LIMIT]
     if facts.saturated:
         return max(limit * tuning.SHORT_MARGIN, facts.peak_need if facts.late else 0)
-    if not facts.sampled or cpu.saturated_since <= facts.now:
+    if not facts.sampled or (cpu.saturated_since <= facts.now and not facts.cpu_use(tuning.SATURATED_S)):
         return limit
+    if facts.peak_need and not facts.late:  # any more was the work on a queue that is gone
+        return min(cpu.use * tuning.MARGIN, facts.peak_need * facts.signs.cpu_percent / 100)
     return cpu.use * tuning.MARGIN
 
 

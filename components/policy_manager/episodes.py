@@ -64,7 +64,8 @@ def degraded(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> D
     short = frozenset(name for name, one in found.items() if one.short)
     diagnoses = tuple(found[name].diagnosis(name) for name in sorted(short))
     record = facts.record.with_episode(short=short, diagnoses=diagnoses)
-    record = _cap_needs(record, {name: limit for name, limit in facts.limits.items() if name not in short})
+    wanting = short | {CPU_LIMIT} if facts.cpu_short else short  # an event may rest on a single sample
+    record = _cap_needs(record, {name: limit for name, limit in facts.limits.items() if name not in wanting})
     if MEMORY_LIMIT in short and found[MEMORY_LIMIT].bottleneck is not Bottleneck.PAGE_CACHE:
         record = memory_growth.record_growth(facts, record, event)
     record = verdict.while_late(replace(facts, record=record), previous)

@@ -6,7 +6,6 @@ need = max(load ÷ cpu_percent × MARGIN, what its bursts take)
 import math
 from collections import deque
 from collections.abc import Sequence
-from statistics import fmean
 from typing import NamedTuple
 
 from components.common.peaks import Peaks
@@ -106,6 +105,8 @@ class CpuEstimator:
             if late and self.limit and not self._backlog:  # a raise can be quicker than the signs of its queue
                 self._backlog = Backlog()
                 self._backlog.add(min(sample.usage.cpu, self.limit), tuning.SATURATED_S)
+            if self.limit and self.threads is None:
+                self.threads = threads.from_throttling(self.limit, sample.cpu_throttled_ms or 0, seconds)
             self.limit = self._span.limit = sample.limits.cpu_limit
             self._under_limit.clear()
         if self.limit and (last := self.newest):
@@ -122,7 +123,7 @@ class CpuEstimator:
     @property
     def newest(self) -> Interval | None:
         """The shortest use that can show a saturation. While there is a queue, one sample can."""
-        return self.last(tuning.SATURATED_S) or (self.last(0) if self._backlog else None)
+        return self.last(tuning.SATURATED_S) or (self.last(tuning.SATURATED_S / 2) if self._backlog else None)
 
     def last(self, seconds: float) -> Interval | None:
         """The use of at least the last seconds; None: `limit` has not been sampled for so long."""
@@ -145,9 +146,10 @@ class CpuEstimator:
 
     @property
     def use(self) -> float:
-        """The millicores that the container uses. A rise counts at once, a fall in two steps."""
-        rising, means = self.last(tuning.RELIEVED_S), [one.used for one in self._means] or [0]
-        return max(rising.used if rising else 0, means[-1], fmean(means))
+        """The millicores that the container uses, under its present limit if that has been sampled."""
+        if self.last(tuning.SATURATED_S):
+            return (self.last(tuning.MEAN_S) or merged(self._under_limit)).used
+        return self._means[-1].used if self._means else 0
 
     @property
     def need(self) -> int | None:

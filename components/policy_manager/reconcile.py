@@ -1,6 +1,6 @@
 """The difference between what a node's workloads have and what they should have: the only source of actions."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -112,7 +112,7 @@ def _share(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: fl
     waiting, capacity = sorted(node.waiting(name, now)), free + sum(has.values())
     claims = dict(zip(wanted, _claims(name, capacity, wanted, now), strict=True))
     shares = _attainable_shares(name, capacity, claims, [amount for _, amount in waiting])
-    rising = _rising(name, wanted, shares)
+    rising = _rising(name, claims, shares)
     for plan in rising:
         free -= max(0, shares[plan.facts.name] - has[plan])
         _move(plan, name, shares[plan.facts.name], waits=free < 0)
@@ -129,13 +129,23 @@ def _held(plan: Plan, name: str, now: float) -> int:
     return plan.workload.holds(name, now) if differs else plan.facts.limits[name]
 
 
-def _rising(name: str, plans: Iterable[Plan], shares: Mapping[str, int]) -> list[Plan]:
-    """Those whose raise is worth an action: lenders first, then by priority."""
-    gaining = (plan for plan in plans if shares[plan.facts.name] > plan.facts.limits[name])
-    return sorted(
-        (plan for plan in gaining if _outside_deadband(plan, name, shares[plan.facts.name])),
-        key=lambda plan: (not plan.facts.account(name).lent_to, -plan.facts.policy.priority),
+def _rising(name: str, claims: Mapping[Plan, Claim], shares: Mapping[str, int]) -> list[Plan]:
+    """Those whose raise is worth an action: lenders first, then by priority.
+
+    Headroom waits for a search, whose next step would else wait for these actions.
+    """
+    hurry = any(
+        one.search and it.facts.now - it.facts.record.searched_at < tuning.SETTLED_S for it, one in claims.items()
     )
+    rising = []
+    for plan, one in claims.items():
+        limit, share = plan.facts.limits[name], shares[one.name]
+        if one.peak and limit >= max(one.idle, one.use, one.search):
+            worth = not hurry and (share == one.peak or share - limit > tuning.DEADBAND * one.peak)
+        else:
+            worth = _outside_deadband(plan, name, share)
+        rising += [plan] if worth and share > limit else []
+    return sorted(rising, key=lambda plan: (not plan.facts.account(name).lent_to, -plan.facts.policy.priority))
 
 
 def _shortfall(

@@ -169,7 +169,7 @@ class QueueVehicle(Vehicle):
     """A node of so many processors, with default settings. Those called job* are watched by their use."""
 
     runtime_class = QueueRuntime
-    update_s = 0.04
+    update_s = 0.09
 
     def __init__(self, processors=2, **sections):
         sections.setdefault("monitoring", {"thresholds": [{"workload": "job*"}]})
