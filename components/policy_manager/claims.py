@@ -61,11 +61,14 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
 def _of_service(facts: Facts, whole: Claim) -> Claim:
     """A service's need for CPU, divided into the tiers."""
     asked, limit, present = whole.need, facts.limits[CPU_LIMIT], facts.cpu_need
+    # One that waits behind its neighbours keeps its limit, but a higher one would not help it.
+    last = None if facts.record.pending_event_id else facts.cpu_use(tuning.RELIEVED_S)
+    tried = asked if last is None or last.shows(facts.signs, limit).short else min(asked, limit)
     return replace(
         whole,
         service=True,
         use=min(asked, round(_use(facts))),
-        search=asked if facts.record.search else 0,
+        search=tried if facts.record.search else 0,
         need=min(asked, limit, limit if present is None else present),
         peak=asked,
     )

@@ -13,6 +13,7 @@ from components.policy_manager.headroom import Headroom
 from components.policy_manager.record import CPU_LIMIT, Account, Episode, Record
 from components.policy_manager.usage import Usage
 from schemas.limits import CPU
+from schemas.units import LARGEST_QUANTITY
 
 
 class Neighbourhood(NamedTuple):
@@ -57,6 +58,8 @@ class Facts:
     high_memory_is_short: bool = False
     """Whether the configuration names `memory_percent` for it."""
     neighbourhood: Callable[[], Neighbourhood] = lambda: Neighbourhood({}, None)
+    fair_share: Callable[[], int] = lambda: LARGEST_QUANTITY
+    """Its part of the node's CPU among the services that are short now. They would have to take back any more."""
     waits_for_extra: bool = False
     """Whether the workload lacks capacity while others hold extra, which they may give back."""
     yields: bool = False

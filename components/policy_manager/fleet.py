@@ -7,6 +7,7 @@ from functools import cached_property
 from typing import Final, NamedTuple
 
 from components.common.settings import PolicySettings
+from components.common.signs import DEFAULT_SIGNS
 from components.policy_manager.facts import Neighbourhood
 from components.policy_manager.record import CPU_LIMIT, LONG_AGO, WEIGHT, Record
 from components.policy_manager.usage import MovingMean, Usage
@@ -20,7 +21,7 @@ from schemas.node import ContainerReport
 from schemas.performance import PerfEvent
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import NodeLoans, ScalingAction
-from schemas.units import MILLICORES_PER_CPU
+from schemas.units import LARGEST_QUANTITY, MILLICORES_PER_CPU
 
 BEHIND_S: Final = 5.0
 """How long a state may lag behind the final status of an action. The two come from different senders."""
@@ -252,6 +253,11 @@ class Workload:
             }
         )
 
+    def waits_for(self, name: str) -> int:
+        """The target of its raise that waits for falls; 0: none. They are due even if the plan has moved on."""
+        waiting = (one for one in self.actions.values() if one.keeps_room and not one.dry_run)
+        return max((one.target.number(name) or 0 for one in waiting), default=0)
+
     def holds(self, name: str, now: float) -> int:
         """The capacity that the workload takes, or may take through an open action."""
         held = self.reported.held[name] if self.reported else 0
@@ -352,6 +358,20 @@ class Node:
         others = (one for one in self.workloads.values() if one is not beside and not one.stopped)
         used = {one.name: one.used.cpu for one in others if one.used}
         return Neighbourhood(used, self.capacity.total.cpu if self.capacity else None)
+
+    def fair_share(self, service: Workload) -> int:
+        """An equal part of the CPU for a service, and for each other that searches or is short of it."""
+        parts, cpu = 1, self.capacity.grantable.cpu if self.capacity else LARGEST_QUANTITY
+        for one in self.workloads.values():
+            if one is service or one.reported is None or one.stopped:
+                continue
+            short = one.record.search or (one.sample and DEFAULT_SIGNS.cpu_in(one.sample).short)
+            if short and (one.declared_service or one.serves):
+                parts += 1
+            else:
+                account = one.record.accounts.get(CPU_LIMIT)
+                cpu -= account.baseline if account else one.reported.held[CPU_LIMIT]
+        return cpu // parts
 
     def lowest_weighted(self) -> Workload | None:
         """The workload of the lowest priority whose weight is raised."""

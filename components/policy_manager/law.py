@@ -65,7 +65,8 @@ def _next_limit(facts: Facts, stepped: int) -> int:
     if not facts.service or facts.policy.model_fields_set & {"factor", "patience"}:
         return stepped
     again = facts.record.search is not None and facts.limits[CPU_LIMIT] > facts.record.search.from_limit
-    return max(stepped, facts.peak_need, (facts.usage.cpu.threads or 0) * MILLICORES_PER_CPU if again else 0)
+    usable = min((facts.usage.cpu.threads or 0) * MILLICORES_PER_CPU, facts.fair_share()) if again else 0
+    return max(stepped, facts.peak_need, usable)
 
 
 def _measured_need(facts: Facts) -> int:

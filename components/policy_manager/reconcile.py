@@ -140,7 +140,9 @@ def _rising(name: str, claims: Mapping[Plan, Claim], shares: Mapping[str, int]) 
     rising = []
     for plan, one in claims.items():
         limit, share = plan.facts.limits[name], shares[one.name]
-        if one.peak and limit >= max(one.idle, one.use, one.search):
+        if plan.workload.waits_for(name):
+            worth = True
+        elif one.peak and limit >= max(one.idle, one.use, one.search):
             worth = not hurry and (share == one.peak or share - limit > tuning.DEADBAND * one.peak)
         else:
             worth = _outside_deadband(plan, name, share)
@@ -193,6 +195,7 @@ def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) ->
         report, fresh = plan.workload.report, now - plan.workload.peak_at < PEAK_FRESH_S
         peak = report.peak if report is not None and fresh and returnable else None
         found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed)
+        found = replace(found, kept=max(found.kept, plan.workload.waits_for(name)))
         yield (
             replace(found, use=0, search=0, need=0, peak=0)
             if plan.workload.stopped and wanted[plan] <= plan.facts.limits[name]

@@ -219,3 +219,16 @@ def test_the_stored_peaks_are_few_and_a_lower_one_outlives_a_higher():
         kept = kept.with_need(9000 - 2 * second, second, keep_s=1000)
         assert len(kept.peaks) <= 11
     assert kept.peak_need == pytest.approx(5000, rel=0.1)
+
+
+def test_services_that_search_at_once_take_nothing_from_each_other(queues):
+    vehicle = queues()
+    services = [
+        vehicle.serve(f"app-{number}", 80, load=0.02, seed=number, sample_s=0.1 + number / 20)
+        for number in range(4)
+    ]
+    vehicle.wait(4)
+    for one in services:
+        one.load = 0.2
+    vehicle.wait(1.5)
+    assert [vehicle.changes(name)[:2] for name in vehicle.runtime.services] == [[160, 450]] * 4

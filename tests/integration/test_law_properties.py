@@ -87,7 +87,10 @@ def test_under_any_settings_peaks_that_fit_are_late_once_and_the_limits_rest(que
         assert one.late_s(since) == 0, vehicle.history()
         overbooked = PEAKS_DO_NOT_FIT in vehicle.plan(name).message  # by the margin of a low cpu_percent
         assert overbooked or len(vehicle.actions(name, since)) <= 2, vehicle.history()
-        assert vehicle.plan(name).peak_need <= 1.8e5 * loads[name] / vehicle.settings.policy[0].cpu_percent
+        # In samples of several seconds, these short peaks look like bursts.
+        as_bursts = 3000 if vehicle.settings.node_agent.metrics_interval_s > 1 else 0
+        as_load = 1.8e5 / vehicle.settings.policy[0].cpu_percent
+        assert vehicle.plan(name).peak_need <= max(as_load, as_bursts) * loads[name]
 
 
 @pytest.mark.parametrize("seed", SEEDS)
