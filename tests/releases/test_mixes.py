@@ -9,9 +9,18 @@ from tests.releases.vehicle import COMPONENTS, DATABASES, running_vehicle
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 
-@pytest.mark.parametrize("order", [COMPONENTS, COMPONENTS[::-1]], ids=["ledger first", "ledger last"])
-def test_they_can_be_upgraded_in_any_order(mixable, tmp_path, order):
+@pytest.mark.parametrize(
+    ("mixable", "ledger"),
+    [
+        *((release, ledger) for release in ("second", "third") for ledger in ("first", "last")),
+        ("fourth", "last"),
+        pytest.param("fourth", "first", marks=pytest.mark.extended),
+    ],
+    indirect=["mixable"],
+)
+def test_they_can_be_upgraded_in_any_order(mixable, tmp_path, ledger):
     """In the two orders, each pair of components meets as old and new, and as new and old."""
+    order = COMPONENTS if ledger == "first" else COMPONENTS[::-1]
     with running_vehicle(tmp_path) as vehicle:
         vehicle.start(mixable, *COMPONENTS)
         adapter_is_old = mixable.name != SECOND and order == COMPONENTS

@@ -133,12 +133,14 @@ def test_kube_play_gives_the_probe_to_the_member_that_begins_to_listen(system, p
 def test_the_labels_of_pullpiris_models_count_and_a_missing_model_is_told(system, podman, port):
     for name, command in {
         "brake_main": IDLE,
+        "brake_not_in_our_copy": IDLE,
         "maps_log": IDLE,
         "maps_web": httpd(port),
         "radio_tuner": IDLE,
     }.items():
         podman.run(name, *command, labels={MODEL_LABEL: name.partition("_")[0]}, options=HOST, **SMALL)
     assert_protected(system, podman, "brake_main")
+    assert_protected(system, podman, "brake_not_in_our_copy")
     await_sources(system, ["maps_web"])
     system.client.await_message("component/resource_manager/main", lambda body: "radio" in body["misread"])
     assert "Pullpiri runs radio, which no configured model describes" in status(system)
