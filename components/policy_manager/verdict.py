@@ -19,6 +19,8 @@ CLEAR_DROP: Final = 0.3
 """A use has clearly dropped when it is lower by this share."""
 TURNS_WITHIN_S: Final = 3.0
 """A queue shrinks once there is CPU enough. A metric that stays at its worst for longer has another cause."""
+SMALL_BURST_PERIODS: Final = 3
+"""Work that fits into so many quotas waits for no more periods than that."""
 RELAPSE_S: Final = 60.0
 """A few samples can hide a metric's noise. An episode within this time after a verdict may show it."""
 
@@ -80,7 +82,7 @@ def _within_noise(steps: Sequence[Step], after: Reading) -> str:
 
 
 def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bool) -> Result:
-    episode, doubt = facts.episode, _doubt(steps, after) if better else ""
+    episode, doubt = facts.episode, (_doubt(steps, after) or _barely_used(facts, steps, after)) if better else ""
     return Result(
         episode_id=episode.episode_id,
         steps=steps,
@@ -103,6 +105,18 @@ def _doubt(steps: Sequence[Step], after: Reading) -> str:
         return "it was as good at its earlier limit, so that may be noise"
     delay_s = after.at - trend.improving_s - steps[-1].at
     return f"it stayed as bad for {delay_s:.0f} s after the last raise" if delay_s > TURNS_WITHIN_S else ""
+
+
+def _barely_used(facts: Facts, steps: Sequence[Step], after: Reading) -> str:
+    """The doubt about a latency that fell by more than the earlier CPU limit can have cost; empty: none."""
+    if after.metric != "latency_ms" or any(step.came_from.keys() != {CPU_LIMIT} for step in steps):
+        return ""
+    limit, peak = steps[0].came_from[CPU_LIMIT], facts.usage.cpu.peak_uses.since(steps[0].at)
+    fits = (
+        peak is not None and after.used.cpu <= limit and peak * tuning.PEAK_PERIODS <= limit * SMALL_BURST_PERIODS
+    )
+    gain_s = (worst_before(steps).value - after.value) / 1000
+    return "it barely used the raise" if fits and gain_s > SMALL_BURST_PERIODS * tuning.CFS_PERIOD_S else ""
 
 
 def _files_never_fit(facts: Facts, steps: Sequence[Step]) -> bool:

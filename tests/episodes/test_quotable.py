@@ -16,7 +16,7 @@ from schemas.labels import OwnPolicy
 from schemas.limits import Limits
 from schemas.metrics import Strain
 from schemas.node import ContainerReport, NodeSnapshot
-from schemas.performance import PerfDegraded, PerfState, WorkloadHealth
+from schemas.performance import PerfDegraded, PerfEffect, PerfState, WorkloadHealth
 from schemas.scaling import Cause, ScalingControl
 from tests.cli.fleet import picture, well, workload
 from tests.cli.test_status import printed
@@ -40,6 +40,15 @@ def test_a_raise_that_completes_just_after_its_episode_belongs_to_it(drive):
     drive.scale("web", 200, 400)
     drive.advance(1)
     assert "done raised CPU 0.2 → 0.4" in drive.text("why", "web")
+
+
+def test_a_needless_raise_of_the_caller_does_not_hide_the_help_of_its_dependency(drive):
+    drive.degrade()
+    drive.recover()
+    verdict = {"metric": "latency_ms", "before": 450, "after": 20}
+    for name, helped in (("tiles", True), ("web", False)):
+        drive.say(PerfEffect(**drive.ids(name), action_id=name, helped=helped, **verdict))
+    assert drive.episodes[0].effect.helped
 
 
 def test_a_kill_without_an_episode_is_told_from_a_copy(drive):

@@ -85,6 +85,14 @@ def test_a_recovery_long_after_the_raise_is_not_its_doing(play):
     assert "it stayed as bad for 1" in verdict_of(play.episodes[0])
 
 
+def test_a_little_throttling_does_not_explain_a_slow_second(play):
+    steady(play, 300, load=0.28, cost_s=0.002, poisson=True)
+    for seconds, latency_ms in ((2, 1000), (4, 20)):
+        play.latency["web"] = latency_ms
+        play.wait(seconds)
+    assert "it barely used the raise" in verdict_of(play.episodes[0])
+
+
 def test_one_slow_second_of_a_spinner_proves_nothing(play):
     play.spin(steady(play))
     for seconds, added_ms in ((10, 0), (1, 900), (4, 0)):

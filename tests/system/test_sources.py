@@ -131,6 +131,7 @@ def await_value(system, workload):
     )
 
 
+@pytest.mark.alone
 def test_nginx_with_two_labels(system, podman):
     port = free_port()
     labels = {"piriscale.latency-ms": "60", "piriscale.probe": f":{port}/health"}

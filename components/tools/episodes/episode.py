@@ -12,6 +12,8 @@ from schemas.performance import Ending, Indicator, PerfEffect, PerfEvent
 
 CHART_POINTS_MAX: Final = 40
 CHART_STEP_MS: Final = 250
+OUTLIER_SIGMAS: Final = 10
+"""Even noise with a long tail explains no greater miss."""
 
 
 class EpisodeState(StrEnum):
@@ -164,6 +166,8 @@ class Episode(BaseModel):
     def add_effect(self, effect: PerfEffect) -> None:
         """Take a verdict. One that confirms the last keeps its value from before the raises."""
         known = self.effect
+        if known is not None and known.helped and not effect.helped and known.workload_id != effect.workload_id:
+            return  # the raise of another workload in the chain has helped
         self.cured = effect.helped and self.state is EpisodeState.RECOVERED
         if known is not None and (known.helped, known.metric) == (effect.helped, effect.metric):
             effect = effect.model_copy(update={"before": known.before})
@@ -173,7 +177,8 @@ class Episode(BaseModel):
         """Take what an event tells of the noise of the episode's metric."""
         for one in event.trends or ():
             if self.worst and one.metric == self.worst.metric:
-                self.noise = one.noise if one.crosses_by_chance else None
+                explains = abs(self.worst.value - self.worst.threshold) <= OUTLIER_SIGMAS * one.noise
+                self.noise = one.noise if one.crosses_by_chance and explains else None
 
     def add_sample(self, value: float, offset_ms: int) -> None:
         """Add a value of the episode's metric, measured `offset_ms` after the chart's start."""
