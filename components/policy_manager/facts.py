@@ -117,7 +117,7 @@ class Facts:
     @property
     def waits_for_metric(self) -> bool:
         """Whether each step of a search needs an event. A saturation is no reason if it was in time with one."""
-        trend = self.episode.reading and self.episode.reading.trend
+        trend = self.episode.reading.trend if self.episode.reading else None
         return self.patience is not None or (trend is not None and trend.before_at_limit is not None)
 
     @property
