@@ -93,7 +93,7 @@ class Owner:
         return self.do(f"XDG_STATE_HOME={self.state} COLUMNS=999 piriscale -c {self.state}/piriscale.toml {words}")
 
     def write(self, file, text):
-        self.machine.check("install", "-Dm644", "/dev/stdin", file, stdin=text, user=self.user)
+        self.machine.check("sh", "-c", 'mkdir -p "${0%/*}" && cat >"$0"', file, stdin=text, user=self.user)
 
     def set_up(self, overcommit):
         self.do("tar -C / -c ./bin/busybox | podman import - localhost/busybox")
