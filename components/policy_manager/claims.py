@@ -75,15 +75,20 @@ def _of_service(facts: Facts, whole: Claim) -> Claim:
 
 
 def _use(facts: Facts) -> float:
-    """What a service uses, with a margin. A saturated one uses less than it would."""
+    """What a service uses, with a margin. One that is held back would use more, so it keeps at least its limit.
+
+    The claim grows with a whole mean. Else two services that work off a queue would pull at each other's limits.
+    """
     cpu, limit = facts.usage.cpu, facts.limits[CPU_LIMIT]
-    if facts.saturated:
-        return max(limit * tuning.SHORT_MARGIN, facts.peak_need if facts.late else 0)
-    if not facts.sampled or (cpu.saturated_since <= facts.now and not facts.cpu_use(tuning.SATURATED_S)):
-        return limit
-    if facts.peak_need and not facts.late:  # any more was the work on a queue that is gone
-        return min(cpu.use * tuning.MARGIN, facts.peak_need * facts.signs.cpu_percent / 100)
-    return cpu.use * tuning.MARGIN
+    at_peak = facts.peak_need * facts.signs.cpu_percent / 100
+    if facts.late and facts.saturated:
+        return max(
+            limit, cpu.use * tuning.SHORT_MARGIN, at_peak or facts.baseline(CPU_LIMIT) * facts.policy.factor
+        )
+    if not facts.sampled or cpu.saturated_since <= facts.now or (facts.late and facts.cpu_short):
+        return max(limit, cpu.use * tuning.MARGIN if facts.saturated else 0)
+    # More than at its peak was the work on a queue that is gone.
+    return min(cpu.use * tuning.MARGIN, at_peak or math.inf)
 
 
 def _lender_keeps(facts: Facts, name: str, peak: Amount | None) -> int:

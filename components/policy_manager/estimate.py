@@ -26,7 +26,6 @@ class Load(NamedTuple):
 class _Mean(NamedTuple):
     """A finished measurement, in millicores."""
 
-    used: float
     bursts: float
     need: float
 
@@ -58,6 +57,15 @@ def merged(parts: Sequence[Interval]) -> Interval:
     )
 
 
+def _last(intervals: Sequence[Interval], seconds: float) -> Interval | None:
+    parts = []
+    for one in reversed(intervals):
+        parts.append(one)
+        if (seconds := seconds - one.seconds) <= 0:
+            return merged(parts)
+    return None
+
+
 class CpuEstimator:
     """The recent CPU use of one container. Times are seconds of the journal's clock."""
 
@@ -75,6 +83,7 @@ class CpuEstimator:
         self.peak_needs, self.peak_uses = Peaks(), Peaks()
         self._under_limit: deque[Interval] = deque(maxlen=round(tuning.SETTLED_S / tuning.CFS_PERIOD_S))
         """The newest samples that were taken wholly under `limit`."""
+        self._recent: deque[Interval] = deque(maxlen=self._under_limit.maxlen)
         self._span = Span()
         self._means: deque[_Mean] = deque(maxlen=2)
         self._backlog: Backlog | None = None
@@ -96,6 +105,7 @@ class CpuEstimator:
         self.sampled_at, self._late_at = now, now if late else self._late_at
         self._started_at = self._started_at if sample.age_ms is None else now - sample.age_ms / 1000
         self.peak_uses.add(max(sample.usage.cpu, sample.cpu_peak or 0), now)
+        self._recent.append(Interval(seconds, sample.usage.cpu))
         if self._backlog:
             self._backlog.add(sample.usage.cpu, seconds)
         if sample.limits.cpu_limit == self.limit:
@@ -127,12 +137,7 @@ class CpuEstimator:
 
     def last(self, seconds: float) -> Interval | None:
         """The use of at least the last seconds; None: `limit` has not been sampled for so long."""
-        parts = []
-        for one in reversed(self._under_limit):
-            parts.append(one)
-            if (seconds := seconds - one.seconds) <= 0:
-                return merged(parts)
-        return None
+        return _last(self._under_limit, seconds)
 
     @property
     def saturated(self) -> bool:
@@ -146,10 +151,8 @@ class CpuEstimator:
 
     @property
     def use(self) -> float:
-        """The millicores that the container uses, under its present limit if that has been sampled."""
-        if self.last(tuning.SATURATED_S):
-            return (self.last(tuning.MEAN_S) or merged(self._under_limit)).used
-        return self._means[-1].used if self._means else 0
+        """The mean millicores of the newest samples, under whichever limits."""
+        return (_last(self._recent, tuning.MEAN_S) or merged(self._recent)).used if self._recent else 0
 
     @property
     def need(self) -> int | None:
@@ -187,13 +190,13 @@ class CpuEstimator:
             if not (drains or self.saturated_at > since or spends_quota(used, self.limit)):
                 self._backlog = None
             load = Load(round(backlog.load * to_limit), self.sampled_at - backlog.seconds)
-            self._means.append(_Mean(used, 0, limit if self._backlog else min(used * to_limit, limit)))
+            self._means.append(_Mean(0, limit if self._backlog else min(used * to_limit, limit)))
         else:
             # Bursts are a peak if three means in a row have them: a load's beginning and its end look alike.
             bursts = min(span.need(latency_ms), limit)
             repeated = min(bursts, *(one.bursts for one in self._means)) if len(self._means) == 2 else 0
             load = Load(round(max(used * to_limit, repeated)), since)
-            self._means.append(_Mean(used, bursts, max(load.millicores, bursts)))
+            self._means.append(_Mean(bursts, max(load.millicores, bursts)))
         self.peak_needs.add(load.millicores, self.sampled_at)
         counts = self.saturated_since == math.inf and load.since > self._started_at + tuning.START_S
         self.load = load if counts else None

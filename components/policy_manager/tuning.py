@@ -25,7 +25,7 @@ STALE_S: Final = 60.0
 MARGIN: Final = 1.1
 """Two means of a steady load differ by this factor. So a service claims that much more than was measured."""
 SHORT_MARGIN: Final = 1.25
-"""A saturated service claims this multiple of its use, again and again. So priority wins in the end."""
+"""A late and saturated service claims this multiple of its use. So priority wins in the end."""
 DEADBAND: Final = 0.1
 """A need or a limit that differs by less than this share is not worth an action."""
 

@@ -232,3 +232,19 @@ def test_services_that_search_at_once_take_nothing_from_each_other(queues):
         one.load = 0.2
     vehicle.wait(1.5)
     assert [vehicle.changes(name)[:2] for name in vehicle.runtime.services] == [[160, 450]] * 4
+
+
+def test_two_services_that_work_off_a_queue_do_not_pull_at_each_other(queues):
+    vehicle = queues()
+    vehicle.add("sleeper", 200, needs=1)
+    how = {"load": CALM, "cost_s": 0.02, "threshold_ms": 100, "sample_s": 0.1}
+    services = [
+        vehicle.serve(f"app-{rank}", labels={"priority": str(rank)}, seed=rank, **how) for rank in (100, 50)
+    ]
+    vehicle.wait(4)
+    for one in services:
+        one.load = 0.65
+    vehicle.wait(12)
+    assert min(vehicle.changes("app-100")[1:]) > 650, vehicle.history()
+    assert len(vehicle.all(ScalingAction)) <= 12, vehicle.history()
+    assert max(one.late_s() for one in services) <= 5
