@@ -41,6 +41,14 @@ def _read_keep(written: Any) -> float:
     return 0.0 if str(written).strip().lower() in ("off", "false") else read_period(written)
 
 
+def doubts_about_keep(written: object) -> tuple[str, ...]:
+    """A note on a few minutes that are written as "3m", and may be meant as months."""
+    few = re.fullmatch(r"\s*([12]?[0-9])\s*m\s*", str(written))
+    return (
+        (f'history.keep: {few[1]}m is {few[1]} minutes; write "{few[1]} months" or "{few[1]}min"',) if few else ()
+    )
+
+
 class HistorySettings(Section):
     """What `why`, `history` and the page know of the past."""
 

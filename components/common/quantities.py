@@ -102,8 +102,6 @@ def warnings_in(body: Any, place: str = "") -> Iterator[str]:
                 yield f"{place}{key}: {warning}"
         elif key == "latency_ms" and (minutes := minutes_warning(value)):
             yield f"{place}{key}: {minutes}"
-        elif f"{place}{key}" == "history.keep" and (few := re.fullmatch(r"\s*([12]?[0-9])\s*m\s*", str(value))):
-            yield f'history.keep: {few[1]}m is {few[1]} minutes; write "{few[1]} months" or "{few[1]}min"'
         else:
             yield from warnings_in(value, f"{place}{key}.")
 

@@ -10,7 +10,7 @@ from typing import Annotated, Final, Literal, TypeVar
 from pydantic import Field, PrivateAttr, ValidationError, model_validator
 
 from components.common.broker_settings import BrokerSettings
-from components.common.history_settings import HistorySettings
+from components.common.history_settings import HistorySettings, doubts_about_keep
 from components.common.http_settings import DashboardSettings, FormUse, MetricsSettings
 from components.common.monitoring_settings import MonitoringSettings as MonitoringSettings
 from components.common.monitoring_settings import ThresholdSettings as ThresholdSettings
@@ -135,6 +135,7 @@ class Settings(Section):
     mode: Mode | None = None
     """The mode of the vehicle, until `control/mode` says another."""
     _warnings: tuple[str, ...] = ()
+    _notes: tuple[str, ...] = ()
     _model_warnings: tuple[str, ...] = ()
     _model_labels: Mapping[str, OwnPolicy] = PrivateAttr(default_factory=dict)
 
@@ -186,9 +187,15 @@ class Settings(Section):
         """What is valid in the file, but probably means something else than its writer meant."""
         return self._warnings
 
-    def warned(self, warnings: Iterable[str]) -> "Settings":
-        """A copy with these warnings added."""
+    @property
+    def notes(self) -> tuple[str, ...]:
+        """Doubts that change no exit code, because a release has taken the same file without any."""
+        return self._notes
+
+    def warned(self, warnings: Iterable[str], notes: Iterable[str] = ()) -> "Settings":
+        """A copy with these warnings and notes added."""
         copy = self.model_copy()
+        copy._notes = (*self._notes, *notes)  # noqa: SLF001 - same class
         copy._warnings = (*self._warnings, *warnings)  # noqa: SLF001 - same class
         return copy
 
@@ -246,7 +253,8 @@ def load_settings(path: Path | None) -> Settings:
     except (OSError, ValueError) as error:
         raise SettingsError(f"{path}: {error}") from error
     try:
-        return Settings.model_validate(body).warned(warnings_in(body))
+        settings = Settings.model_validate(body)
+        return settings.warned(warnings_in(body), doubts_about_keep(body.get("history", {}).get("keep")))
     except ValidationError as error:
         raise SettingsError(f"{path}: {explain(error, Settings)}") from error
 

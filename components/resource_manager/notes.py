@@ -30,7 +30,7 @@ class Notes:
                 for (node, name), own in labelled
                 for text in lifted(settings, name, own)
             ]
-            every += settings.model_warnings
+            every += (*settings.notes, *settings.model_warnings)
             if len(every) > NOTES_MAX:
                 every[NOTES_MAX - 1 :] = [f"and {len(every) - NOTES_MAX + 1} more notes on labels and models"]
             self._texts = tuple(text[:NOTE_LENGTH_MAX] for text in every)

@@ -10,6 +10,7 @@ import pytest
 from components.common.clock_steps import ClockSteps
 from components.common.component import Instant
 from components.common.settings import load_settings
+from components.resource_manager.notes import Notes
 from components.tools.cli.moments import read_moment
 from components.tools.cli.past import Decision, merged
 from tests.episodes.drive import Drive
@@ -43,7 +44,8 @@ def test_keep_is_read_and_minutes_that_may_mean_months_get_a_warning(tmp_path, t
     (tmp_path / "p.toml").write_text(f'[history]\nkeep = "{text}"')
     settings = load_settings(tmp_path / "p.toml")
     assert settings.history.keep == 60 * minutes
-    assert ("3 minutes" in "".join(settings.warnings)) == (text == "3m")
+    assert ("3 minutes" in "".join(Notes().texts(settings, (), 0))) == (text == "3m")
+    assert not settings.warnings, "those make `status` exit with 1"
 
 
 def test_entries_of_this_run_get_their_true_time_when_the_clock_is_set(tmp_path):

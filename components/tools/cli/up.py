@@ -152,7 +152,7 @@ def _serve(
     announce: bool,
 ) -> int:
     """Build the components, start them, wait for the end, and stop them. Returns the exit code."""
-    for warning in settings.warnings:
+    for warning in (*settings.warnings, *settings.notes):
         _log.warning("configuration: %s", warning)
     options = options_of(settings.broker, component_identity(roles[0], settings.node_agent.node))
     statistics = _statistics(settings) if Role.MONITORING_SERVER in roles else None
