@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.fixtures.podman import Box
 from tests.system.bench import NODE, running
 from tests.system.test_ecu import BUSY
 
@@ -20,8 +21,13 @@ def cpu_ns(pid):
 
 
 @pytest.mark.alone
-def test_a_job_borrows_only_while_the_kernel_prefers_the_others(private_podman, box):
-    with running({"podman_url": private_podman.url}) as bench:
+def test_a_job_borrows_only_while_the_kernel_prefers_the_others(own_podman):
+    """On the shared Podman, the shared system would read the label too, and lend first."""
+
+    def box(name, *command, **options):
+        return Box(own_podman, name, own_podman.run(name, *command, **options))
+
+    with running({"podman_url": own_podman.url}) as bench:
 
         def plan(condition):
             return bench.client.await_message(f"scaling/demand/{NODE}/packer", condition, timeout_s=40)
@@ -37,7 +43,7 @@ def test_a_job_borrows_only_while_the_kernel_prefers_the_others(private_podman, 
         of_job, of_other = (cpu_ns(pid) - spent for pid, spent in before.items())
         assert of_other > 10 * of_job
 
-        private_podman.command("update", "--cpu-shares=2", other.name)
+        own_podman.command("update", "--cpu-shares=2", other.name)
         told = plan(lambda body: "only 2 shares" in (body.get("attention") or ""))
         assert not told["borrowed"]
         assert (
