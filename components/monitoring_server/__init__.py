@@ -3,8 +3,9 @@
 It decides nothing about scaling, allocates nothing, and touches no runtime.
 
 `server` is the component. `fleet` holds the nodes and workloads. A `workload` is judged by its `rules`, with a
-`window` for each metric; `pace` and `memory` tell bursts and growth, and `evidence` goes with an event. `episodes`
-and `health` keep the retained topics, `unmatched` reports unusable input, and `exposition` serves Prometheus.
+`window` for each metric; `pace` and `memory` tell bursts and growth, and `evidence` goes with an event.
+`judgement` says which event is due, and `ending` how an episode ended. `episodes` and `health` keep the retained
+topics, `unmatched` reports unusable input, and `exposition` serves Prometheus.
 """
 
 import uuid

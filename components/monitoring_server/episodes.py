@@ -5,6 +5,7 @@ from typing import Final
 
 from components.common.clock_steps import STEP_MIN_MS
 from components.common.component import Instant, Output
+from components.monitoring_server import judgement
 from components.monitoring_server.ending import after_restart, when_silent
 from components.monitoring_server.episode import Episode
 from components.monitoring_server.fleet import WORKLOADS_MAX, Fleet
@@ -52,7 +53,7 @@ class OpenEpisodes:
 
     def update(self, workload: Workload, episode: Episode, now: Instant) -> PerfState:
         """The state to publish for an open episode."""
-        indicators = workload.indicators(now.monotonic)
+        indicators = judgement.indicators(workload, now.monotonic)
         since_ms = max(0, now.epoch_ms - round((now.monotonic - episode.first_bad_at) * 1000))
         if not episode.since_ms or since_ms - episode.since_ms >= STEP_MIN_MS:
             episode.since_ms = since_ms

@@ -12,6 +12,7 @@ from components.common.component import Component, Instant, Output
 from components.common.presence import away, supersedes
 from components.common.repeater import Repeater
 from components.common.settings import Settings
+from components.monitoring_server import judgement
 from components.monitoring_server.ending import late_until, when_calm
 from components.monitoring_server.episode import Episode
 from components.monitoring_server.episodes import OpenEpisodes
@@ -216,7 +217,7 @@ class MonitoringServer(Component):
 
     def _judge(self, workload: Workload, now: Instant) -> list[Output]:
         """Raise the event that is due, if any."""
-        change, episode = workload.new_status(now.monotonic), workload.episode
+        change, episode = judgement.new_status(workload, now.monotonic), workload.episode
         if change is PerfStatus.DEGRADED:
             return self._begin(workload, now)
         if episode and change is PerfStatus.RECOVERED:
@@ -225,7 +226,11 @@ class MonitoringServer(Component):
         if episode is None and (unseen := self._open.ended_unseen(workload)):
             workload.episode = Episode(unseen[0], now.monotonic)
             return self._end(workload, unseen[1], now, seen=False)
-        if episode and episode.event_id not in self._events and workload.persists(episode, now.monotonic):
+        if (
+            episode
+            and episode.event_id not in self._events
+            and judgement.persists(workload, episode, now.monotonic)
+        ):
             return self._follow_up_episode(workload, episode, now)
         return []
 
@@ -233,7 +238,7 @@ class MonitoringServer(Component):
         if self._no_room(workload) or not workload.may_begin_episode(now.monotonic):
             return []
         episode = self._open.inherited(workload, now) or Episode(
-            self._new_id(), workload.first_bad_at(now.monotonic)
+            self._new_id(), judgement.first_bad_at(workload, now.monotonic)
         )
         workload.begin_episode(episode, now.monotonic)
         return self._degraded(workload, episode, now)
@@ -248,7 +253,7 @@ class MonitoringServer(Component):
             {one.metric: one.value for one in event.indicators},
         )
         episode.raised_at = workload.acted_at = now.monotonic
-        episode.grade = workload.grade(episode, now.monotonic)
+        episode.grade = judgement.grade(workload, episode, now.monotonic)
         late = any(one.tells_lateness and one.over for one in event.indicators)
         if late and event.usage and event.limits and not workload.starting(now.monotonic):
             episode.note_load(event.usage.cpu, event.limits.memory_limit, workload.changed_at)
@@ -267,7 +272,7 @@ class MonitoringServer(Component):
         return [event, *self._open.ended((workload.node, workload.name))]
 
     def _follow_up_episode(self, workload: Workload, episode: Episode, now: Instant) -> list[Output]:
-        if not workload.can_judge(episode, now.monotonic) or self._no_room(workload):
+        if not judgement.can_judge(workload, episode, now.monotonic) or self._no_room(workload):
             self._schedule(workload, episode, now.monotonic + HOLD_S)
             return []
         return self._degraded(workload, episode, now)
@@ -287,7 +292,7 @@ class MonitoringServer(Component):
         """A new event. It is repeated until its outcome comes."""
         at, event_id, stale_s = now.monotonic, self._new_id(), self._settings.stale_s
         use = workload.use if at - workload.used_at <= stale_s else None
-        usage, strain = workload.evidence(at) or (use.usage if use else None, None)
+        usage, strain = judgement.evidence(workload, at) or (use.usage if use else None, None)
         node = self.fleet.nodes.get(workload.node)
         busy = node.metrics if node is not None and at - node.metrics_at <= stale_s else None
         event = kind(
@@ -297,8 +302,8 @@ class MonitoringServer(Component):
             episode_id=episode.episode_id,
             node=workload.node,
             workload_id=workload.name,
-            indicators=workload.indicators(at),
-            trends=workload.trends(episode, at) or None,
+            indicators=judgement.indicators(workload, at),
+            trends=judgement.trends(workload, episode, at) or None,
             usage=usage,
             limits=use.limits if use else None,
             strain=strain,

@@ -3,11 +3,10 @@
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from components.common.signs import cache_is_short
 from components.common.stated_latency import StatedLatency
 from components.monitoring_server.confirmation import Confirmation
 from components.monitoring_server.episode import Episode
-from components.monitoring_server.evidence import Grade, Recent
+from components.monitoring_server.evidence import Recent
 from components.monitoring_server.held_back import HeldBack, Rivals
 from components.monitoring_server.lasting import GREEDY_S, STARVING_S, Stretch, starves, takes_all
 from components.monitoring_server.memory import Growth, fills
@@ -15,11 +14,10 @@ from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER, Pace
 from components.monitoring_server.rules import CPU, MEMORY, THROTTLED, Rules
 from components.monitoring_server.trend import TrendMeter
 from components.monitoring_server.window import Window
-from schemas.enums import PerfStatus
-from schemas.limits import SCALED, Amount
-from schemas.metrics import AppMetrics, ContainerUse, Strain
+from schemas.limits import SCALED
+from schemas.metrics import AppMetrics, ContainerUse
 from schemas.node import ContainerReport
-from schemas.performance import HELD_BACK, START_MAX_S, USE_METRICS, Ending, Indicator, Trend
+from schemas.performance import HELD_BACK, START_MAX_S, USE_METRICS, Ending
 
 EPISODES_SOON: Final = 10
 """This many episodes may begin in a burst; after that, one per second."""
@@ -93,20 +91,20 @@ class Workload:
         of_app = [one for one in rules.thresholds if one.metric not in USE_METRICS]
         self._paces = {one.metric: self._paces.get(one.metric) or Pace() for one in of_app}
         self.app_windows = tuple(Window(one, rules.settings, self._paces[one.metric]) for one in of_app)
-        self._meters = {window: TrendMeter(window.threshold) for window in self.app_windows}
+        self.meters = {window: TrendMeter(window.threshold) for window in self.app_windows}
         self._saturated = False
         uses = {one.metric: Window(one, rules.settings) for one in rules.thresholds if one not in of_app}
-        self._cpu, self._throttled, self._memory = uses.get(CPU), uses.get(THROTTLED), uses.get(MEMORY)
+        self._cpu, self._throttled, self.memory_window = uses.get(CPU), uses.get(THROTTLED), uses.get(MEMORY)
         self._uses = tuple(uses.values())
         self.windows = (*self.app_windows, *self._uses)
         held = uses.get(HELD_BACK)
         self._held = HeldBack(held, rules, self._rivals) if held else None
         self._awaiting = tuple(one for one in self.windows if one is not self._cpu or CPU in rules.named)
         self._without_cpu = tuple(one for one in self._awaiting if one is not held)
-        self.starving = Stretch(STARVING_S) if all(one is self._memory for one in self.windows) else None
+        self.starving = Stretch(STARVING_S) if all(one is self.memory_window for one in self.windows) else None
         self.greedy = Stretch(GREEDY_S) if rules.service else None
         self._confirmation = Confirmation(rules.signs, rules.settings.stale_s) if rules.confirms else None
-        self._recent: Recent | None = None
+        self.recent: Recent | None = None
         """Container samples are kept only from the first bad sample on. Most workloads never have one."""
         self._growth: Growth | None = None
 
@@ -144,17 +142,17 @@ class Workload:
             self.reset(now)  # this sample spans the change, so it is skipped too
             return self.pending_kills is not None
         self._add_cpu(use, span, now)
-        if self._memory is not None and limits.memory_limit:
-            self._add_memory(self._memory, before, use, span, now)
+        if self.memory_window is not None and limits.memory_limit:
+            self._add_memory(self.memory_window, before, use, span, now)
         if self.episode is None and self.pending_kills is None and all(map(_is_calm, self.windows)):
-            self._recent = None
+            self.recent = None
             return False
         self._add_evidence(use, now, span)
         return True
 
     def _add_evidence(self, use: ContainerUse, now: float, span_s: float) -> None:
-        self._recent = self._recent or Recent()
-        self._recent.add(use, now, span_s)
+        self.recent = self.recent or Recent()
+        self.recent.add(use, now, span_s)
         if self.episode is not None and self.episode.load is not None:
             self.episode.load.add(use, now - span_s)
 
@@ -200,16 +198,16 @@ class Workload:
         if proof and limit > (self.episode.killed_at_limit_mib if self.episode else 0):
             earlier = self.pending_kills.number if self.pending_kills else 0
             self.pending_kills = Kills(earlier + (use.oom_kills or 0), limit, now)
-        elif proof and limit and self._memory is not None:
-            self._memory.add_conclusive(100.0, now)
+        elif proof and limit and self.memory_window is not None:
+            self.memory_window.add_conclusive(100.0, now)
 
-    def _apply_pending_kills(self, now: float) -> None:
+    def apply_pending_kills(self, now: float) -> None:
         """Pending kills prove that memory is short, unless the limit has risen since."""
         kills, limit = self.pending_kills, self._memory_limit
         if kills is None or limit is None or limit > kills.limit or now - kills.at > KILL_PENDING_S:
             self.pending_kills = None
-        elif self._memory is not None:
-            self._memory.add_conclusive(100.0, now)
+        elif self.memory_window is not None:
+            self.memory_window.add_conclusive(100.0, now)
 
     def add_app(self, sample: AppMetrics, now: float) -> None:
         """Add one sample of the application's own measurements."""
@@ -221,7 +219,7 @@ class Workload:
                 self.app[name] = (value, now)
         for window in self.app_windows:
             if (name := window.threshold.metric) in measures:
-                self._meters[window].add(measures[name], now, saturated=self._saturated)
+                self.meters[window].add(measures[name], now, saturated=self._saturated)
                 burst_at = self._paces[name].burst_at
                 window.add(
                     measures[name], now, already_reported=burst_at is not None and burst_at <= self.acted_at
@@ -234,7 +232,7 @@ class Workload:
     def reset(self, now: float) -> None:
         """Drop the samples, because they were measured under other limits."""
         self.changed_at = self.acted_at = now
-        self._growth = self._recent = None
+        self._growth = self.recent = None
         if self._confirmation is not None:
             self._confirmation.reset()
         for window in self.windows:
@@ -270,7 +268,7 @@ class Workload:
         """The container's usage; None if it is stopped. After an OOM kill it is still reported once more."""
         return self.use if self.runs else None
 
-    # Judgement
+    # The metrics that count, and the episode
 
     def starting(self, now: float) -> bool:
         """Whether the container was seen to start, and its source has had no answer since."""
@@ -281,7 +279,7 @@ class Workload:
     def _kernel_decides(self, now: float) -> bool:
         return self.starting(now) or (self.rules.service and not any(one.arrives(now) for one in self.app_windows))
 
-    def _deciding_windows(self, now: float) -> tuple[Window, ...]:
+    def deciding_windows(self, now: float) -> tuple[Window, ...]:
         """The metrics that count now. CPU use does not while an own metric arrives, or is still awaited."""
         awaited = bool(self.app_windows) and now - self.began_at < FIRST_SAMPLE_S
         awaited = awaited and all(pace.at < self.began_at for pace in self._paces.values())
@@ -291,39 +289,8 @@ class Workload:
         found = self._uses if any(window.fresh(now) for window in self._uses) else self.windows
         return tuple(one for one in found if one is not unused)
 
-    def _breached_windows(self, now: float) -> list[Window]:
-        return [window for window in self._deciding_windows(now) if window.over and window.fresh(now)]
-
-    def new_status(self, now: float) -> PerfStatus | None:
-        """DEGRADED when an episode must begin, RECOVERED when the present one is over, else None."""
-        if self.pending_kills is not None:
-            self._apply_pending_kills(now)
-        over = self._breached_windows(now)
-        self.awaits_first_good_sample |= bool(over) and self.starting(now)
-        if self.episode is None:
-            return PerfStatus.DEGRADED if over else None
-        if over:
-            self.episode.windows.update(over)
-            return None
-        return PerfStatus.RECOVERED if self._recovered(self.episode, now) else None
-
-    def _recovered(self, episode: Episode, now: float) -> bool:
-        """Whether fresh samples show the episode's metrics well under threshold, and no other one over.
-
-        If the metrics of the episode no longer decide, those that do must show it.
-        """
-        deciding = [one for one in self._deciding_windows(now) if one not in self.app_windows or one.arrives(now)]
-        proofs = [window for window in deciding if window in episode.windows]
-        others = [window for window in deciding if window not in proofs and window.fresh(now)]
-        if proofs:
-            well = all(window.fresh(now) and window.clear for window in proofs)
-        else:
-            well = any(window.enough or window in self.app_windows for window in others)
-        return well and all(window.calm for window in others) and not self._awaits_app_metric(now)
-
-    def _awaits_app_metric(self, now: float) -> bool:
-        """Whether an own metric arrives, but has no sample since the limits changed."""
-        return any(window.arrives(now) and not window.fresh(now) for window in self.app_windows)
+    def breached_windows(self, now: float) -> list[Window]:
+        return [window for window in self.deciding_windows(now) if window.over and window.fresh(now)]
 
     def just_became_ready(self, now: float) -> bool:
         """Whether the application does well for the first time since its start. Then its boost can end."""
@@ -336,8 +303,8 @@ class Workload:
     def begin_episode(self, episode: Episode, now: float) -> None:
         """Open an episode about the metrics that are over their threshold."""
         self.episode = episode
-        episode.windows.update(self._breached_windows(now))
-        for meter in self._meters.values():
+        episode.windows.update(self.breached_windows(now))
+        for meter in self.meters.values():
             meter.begin_episode(now)
 
     def end_episode(self, untold: Ending | None = None) -> None:
@@ -352,83 +319,3 @@ class Workload:
             return False
         self._rate_limited_until = max(self._rate_limited_until, now) + 1
         return True
-
-    def can_judge(self, episode: Episode, now: float) -> bool:
-        """Whether a metric of the episode has enough fresh samples for another event.
-
-        A change of limits needs a full window, and a new sample of each own metric. Memory cannot wait for that.
-        """
-        changed = self.changed_at > episode.raised_at
-        judged = [
-            window
-            for window in self._deciding_windows(now)
-            if window in episode.windows and window.fresh(now) and (window.full if changed else window.enough)
-        ]
-        killed = self.pending_kills is not None and self._memory is not None
-        return killed or any(window is self._memory or not self._awaits_app_metric(now) for window in judged)
-
-    def persists(self, episode: Episode, now: float) -> bool:
-        """Whether the degradation continues after a change of limits, or after an event without a cause.
-
-        The first case needs a full window after the change. The second needs better evidence.
-        An OOM kill that was not reported yet is a reason, too, and so is memory that has begun to run out.
-        """
-        if self.pending_kills is not None and self._memory is not None:
-            return True
-        if MEMORY not in episode.reported_values and self._memory in self._breached_windows(now):
-            return self.can_judge(episode, now)
-        changed = self.changed_at > episode.raised_at
-        best = Grade.CACHE_SHORT if self.use is not None and self.use.memory_refaults else Grade.CONCLUSIVE
-        if not changed and (episode.grade >= best or self.grade(episode, now) <= episode.grade):
-            return False
-        return any(window.full or not changed for window in self._breached_windows(now)) and self.can_judge(
-            episode, now
-        )
-
-    def grade(self, episode: Episode, now: float) -> Grade:
-        """How much the container's samples tell about the cause of the episode."""
-        if self._recent is None or self._recent.count_since(episode.first_bad_at) < self.rules.settings.needed:
-            return Grade.FEW_SAMPLES
-        if self.use is None or (found := self.evidence(now)) is None:
-            return Grade.NO_SHORTAGE
-        usage, strain = found
-        if cache_is_short(strain):
-            return Grade.CACHE_SHORT
-        short = any(self.rules.signs.cpu(usage.cpu, self.use.limits.cpu_limit, strain))
-        return Grade.CONCLUSIVE if short else Grade.NO_SHORTAGE
-
-    # What an event tells
-
-    def first_bad_at(self, now: float) -> float:
-        """The earliest first sign among the metrics now over their threshold, monotonic seconds."""
-        return min((window.first_bad_at for window in self._breached_windows(now)), default=now)
-
-    def indicators(self, now: float) -> tuple[Indicator, ...]:
-        """The metrics that the episode is about, own ones first. Then the other fresh own metrics."""
-        about = self._reported_windows(now)
-        rest = [window for window in self.app_windows if window.fresh(now) and window not in about]
-        return tuple(window.indicator for window in (*about, *rest))
-
-    def trends(self, episode: Episode, now: float) -> tuple[Trend, ...]:
-        """How the application's metrics in the episode have moved."""
-        about = (one for one in self.app_windows if one in episode.windows)
-        return tuple(self._meters[one].trend(now, one.interval_s or 0, in_time=one.calm) for one in about)
-
-    def _reported_windows(self, now: float) -> list[Window]:
-        """The metrics over their threshold. Else those of the episode that are not well yet, else all of them."""
-        windows = self.episode.windows if self.episode else set()
-        of_episode = [window for window in self._deciding_windows(now) if window in windows and window.fresh(now)]
-        return self._breached_windows(now) or [window for window in of_episode if not window.clear] or of_episode
-
-    def evidence(self, now: float) -> tuple[Amount, Strain] | None:
-        """The workload's usage and signs of shortage during the judged period; None: not known."""
-        if not self.windows or self.use is None or now - self.used_at > self.rules.settings.stale_s:
-            return None
-        recent = self._recent or Recent()
-        if self._recent is None and self.used_at > self.changed_at:
-            recent.add(self.use, self.used_at)
-        found = recent.since(min((window.since for window in self._reported_windows(now)), default=now))
-        if self.pending_kills is None:
-            return found
-        usage, strain = found or (self.use.usage, Strain())
-        return usage, strain.model_copy(update={"oom_kills": self.pending_kills.number})

@@ -1,0 +1,142 @@
+"""Which event is due for a workload, and what it tells."""
+
+from components.common.signs import cache_is_short
+from components.monitoring_server.episode import Episode
+from components.monitoring_server.evidence import Grade, Recent
+from components.monitoring_server.rules import MEMORY
+from components.monitoring_server.window import Window
+from components.monitoring_server.workload import Workload
+from schemas.enums import PerfStatus
+from schemas.limits import Amount
+from schemas.metrics import Strain
+from schemas.performance import Indicator, Trend
+
+
+def new_status(workload: Workload, now: float) -> PerfStatus | None:
+    """DEGRADED when an episode must begin, RECOVERED when the present one is over, else None."""
+    if workload.pending_kills is not None:
+        workload.apply_pending_kills(now)
+    over = workload.breached_windows(now)
+    workload.awaits_first_good_sample |= bool(over) and workload.starting(now)
+    if workload.episode is None:
+        return PerfStatus.DEGRADED if over else None
+    if over:
+        workload.episode.windows.update(over)
+        return None
+    return PerfStatus.RECOVERED if _recovered(workload, workload.episode, now) else None
+
+
+def _recovered(workload: Workload, episode: Episode, now: float) -> bool:
+    """Whether fresh samples show the episode's metrics well under threshold, and no other one over.
+
+    If the metrics of the episode no longer decide, those that do must show it.
+    """
+    deciding = [
+        one for one in workload.deciding_windows(now) if one not in workload.app_windows or one.arrives(now)
+    ]
+    proofs = [window for window in deciding if window in episode.windows]
+    others = [window for window in deciding if window not in proofs and window.fresh(now)]
+    if proofs:
+        well = all(window.fresh(now) and window.clear for window in proofs)
+    else:
+        well = any(window.enough or window in workload.app_windows for window in others)
+    return well and all(window.calm for window in others) and not _awaits_app_metric(workload, now)
+
+
+def _awaits_app_metric(workload: Workload, now: float) -> bool:
+    """Whether an own metric arrives, but has no sample since the limits changed."""
+    return any(window.arrives(now) and not window.fresh(now) for window in workload.app_windows)
+
+
+def can_judge(workload: Workload, episode: Episode, now: float) -> bool:
+    """Whether a metric of the episode has enough fresh samples for another event.
+
+    A change of limits needs a full window, and a new sample of each own metric. Memory cannot wait for that.
+    """
+    changed = workload.changed_at > episode.raised_at
+    judged = [
+        window
+        for window in workload.deciding_windows(now)
+        if window in episode.windows and window.fresh(now) and (window.full if changed else window.enough)
+    ]
+    killed = workload.pending_kills is not None and workload.memory_window is not None
+    return killed or any(
+        window is workload.memory_window or not _awaits_app_metric(workload, now) for window in judged
+    )
+
+
+def persists(workload: Workload, episode: Episode, now: float) -> bool:
+    """Whether the degradation continues after a change of limits, or after an event without a cause.
+
+    The first case needs a full window after the change. The second needs better evidence.
+    An OOM kill that was not reported yet is a reason, too, and so is memory that has begun to run out.
+    """
+    if workload.pending_kills is not None and workload.memory_window is not None:
+        return True
+    if MEMORY not in episode.reported_values and workload.memory_window in workload.breached_windows(now):
+        return can_judge(workload, episode, now)
+    changed = workload.changed_at > episode.raised_at
+    best = Grade.CACHE_SHORT if workload.use is not None and workload.use.memory_refaults else Grade.CONCLUSIVE
+    if not changed and (episode.grade >= best or grade(workload, episode, now) <= episode.grade):
+        return False
+    return any(window.full or not changed for window in workload.breached_windows(now)) and can_judge(
+        workload, episode, now
+    )
+
+
+def grade(workload: Workload, episode: Episode, now: float) -> Grade:
+    """How much the container's samples tell about the cause of the episode."""
+    if (
+        workload.recent is None
+        or workload.recent.count_since(episode.first_bad_at) < workload.rules.settings.needed
+    ):
+        return Grade.FEW_SAMPLES
+    if workload.use is None or (found := evidence(workload, now)) is None:
+        return Grade.NO_SHORTAGE
+    usage, strain = found
+    if cache_is_short(strain):
+        return Grade.CACHE_SHORT
+    short = any(workload.rules.signs.cpu(usage.cpu, workload.use.limits.cpu_limit, strain))
+    return Grade.CONCLUSIVE if short else Grade.NO_SHORTAGE
+
+
+# What an event tells
+
+
+def first_bad_at(workload: Workload, now: float) -> float:
+    """The earliest first sign among the metrics now over their threshold, monotonic seconds."""
+    return min((window.first_bad_at for window in workload.breached_windows(now)), default=now)
+
+
+def indicators(workload: Workload, now: float) -> tuple[Indicator, ...]:
+    """The metrics that the episode is about, own ones first. Then the other fresh own metrics."""
+    about = _reported_windows(workload, now)
+    rest = [window for window in workload.app_windows if window.fresh(now) and window not in about]
+    return tuple(window.indicator for window in (*about, *rest))
+
+
+def trends(workload: Workload, episode: Episode, now: float) -> tuple[Trend, ...]:
+    """How the application's metrics in the episode have moved."""
+    about = (one for one in workload.app_windows if one in episode.windows)
+    return tuple(workload.meters[one].trend(now, one.interval_s or 0, in_time=one.calm) for one in about)
+
+
+def _reported_windows(workload: Workload, now: float) -> list[Window]:
+    """The metrics over their threshold. Else those of the episode that are not well yet, else all of them."""
+    windows = workload.episode.windows if workload.episode else set()
+    of_episode = [window for window in workload.deciding_windows(now) if window in windows and window.fresh(now)]
+    return workload.breached_windows(now) or [window for window in of_episode if not window.clear] or of_episode
+
+
+def evidence(workload: Workload, now: float) -> tuple[Amount, Strain] | None:
+    """The workload's usage and signs of shortage during the judged period; None: not known."""
+    if not workload.windows or workload.use is None or now - workload.used_at > workload.rules.settings.stale_s:
+        return None
+    recent = workload.recent or Recent()
+    if workload.recent is None and workload.used_at > workload.changed_at:
+        recent.add(workload.use, workload.used_at)
+    found = recent.since(min((window.since for window in _reported_windows(workload, now)), default=now))
+    if workload.pending_kills is None:
+        return found
+    usage, strain = found or (workload.use.usage, Strain())
+    return usage, strain.model_copy(update={"oom_kills": workload.pending_kills.number})
