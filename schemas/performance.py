@@ -13,8 +13,11 @@ from schemas.metrics import Measure, Strain
 
 LOWER_IS_WORSE: Final = frozenset({"throughput"})
 """For all other metrics, higher is worse, unless an indicator says `below`."""
-HELD_BACK: Final = "held_back_percent"
-"""The kernel's word that a service is late: its throttled periods, or else its time behind others."""
+HELD_BACK: Final = "piriscale.held_back_percent"
+"""The kernel's word that a service is late: its throttled periods, or else its time behind others.
+
+Applications name their metrics freely, so a new name of ours has a prefix.
+"""
 USE_METRICS: Final = frozenset({"cpu_percent", "throttled_percent", "memory_percent", HELD_BACK})
 START_MAX_S: Final = 120.0
 """A container that has not answered its source by then is taken to run."""

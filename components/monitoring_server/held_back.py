@@ -38,7 +38,7 @@ def _weight(use: ContainerUse) -> int:
 
 
 class HeldBack:
-    """Feeds the window of `held_back_percent` from a container's samples."""
+    """Feeds the window of `HELD_BACK` from a container's samples."""
 
     def __init__(self, window: Window, rules: Rules, rivals: Rivals) -> None:
         self.window, self._rules, self._rivals = window, rules, rivals

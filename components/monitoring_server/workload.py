@@ -290,6 +290,7 @@ class Workload:
         return tuple(one for one in found if one is not unused)
 
     def breached_windows(self, now: float) -> list[Window]:
+        """The metrics that count now, and are over their threshold."""
         return [window for window in self.deciding_windows(now) if window.over and window.fresh(now)]
 
     def just_became_ready(self, now: float) -> bool:

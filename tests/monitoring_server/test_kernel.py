@@ -5,7 +5,7 @@ import pytest
 from components.common.settings import ThresholdSettings
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
-from schemas.metrics import ContainerMetrics, ContainerUse, NodeMetrics
+from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.node import ContainerReport
 from schemas.performance import HELD_BACK, PerfDegraded, PerfRecovered
 from tests.monitoring_server.driver import MonitorDriver
@@ -160,3 +160,10 @@ def test_what_a_service_depends_on_is_watched_through_it(caller):
     beside(monitor, "proxy", 10)
     run(monitor, 20, 300, 99)
     assert (monitor.health.watched_by, monitor.health.starving, monitor.health.attention) == ("caller", None, None)
+
+
+def test_an_applications_metric_may_be_called_held_back_percent():
+    monitor = MonitorDriver(ThresholdSettings(workload="nav", above={"held_back_percent": 20}))
+    sample = AppMetrics(node="hpc-1", workload_id="nav", values={"held_back_percent": 50})
+    heard = [one for _ in range(5) for one in monitor.hear(sample) if isinstance(one, PerfDegraded)]
+    assert [(one.value, one.is_app_metric) for one in heard[0].indicators] == [(50, True)]

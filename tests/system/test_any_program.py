@@ -129,7 +129,7 @@ def test_an_application_that_starves_behind_a_redirect_is_helped(system, podman)
 def test_redis_with_the_one_label_is_helped(system, podman):
     redis = Redis(podman, "cache", cpus=0.04, labels=SERVICE)
     redis.late_s(3)
-    assert await_its(system, "perf/degraded", "cache")["indicators"][0]["metric"] == "held_back_percent"
+    assert await_its(system, "perf/degraded", "cache")["indicators"][0]["metric"] == "piriscale.held_back_percent"
     await_limit(system, "cache", "cpu_limit", lambda cpu: cpu > 40)
 
 

@@ -7,7 +7,7 @@ from typing import Final
 
 from schemas.limits import ROOMS, Amount, Limits
 from schemas.metrics import Strain
-from schemas.performance import Indicator, Watched
+from schemas.performance import HELD_BACK, Indicator, Watched
 from schemas.scaling import NodeLoans
 
 _DIGITS: Final = re.compile(r"([0-9]{1,18})")
@@ -18,7 +18,7 @@ _MEASURE: Final = {
     "fps": ("", " fps"),
     "cpu_percent": ("CPU ", " %"),
     "memory_percent": ("memory ", " %"),
-    "held_back_percent": ("held back ", " %"),
+    HELD_BACK: ("held back ", " %"),
     "throttled_percent": ("throttled ", " %"),
 }
 """What stands before and after the value of a metric."""
