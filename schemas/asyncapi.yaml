@@ -4191,7 +4191,8 @@ components:
           maxLength: 128
           minLength: 1
           type: string
-          description: latency_ms, throughput, fps, a name in `values`, cpu_percent, throttled_percent or memory_percent
+          description: latency_ms, throughput, fps, a name in `values`, cpu_percent, throttled_percent, memory_percent
+            or piriscale.held_back_percent
         value:
           type: number
           description: the median of its window
@@ -4917,7 +4918,8 @@ components:
           maxLength: 128
           minLength: 1
           type: string
-          description: latency_ms, throughput, fps, a name in `values`, cpu_percent, throttled_percent or memory_percent
+          description: latency_ms, throughput, fps, a name in `values`, cpu_percent, throttled_percent, memory_percent
+            or piriscale.held_back_percent
         before:
           description: the worst median that led to a raise
           type: number
@@ -6058,7 +6060,8 @@ components:
           maxLength: 128
           minLength: 1
           type: string
-          description: latency_ms, throughput, fps, a name in `values`, cpu_percent, throttled_percent or memory_percent
+          description: latency_ms, throughput, fps, a name in `values`, cpu_percent, throttled_percent, memory_percent
+            or piriscale.held_back_percent
         noise:
           description: standard deviation of its last samples, without steps and slopes
           minimum: 0

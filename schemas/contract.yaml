@@ -90,7 +90,7 @@ meanings:
   limits: limits in force
   machine: id of the agent's machine, in parts joined by '-'; two machines have no part in common
   message: an explanation for people, with numbers and units
-  metric: latency_ms, throughput, fps, a name in `values`, cpu_percent, throttled_percent or memory_percent
+  metric: latency_ms, throughput, fps, a name in `values`, cpu_percent, throttled_percent, memory_percent or piriscale.held_back_percent
   node: the node's name, as configured for its agent
   operation: record the target, or abandon the action
   outcome: how it ended

@@ -4,6 +4,7 @@ They are made from the registry of topics, the message types, and `contract.yaml
 """
 
 import json
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from importlib.resources import files
@@ -18,6 +19,7 @@ from schemas.message import Reply, Request, Wire
 from schemas.topics import FIELD_OF_PLACEHOLDER, TOPICS, Role, Topic, lookup
 
 _COMMON: Final = ("v", "id", "ts", "source")
+_RECURS_FROM: Final = 3
 _EACH: Final = frozenset(Role) - {Role.CLI, Role.APPLICATION, Role.ANYONE}
 
 _PAGE: Final = """\
@@ -180,14 +182,17 @@ def as_markdown() -> str:
     """The contract as a Markdown page."""
     parts = document()["components"]
     schemas = parts["schemas"]
-    lines = [_PAGE, *_fields(schemas[_name(TOPICS[0])], _COMMON), ""]
+    recurring = _recurring(schemas)
+    lines = [_PAGE, *_fields(schemas[_name(TOPICS[0])], {}, _COMMON), ""]
+    lines += ["## Recurring fields", "", "Below, these are only named.", ""]
+    lines += [*(f"- `{name}` {meaning}" for name, meaning in sorted(recurring.items())), ""]
     for topic in TOPICS:
-        lines += _section(topic, parts["messages"][_name(topic)], schemas[_name(topic)])
+        lines += _section(topic, parts["messages"][_name(topic)], schemas[_name(topic)], recurring)
     shared = {name: schema for name, schema in schemas.items() if name not in parts["messages"]}
     lines += ["## Parts of messages", ""]
     for name, schema in shared.items():
         if "enum" not in schema:
-            lines += [f"### {name}", "", schema.get("description", ""), "", *_fields(schema), ""]
+            lines += [f"### {name}", "", schema.get("description", ""), "", *_fields(schema, recurring), ""]
     lines += ["## Enums", "", "Any other value is refused.", ""]
     for name, schema in shared.items():
         if "enum" in schema:
@@ -197,13 +202,22 @@ def as_markdown() -> str:
     return "\n".join(lines)
 
 
+def _recurring(schemas: Mapping[str, Any]) -> dict[str, str]:
+    """The most frequent meaning of each field that several types have."""
+    fields = (one for schema in schemas.values() for one in schema.get("properties", {}).items())
+    counts = Counter((name, _meaning(field)) for name, field in fields if name not in _COMMON)
+    return dict(one for one, count in reversed(counts.most_common()) if count >= _RECURS_FROM)
+
+
 def _reasons() -> Iterator[str]:
     for one in Reason:
         yield f"- `{one}`: {one.short}{'; a failed update is retried' if one.retried else ''}"
     yield "\n[Troubleshooting](troubleshooting.md) has the remedies."
 
 
-def _section(topic: Topic, message: Mapping[str, Any], schema: Mapping[str, Any]) -> Iterator[str]:
+def _section(
+    topic: Topic, message: Mapping[str, Any], schema: Mapping[str, Any], recurring: Mapping[str, str]
+) -> Iterator[str]:
     (example,) = message["examples"]
     needed = {name for name, field in topic.message.model_fields.items() if field.is_required()}
     implied = {*_COMMON, *topic.fields}
@@ -219,15 +233,26 @@ def _section(topic: Topic, message: Mapping[str, Any], schema: Mapping[str, Any]
     for base in (one.message for one in TOPICS if one is not topic and issubclass(topic.message, one.message)):
         implied |= base.model_fields.keys()
         yield f"- all fields of [{base.__name__}](#{base.__name__.lower()})"
-    yield from _fields(schema, [field for field in schema["properties"] if field not in implied])
+    yield from _fields(schema, recurring, [field for field in schema["properties"] if field not in implied])
     yield f"\n```json\n{json.dumps(payload, ensure_ascii=False, separators=(', ', ':'))}\n```\n"
 
 
-def _fields(schema: Mapping[str, Any], shown: Iterable[str] | None = None) -> Iterator[str]:
+def _fields(
+    schema: Mapping[str, Any], recurring: Mapping[str, str], shown: Iterable[str] | None = None
+) -> list[str]:
+    named, explained = [], []
     for name in schema["properties"] if shown is None else shown:
-        field = schema["properties"][name]
+        meaning = _meaning(schema["properties"][name])
         written = f"**`{name}`**" if name in schema.get("required", []) else f"`{name}`"
-        yield f"- {written} {_type(field)}: {field['description']}"
+        if recurring.get(name) == meaning:
+            named.append(written)
+        else:
+            explained.append(f"- {written} {meaning}")
+    return [f"- [recurring](#recurring-fields): {', '.join(named)}", *explained] if named else explained
+
+
+def _meaning(field: Mapping[str, Any]) -> str:
+    return f"{_type(field)}: {field['description']}"
 
 
 def _type(field: Mapping[str, Any]) -> str:

@@ -24,6 +24,15 @@ def test_the_page_of_messages_tells_every_topic() -> None:
     assert [topic.template for topic in TOPICS if f"`{topic.template}` · QoS {topic.qos}" not in text] == []
 
 
+def test_the_page_of_messages_has_every_meaning_and_a_recurring_one_once():
+    text = as_markdown()
+    in_topics = {name for topic in TOPICS for name in topic.fields}
+    fields = [one for shape in SHAPES.values() for one in shape.get("properties", {}).items()]
+    meanings = [field["description"] for name, field in fields if name not in in_topics]
+    assert {one for one in meanings if one not in text} == set()
+    assert text.count(SHAPES["ScalingStatus"]["properties"]["workload_id"]["description"]) == 1
+
+
 def test_every_field_has_a_meaning() -> None:
     blank = [
         f"{name}.{field}"
