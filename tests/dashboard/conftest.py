@@ -8,7 +8,7 @@ from playwright.sync_api import Browser
 from tests.dashboard.browser import chromium
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")  # while Playwright runs, no other test can start an event loop
 def browser() -> Iterator[Browser]:
     with chromium() as running:
         yield running
