@@ -186,6 +186,7 @@ class TestAcknowledgement:
         world.cut("worker")
         world.release_acks("worker")
         worker.wait_connected(2)
+        worker.acks = True  # else ejabberd sends nothing after the repeat
         asker.bus.publish(frame("t", "end"))
         worker.wait_messages(b"end")
         assert worker.messages.count(("t", b"request")) == (1 if answer_left else 2)
