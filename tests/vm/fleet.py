@@ -18,6 +18,8 @@ from tests.vm.machine import Machine, build_image
 AT_ONCE: Final = int(os.environ.get("PIRISCALE_VM_AT_ONCE", "2"))
 JOB_TIMEOUT_S: Final = 1500.0
 SETUP_TIMEOUT_S: Final = 300.0
+RESULT_TIMEOUT_S: Final = 4 * 3600
+"""For a test, which may wait for all other machines first. What hangs in one ends by the time-outs above."""
 BYTECODE: Final = "/opt/bytecode"
 """Beside the checkout, which is read-only: compiling at each start would take half a minute."""
 PYTHON: Final = (

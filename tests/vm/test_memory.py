@@ -3,11 +3,11 @@
 import pytest
 
 from tests.vm.columns import COLUMNS
-from tests.vm.fleet import Job
+from tests.vm.fleet import RESULT_TIMEOUT_S, Job
 from tests.vm.guest.memory import EXPECTED
 from tests.vm.test_whole import WHERE
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(RESULT_TIMEOUT_S)]
 
 JOBS = [pytest.param(Job(column, "memory"), id=column.name) for column in COLUMNS if column.name in WHERE]
 

@@ -10,10 +10,10 @@ import pytest
 
 from tests.vm import results
 from tests.vm.columns import COLUMNS, Column
-from tests.vm.fleet import Fleet, Job
+from tests.vm.fleet import RESULT_TIMEOUT_S, Fleet, Job
 from tests.vm.guest.operations import OPERATIONS
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(RESULT_TIMEOUT_S)]
 
 RECORDING = os.environ.get("PIRISCALE_VM_RECORD") == "1"
 

@@ -3,9 +3,9 @@
 import pytest
 
 from tests.vm.columns import COLUMNS
-from tests.vm.fleet import Fleet, Job
+from tests.vm.fleet import RESULT_TIMEOUT_S, Fleet, Job
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(RESULT_TIMEOUT_S)]
 
 ATTEMPTS = 500
 COLUMN = next(column for column in COLUMNS if column.name == "podman54-v2-rootful-systemd")

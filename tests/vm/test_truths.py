@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.vm.fleet import Fleet, Job
+from tests.vm.fleet import RESULT_TIMEOUT_S, Fleet, Job
 from tests.vm.guest.cells import WORKS
 from tests.vm.test_shrink import COLUMN
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(RESULT_TIMEOUT_S)]
 
 TRUTHS = [pytest.param(Job(COLUMN, "truths"), id=COLUMN.name)]
 

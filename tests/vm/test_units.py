@@ -5,11 +5,11 @@ from dataclasses import replace
 import pytest
 
 from tests.vm.columns import COLUMNS, DEBIAN_13
-from tests.vm.fleet import Job
+from tests.vm.fleet import RESULT_TIMEOUT_S, Job
 from tests.vm.guest.units import STEPS
 from tests.vm.test_whole import WHERE
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(RESULT_TIMEOUT_S)]
 
 OWN_BOOT = replace(DEBIAN_13, kernel_arguments=f"{DEBIAN_13.kernel_arguments} systemd.hostname=units")
 """A machine of its own: a container that another job left would live outside the slice, and widen the node."""

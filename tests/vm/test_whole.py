@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from tests.vm.columns import COLUMNS, DEBIAN_13
-from tests.vm.fleet import Fleet, Job
+from tests.vm.fleet import RESULT_TIMEOUT_S, Fleet, Job
 from tests.vm.guest.whole import STEPS
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(3000)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(RESULT_TIMEOUT_S)]
 
 WHERE = ("podman54-v2-rootful-systemd", "podman54-v2-rootless-systemd")
 BOOT = replace(DEBIAN_13, kernel_arguments=f"{DEBIAN_13.kernel_arguments} systemd.hostname=whole")
