@@ -174,7 +174,7 @@ def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
     if verdict.in_vain and CPU_LIMIT in result.came_from:
         keeps_raise = record.episode is None and not result.peak_need  # as spare, whose use is no peak either
         record = record.without_peaks_above(result.peak_need, UNTIL_NEXT_RAISE if keeps_raise else facts.now)
-    last_help = result if verdict is RaiseVerdict.HELPED and result.after.in_time else None
+    last_help = result if verdict is RaiseVerdict.HELPED and result.after.in_time else record.last_help
     return replace(record, results=record.results[1:], last_help=last_help), verdict
 
 

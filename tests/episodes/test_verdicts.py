@@ -120,6 +120,19 @@ def test_help_is_doubted_when_a_relapse_shows_the_noise(play):
     assert play.episodes[-1].effect.verdict == "CANNOT_TELL"
 
 
+def test_help_is_doubted_although_another_raise_was_judged_since(play):
+    play.spin(steady(play))
+    for added_ms in (40, 150):  # in time at its limit, so each late sample gets one step
+        play.added_ms = lambda added_ms=added_ms: added_ms if play.cpu("web") == 200 else 10
+        play.wait(3)
+    assert (verdicts(play), play.cpu("web")) == (["HELPED"], 400)
+    play.added_ms = lambda: 150 if play.cpu("web") == 400 else 10
+    play.until(lambda: verdicts(play) == ["HELPED", "CANNOT_TELL"], 10)
+    play.added_ms = lambda: play.noise.uniform(0, 145)
+    play.wait(40)
+    assert play.episodes[-1].effect.verdict == "CANNOT_TELL"
+
+
 def test_a_workload_that_stays_late_is_judged_again(play):
     play.spin(steady(play))
     play.added_ms = lambda: 1000 if play.cpu("web") == 200 else 400
