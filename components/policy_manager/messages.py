@@ -8,6 +8,7 @@ from components.policy_manager import tuning
 from components.policy_manager.background import why_not_borrowing
 from components.policy_manager.demand import baseline_in_mode
 from components.policy_manager.effect import Result, worst_before
+from components.policy_manager.facts import Facts
 from components.policy_manager.law import phase_of
 from components.policy_manager.plan import Move, Plan
 from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT
@@ -119,26 +120,16 @@ def demand_of(
 ) -> WorkloadDemand | None:
     """A workload's plan as people see it; None: it is in time with its own limits, and is not observed."""
     facts, limits = plan.facts, plan.facts.limits
-    baseline = {
-        name: facts.account(name).baseline for name in limits if name in ROOMS or name in facts.record.accounts
-    }
+    baseline = _baselines(facts)
     wanted = {name: plan.demands[name].limit for name in baseline}
     changed = [name for name in baseline if not baseline[name] == limits[name] == wanted[name]]
-    unknown = (f"it depends on {name!r}, but its node has no such workload" for name in unknown_dependencies)
-    attention = "; ".join((*_attention_texts(plan), *_not_borrowing_texts(plan), *unknown))
-    if not (
-        changed
-        or attention
-        or (limits and (plan.workload.diagnoses or facts.policy.observe or facts.policy.background))
-    ):
+    attention = _attention(plan, unknown_dependencies)
+    if not (changed or attention or _has_more_to_tell(plan)):
         return None
-    lent = (f"it lends to {who}" for name in changed if (who := facts.account(name).lent_to))
-    whys = (plan.demands[name].why for name in changed if wanted[name] != baseline[name])
-    lacks = (text for name, text in plan.lacks.items() if not facts.account(name).lent_to)
-    before = before if before and before.given.cpu_limit == limits.get(CPU_LIMIT) else None
-    headroom = _steady(plan, _headroom(plan), before.headroom if before else None)
     extra = {name: max(0, limits[name] - baseline[name]) for name in baseline if name in ROOMS}
     borrowed = extra.pop(CPU_LIMIT) if facts.borrows else 0
+    under_law = CPU_LIMIT in limits and not facts.borrows
+    headroom, reclaimable = _headroom_and_reclaimable(plan, before)
     return WorkloadDemand(
         node=plan.workload.node,
         workload_id=facts.name,
@@ -150,19 +141,51 @@ def demand_of(
         borrowed=borrowed if facts.yields else None,
         not_borrowing=why_not_borrowing(plan.workload, facts),
         observe=facts.policy.observe,
-        message=_joined([*whys, *lent, *lacks, *filter(None, [plan.overbooked])]),
+        message=_explanation(plan, changed),
         attention=attention[:TEXT_LENGTH_MAX] or None,
         need=Limits(cpu_limit=min(facts.account(CPU_LIMIT).need, wanted[CPU_LIMIT]))
-        if CPU_LIMIT in changed and not facts.borrows
+        if under_law and CPU_LIMIT in changed
         else None,
         diagnoses=plan.workload.diagnoses,
-        phase=phase_of(facts) if CPU_LIMIT in limits and not facts.borrows else None,
+        phase=phase_of(facts) if under_law else None,
         peak_need=facts.peak_need or None,
         headroom=headroom,
-        reclaimable=_steady(
-            plan, _reclaimable(plan), before.reclaimable if before and before.headroom == headroom else None
-        ),
+        reclaimable=reclaimable,
     )
+
+
+def _baselines(facts: Facts) -> dict[str, int]:
+    """Those of the limits that take capacity, or that piriscale has touched."""
+    names = (name for name in facts.limits if name in ROOMS or name in facts.record.accounts)
+    return {name: facts.account(name).baseline for name in names}
+
+
+def _has_more_to_tell(plan: Plan) -> bool:
+    """Whether a plan is of interest although it leaves the workload at its own limits."""
+    policy = plan.facts.policy
+    return bool(plan.facts.limits and (plan.workload.diagnoses or policy.observe or policy.background))
+
+
+def _attention(plan: Plan, unknown_dependencies: Sequence[str]) -> str:
+    unknown = (f"it depends on {name!r}, but its node has no such workload" for name in unknown_dependencies)
+    return "; ".join((*_attention_texts(plan), *_not_borrowing_texts(plan), *unknown))
+
+
+def _explanation(plan: Plan, changed: Sequence[str]) -> str:
+    """Why the `changed` limits are not at their baseline, and what the workload lacks."""
+    account, demands = plan.facts.account, plan.demands
+    whys = (demands[name].why for name in changed if demands[name].limit != account(name).baseline)
+    lent = (f"it lends to {who}" for name in changed if (who := account(name).lent_to))
+    lacks = (text for name, text in plan.lacks.items() if not account(name).lent_to)
+    return _joined([*whys, *lent, *lacks, *filter(None, [plan.overbooked])])
+
+
+def _headroom_and_reclaimable(plan: Plan, before: WorkloadDemand | None) -> tuple[int | None, int | None]:
+    """Both are told anew when the limit changes, and the second also when the first does."""
+    before = before if before and before.given.cpu_limit == plan.facts.limits.get(CPU_LIMIT) else None
+    headroom = _steady(plan, _headroom(plan), before.headroom if before else None)
+    told = before.reclaimable if before and before.headroom == headroom else None
+    return headroom, _steady(plan, _reclaimable(plan), told)
 
 
 def _headroom(plan: Plan) -> int:

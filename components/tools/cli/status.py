@@ -96,19 +96,48 @@ def _unmeasured(overview: Overview, *, nodes: bool) -> bool:
 def show(overview: Overview, screen: Console, settings: Settings, selection: Selection) -> bool:
     """Print what needs attention first, then nodes and workloads. Returns whether the selected part is well."""
     wrong = [need for need in attention(overview, now_ms()) if selection.has(need.node, need.workload)]
-    verdict = f"✗ {len(wrong)} {'things need' if len(wrong) > 1 else 'thing needs'} attention"
-    noted = [
+    _attention(wrong, _notes(overview, settings, selection), screen, selection)
+    brief = screen.is_terminal and selection == Selection() and len(overview.workloads) > WORKLOADS_MAX
+    keys = _listed(overview, selection, wrong if selection.needs or brief else None)
+    _tables(overview, screen, selection, keys, brief=brief)
+    if selection.wide and not selection.needs:
+        _details(overview, screen, settings, selection, keys, brief=brief)
+    if late := next((name for node, name in keys if (node, name) in overview.degraded), None):
+        screen.print(f"`piriscale why {late}` tells the cause and the remedy", style="dim")
+    scrolled_away = screen.is_terminal and not selection.needs and (selection.wide or brief)
+    if wrong and scrolled_away:
+        screen.print(f"{_headline(wrong)}: see above, or `piriscale status --needs`", style="bold red")
+    return not wrong
+
+
+def _headline(wrong: Sequence[Need]) -> str:
+    return f"✗ {len(wrong)} {'things need' if len(wrong) > 1 else 'thing needs'} attention"
+
+
+def _notes(overview: Overview, settings: Settings, selection: Selection) -> list[Need]:
+    return [
         replace(one, text=f"note: {one.text}")
         for one in notes(overview, model_warnings(settings))
         if one.node is None or selection.has(one.node, one.workload)
     ]
+
+
+def _attention(wrong: list[Need], noted: list[Need], screen: Console, selection: Selection) -> None:
     colour = "red" if wrong else "yellow" if noted else "green"
-    screen.print(verdict if wrong else f"✓ {all_clear(noted)}", style=f"bold {colour}")
+    screen.print(_headline(wrong) if wrong else f"✓ {all_clear(noted)}", style=f"bold {colour}")
     told = wrong + noted
     _needs(told if selection.needs else grouped(told)[:ATTENTION_MAX], len(told), screen)
-    brief = screen.is_terminal and selection == Selection() and len(overview.workloads) > WORKLOADS_MAX
-    listed = {(need.node, need.workload) for need in wrong} if selection.needs or brief else overview.workloads
-    keys = in_order(key for key in overview.workloads if selection.has(*key) and key in listed)
+
+
+def _listed(overview: Overview, selection: Selection, only: Sequence[Need] | None) -> Sequence[Key]:
+    """The selected workloads, or `only` those among them that are in need."""
+    listed = overview.workloads if only is None else {(need.node, need.workload) for need in only}
+    return in_order(key for key in overview.workloads if selection.has(*key) and key in listed)
+
+
+def _tables(
+    overview: Overview, screen: Console, selection: Selection, keys: Sequence[Key], *, brief: bool
+) -> None:
     if not selection.needs and selection.workload is None:
         (_nodes if selection.wide else _node_lines)(overview, screen, selection)
     if keys or not brief:
@@ -117,23 +146,29 @@ def show(overview: Overview, screen: Console, settings: Settings, selection: Sel
         screen.print(
             f"{len(overview.workloads) - len(keys)} workloads are left out; --node lists them", style="dim"
         )
-    if selection.wide and not selection.needs:
-        if keys:
-            _sharing(overview, screen, keys)
-            _watched(overview, screen, keys)
-        if not brief:
-            observed = {key for key, demand in overview.demands.items() if demand.observe}
-            show_policies(
-                {key: overview.workloads[key] for key in keys}, settings.in_mode(overview.mode), screen, observed
-            )
-        _actions(overview, screen, selection)
-        if selection == Selection() and not brief:
-            _components(overview, screen)
-    if late := next((name for node, name in keys if (node, name) in overview.degraded), None):
-        screen.print(f"`piriscale why {late}` tells the cause and the remedy", style="dim")
-    if wrong and screen.is_terminal and not selection.needs and (selection.wide or brief):
-        screen.print(f"{verdict}: see above, or `piriscale status --needs`", style="bold red")  # it scrolled away
-    return not wrong
+
+
+def _details(
+    overview: Overview,
+    screen: Console,
+    settings: Settings,
+    selection: Selection,
+    keys: Sequence[Key],
+    *,
+    brief: bool,
+) -> None:
+    """The tables that only `--wide` has."""
+    if keys:
+        _sharing(overview, screen, keys)
+        _watched(overview, screen, keys)
+    if not brief:
+        observed = {key for key, demand in overview.demands.items() if demand.observe}
+        show_policies(
+            {key: overview.workloads[key] for key in keys}, settings.in_mode(overview.mode), screen, observed
+        )
+    _actions(overview, screen, selection)
+    if selection == Selection() and not brief:
+        _components(overview, screen)
 
 
 def _node_lines(overview: Overview, screen: Console, selection: Selection) -> None:
