@@ -236,8 +236,11 @@ def back(port: int) -> None:
     with ForeignClient(port) as client:
         client.state(NODE, ECU, lambda body: "actual" in body)  # by then it hears
         since = client.mark()
-        client.say(f"metrics/{NODE}/app/{ECU}", {"latency_ms": 20})
-        client.await_message("perf/recovered", since=since)
+        end = time.monotonic() + IN_FORCE_WITHIN_S
+        while not client.heard("perf/recovered", since):  # a further step of the search voids earlier samples
+            assert time.monotonic() < end, client.story(since)
+            client.say(f"metrics/{NODE}/app/{ECU}", {"latency_ms": 20})
+            time.sleep(REST_S)
         told = client.final(client.scale(NODE, ECU, target={"cpu_limit": FEW_CPU // 100}))
         assert told["outcome"] == "COMPLETED", told
         await_use(client, since)
