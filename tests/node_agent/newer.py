@@ -36,6 +36,8 @@ class NewerPodman:
         """Which updates, counted from 1, are carried out without an answer: the connection is closed."""
         self.nonsense = False
         """Answer GETs with something that is no JSON."""
+        self.get_errors: list[str] = []
+        """The next questions fail with these words."""
         self.gets = 0
         self.delays: dict[str, float] = {}
         """Seconds until the answer, by a part of the path."""
@@ -125,7 +127,13 @@ class _Handler(BaseHTTPRequestHandler):
             return
         if self._podman.nonsense:
             self._send(200, b"<html>")
-        elif self.path.endswith("/_ping"):
+        elif self._podman.get_errors:
+            self._answer(500, {"cause": "failed", "message": self._podman.get_errors.pop(0)})
+        else:
+            self._route()
+
+    def _route(self) -> None:
+        if self.path.endswith("/_ping"):
             self._answer(200, {})
         elif self.path.endswith("/info"):
             self._answer(200, {"version": {"Version": self._podman.version}})

@@ -220,6 +220,17 @@ class TestConnection:
         with pytest.raises(RuntimeTimeoutError):
             runtime.resolve("app")
 
+    def test_a_question_is_asked_again_when_a_process_ended_under_podmans_eyes(self, make):
+        podman, runtime = make("4.3.1")
+        podman.get_errors = ["read /proc/25900/cgroup: no such process"]
+        assert runtime.resolve("app").id == ID
+
+    def test_another_refusal_is_final(self, make):
+        podman, runtime = make("4.3.1")
+        podman.get_errors = ["database is corrupt"]
+        with pytest.raises(RuntimeRefusedError, match="corrupt"):
+            runtime.resolve("app")
+
     def test_an_update_is_never_sent_twice(self, make: Make) -> None:
         """Nobody knows whether the first was carried out, and a second might overtake a newer one."""
         podman, runtime = make("5.4.2")

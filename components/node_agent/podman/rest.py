@@ -42,6 +42,8 @@ ROOTFUL_URL: Final = "unix:///run/podman/podman.sock"
 
 _NEVER_SENT = (FileNotFoundError, ConnectionRefusedError, PermissionError, BlockingIOError)
 _GONE: Final = "no such container"
+_GONE_PROCESS: Final = "no such process"
+"""Podman 4.3 fails an `inspect` if the container's process ends while it reads /proc."""
 _GONE_SCOPE: Final = ".scope not found"
 _STORED: Final = {
     "CpuShares": ("cpu", "shares"),
@@ -247,12 +249,15 @@ class PodmanRest:
         return self._ask(question, timeout_s)
 
     def _ask(self, question: Callable[[], Any], timeout_s: float | None = None) -> Any:
-        """The answer to a question. It is asked once more if a kept-alive connection turns out to be dead."""
+        """The answer to a question. It is asked once more if a kept connection or a process has just ended."""
         try:
             with self._errors(timeout_s):
                 return question()
         except RuntimeTimeoutError as error:
             if not isinstance(error.__cause__, APIError) or timed_out(error.__cause__):
+                raise
+        except RuntimeRefusedError as error:
+            if _GONE_PROCESS not in str(error):
                 raise
         with self._errors(timeout_s):
             return question()
