@@ -4202,6 +4202,9 @@ components:
         below:
           type: boolean
           description: 'true: a lower value is worse; absent: only for throughput'
+        from_kernel:
+          type: boolean
+          description: 'true: the metric is the kernel''s word on a service'
       required:
       - metric
       - value
@@ -4945,6 +4948,9 @@ components:
           maxLength: 4096
           type: string
           description: the reason for CANNOT_TELL, in words
+        from_kernel:
+          type: boolean
+          description: 'true: the metric is the kernel''s word on a service'
       type: object
       required:
       - event_id

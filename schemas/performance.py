@@ -16,13 +16,20 @@ LOWER_IS_WORSE: Final = frozenset({"throughput"})
 HELD_BACK: Final = "piriscale.held_back_percent"
 """The kernel's word that a service is late: its throttled periods, or else its time behind others.
 
-Applications name their metrics freely, so a new name of ours has a prefix.
+Applications may use every name outside `USE_METRICS`, this one too. So `from_kernel` tells it, not its name.
 """
-USE_METRICS: Final = frozenset({"cpu_percent", "throttled_percent", "memory_percent", HELD_BACK})
+USE_METRICS: Final = frozenset({"cpu_percent", "throttled_percent", "memory_percent"})
 START_MAX_S: Final = 120.0
 """A container that has not answered its source by then is taken to run."""
 NEEDLESS: Final = "; the raise was needless"
 """Ends the message of an effect whose metric became better by itself."""
+
+FromKernel = Annotated[bool | None, Field(description="true: the metric is the kernel's word on a service")]
+
+
+def measured_by_app(metric: str, *, from_kernel: bool | None) -> bool:
+    """Whether the application measures a metric. The others only tell how its limits hold it back."""
+    return not from_kernel and metric not in USE_METRICS
 
 
 class RaiseVerdict(StrEnum):
@@ -85,6 +92,7 @@ class Indicator(Frozen):
     value: Annotated[float, Field(allow_inf_nan=False)]
     threshold: Annotated[float, Field(allow_inf_nan=False)]
     below: bool | None = Field(None, description="true: a lower value is worse; absent: only for throughput")
+    from_kernel: FromKernel = None
 
     @property
     def lower_is_worse(self) -> bool:
@@ -93,13 +101,13 @@ class Indicator(Frozen):
 
     @property
     def is_app_metric(self) -> bool:
-        """Whether the application measures it. The other metrics only tell how much of a limit is used."""
-        return self.metric not in USE_METRICS
+        """Whether the application measures it."""
+        return measured_by_app(self.metric, from_kernel=self.from_kernel)
 
     @property
     def tells_lateness(self) -> bool:
         """Whether somebody waits while it is over its threshold."""
-        return self.is_app_metric or self.metric == HELD_BACK
+        return self.metric not in USE_METRICS
 
     @property
     def own(self) -> bool:
@@ -241,6 +249,12 @@ class PerfEffect(Message):
     message: Text = ""
     verdict: RaiseVerdict | None = Field(None, description="absent: the sender tells only `helped`")
     doubt: Text | None = Field(None, description="the reason for CANNOT_TELL, in words")
+    from_kernel: FromKernel = None
+
+    @property
+    def is_app_metric(self) -> bool:
+        """Whether the application measures its metric."""
+        return measured_by_app(self.metric, from_kernel=self.from_kernel)
 
     @property
     def judged(self) -> RaiseVerdict:

@@ -10,7 +10,7 @@ from components.common.settings_lookup import names_workload
 from components.common.signs import Signs
 from schemas.enums import WorkloadClass
 from schemas.labels import OwnPolicy
-from schemas.performance import HELD_BACK, USE_METRICS
+from schemas.performance import HELD_BACK, USE_METRICS, measured_by_app
 
 CPU: Final = "cpu_percent"
 THROTTLED: Final = "throttled_percent"
@@ -24,6 +24,12 @@ class Threshold:
     metric: str
     value: float
     lower_is_worse: bool = False
+    from_kernel: bool = False
+
+    @property
+    def is_app_metric(self) -> bool:
+        """Whether the application measures its metric."""
+        return measured_by_app(self.metric, from_kernel=self.from_kernel)
 
 
 @dataclass(frozen=True)
@@ -54,8 +60,11 @@ def rules_of(settings: Settings, workload: str, labels: OwnPolicy | None, *, len
     thresholds, has_metric = thresholds_of(found) if found else [], bool(found and found.app_thresholds)
     service = policy.workload_class is WorkloadClass.SERVICE
     asked = has_metric and _is_asked(settings, workload, labels)
-    if service or (asked and policy.startup is None and any(one.metric == CPU for one in thresholds)):
-        thresholds.append(Threshold(HELD_BACK, min(policy.throttled_percent, policy.pressure_percent)))
+    metrics = {one.metric for one in thresholds}
+    kernel_watches = service or (asked and policy.startup is None and CPU in metrics)
+    if kernel_watches and HELD_BACK not in metrics:  # an event cannot tell two metrics of one name apart
+        percent = min(policy.throttled_percent, policy.pressure_percent)
+        thresholds.append(Threshold(HELD_BACK, percent, from_kernel=True))
     if service and CPU not in named:  # a service that is only busy is not late
         thresholds = [one for one in thresholds if one.metric != CPU]
     return Rules(

@@ -168,4 +168,10 @@ class Window:
         metric, below = self.threshold.metric, self.threshold.lower_is_worse
         value = (median_low if below else median_high)(value for _, value in self._samples)
         unusual = below if below != (metric in LOWER_IS_WORSE) else None
-        return Indicator(metric=metric, value=value, threshold=self.threshold.value, below=unusual)
+        return Indicator(
+            metric=metric,
+            value=value,
+            threshold=self.threshold.value,
+            below=unusual,
+            from_kernel=self.threshold.from_kernel or None,
+        )

@@ -17,7 +17,7 @@ from components.monitoring_server.window import Window
 from schemas.limits import SCALED
 from schemas.metrics import AppMetrics, ContainerUse
 from schemas.node import ContainerReport
-from schemas.performance import HELD_BACK, START_MAX_S, USE_METRICS, Ending
+from schemas.performance import HELD_BACK, START_MAX_S, Ending
 
 EPISODES_SOON: Final = 10
 """This many episodes may begin in a burst; after that, one per second."""
@@ -88,7 +88,7 @@ class Workload:
         self.last_episode: Episode | None = None
         self.changed_at = self.acted_at = NEVER
         """When the workload's limits last changed; when they did, or an event was raised. Monotonic seconds."""
-        of_app = [one for one in rules.thresholds if one.metric not in USE_METRICS]
+        of_app = [one for one in rules.thresholds if one.is_app_metric]
         self._paces = {one.metric: self._paces.get(one.metric) or Pace() for one in of_app}
         self.app_windows = tuple(Window(one, rules.settings, self._paces[one.metric]) for one in of_app)
         self.meters = {window: TrendMeter(window.threshold) for window in self.app_windows}

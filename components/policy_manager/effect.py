@@ -6,7 +6,7 @@ from typing import Final, Self
 
 from components.common.signs import Signs
 from schemas.limits import ROOMS, Amount, Limits
-from schemas.performance import USE_METRICS, PerfEvent, Trend
+from schemas.performance import PerfEvent, Trend, measured_by_app
 from schemas.wording import compared
 
 LEAST_CHANGE: Final = 0.1
@@ -23,6 +23,7 @@ class Reading:
     value: float
     threshold: float | None = None
     lower_is_worse: bool = False
+    from_kernel: bool = False
     used: Amount
     throttled: bool = False
     trend: Trend | None = None
@@ -34,9 +35,14 @@ class Reading:
         return (before.value - self.value) / max(abs(before.value), 1e-9) * (-1 if self.lower_is_worse else 1)
 
     @property
+    def is_app_metric(self) -> bool:
+        """Whether the application measures it."""
+        return measured_by_app(self.metric, from_kernel=self.from_kernel)
+
+    @property
     def in_time(self) -> bool:
         """Whether it is an application's metric, and within its threshold."""
-        if self.threshold is None or self.metric in USE_METRICS:
+        if self.threshold is None or not self.is_app_metric:
             return False
         return self.value >= self.threshold if self.lower_is_worse else self.value <= self.threshold
 
@@ -80,6 +86,7 @@ def reading_of(event: PerfEvent, now: float, signs: Signs) -> Reading | None:
         value=worst.value,
         threshold=worst.threshold,
         lower_is_worse=worst.lower_is_worse,
+        from_kernel=bool(worst.from_kernel),
         used=used_by(event),
         throttled=event.strain is not None and signs.cpu(0, None, event.strain).throttled,
         trend=trend_of(event, worst.metric),
@@ -135,7 +142,7 @@ class Result:
     def __str__(self) -> str:
         before, after = worst_before(self.steps), self.after
         target = {name: limit for step in self.steps for name, limit in step.target.items()}
-        if before.metric in USE_METRICS:
+        if not before.is_app_metric:
             kinds = [kind for name, kind in ROOMS.items() if name in target] or list(ROOMS.values())
             return f"now uses {', '.join(f'{kind.show(kind.room(after.used))} {kind.noun}' for kind in kinds)}"
         changes = compared(Limits.model_validate(self.came_from), "→", Limits.model_validate(target))

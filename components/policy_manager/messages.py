@@ -104,6 +104,7 @@ def effects_of(
             node=node,
             workload_id=workload,
             metric=before.metric,
+            from_kernel=before.from_kernel or None,
             before=before.value,
             after=result.after.value,
             threshold=result.after.threshold,

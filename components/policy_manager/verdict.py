@@ -13,7 +13,7 @@ from components.policy_manager.effect import Reading, Result, Step, rounded, tre
 from components.policy_manager.facts import Facts
 from components.policy_manager.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, GaveUp, Record
 from schemas.diagnosis import Bottleneck
-from schemas.performance import USE_METRICS, Ending, PerfEvent, PerfRecovered, RaiseVerdict
+from schemas.performance import Ending, PerfEvent, PerfRecovered, RaiseVerdict
 
 CLEAR_DROP: Final = 0.3
 """A use has clearly dropped when it is lower by this share."""
@@ -52,14 +52,14 @@ def while_late(facts: Facts, previous: Reading | None) -> Record:
     before = worst_before(steps)
     if now.metric != before.metric:  # such as a metric that fell silent; the raises wait for its return
         return record
-    better = now.metric in USE_METRICS or now.better_than(before)
+    better = not now.is_app_metric or now.better_than(before)
     if _files_never_fit(facts, steps):  # any cache helps a little
         better = _half_as_good(before, now)
     if better and not episode.steps:
         return record
     record = _with_result(facts, result := _result(facts, steps, now, better=better))
     if better and not _out_of_patience(facts, now):
-        return record.with_episode(judged=None if now.metric in USE_METRICS else result)
+        return record.with_episode(judged=result if now.is_app_metric else None)
     return _give_up(replace(facts, record=record), result, undo=facts.policy.undo and not better)
 
 
@@ -147,7 +147,7 @@ def _last_new_high(steps: Sequence[Step]) -> float:
 
 def _out_of_patience(facts: Facts, now: Reading) -> bool:
     """Whether `patience` is set, and so many raises in a row have left the application's metric as it was."""
-    if facts.patience is None or now.metric in USE_METRICS:
+    if facts.patience is None or not now.is_app_metric:
         return False
     last = facts.episode.steps[-facts.patience :]
     return len(last) == facts.patience and all(now.same(step.before) for step in last)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from schemas.performance import PerfDegraded
+from schemas.performance import PerfDegraded, PerfEffect
 
 SERVICE = {"threshold_ms": None, "labels": {"class": "service"}}
 
@@ -22,6 +22,7 @@ def test_the_one_label_makes_a_service_ready_for_its_next_peak_beside_a_job(queu
     camera.load, throttled = 0.6, camera.throttled
     vehicle.wait(5)
     assert camera.throttled - throttled <= 2
+    assert {one.is_app_metric for one in vehicle.all(PerfEffect) if one.workload_id == "camera"} == {False}
 
 
 def test_a_service_that_waits_for_a_processor_gets_weight_and_keeps_it(queues):

@@ -43,6 +43,7 @@ def test_a_saturated_service_is_late_after_two_fast_samples_and_recovers_when_it
     assert run(monitor, 20, 280) + run(monitor, 1, 300, 100, every_s=0.1) == []
     (event,) = run(monitor, 1, 300, 100, every_s=0.1)
     assert [(one.metric, one.value) for one in event.indicators] == [(HELD_BACK, 100)] and not event.starting
+    assert event.indicators[0].tells_lateness and not event.indicators[0].is_app_metric
     assert [type(one) for one in run(monitor, 5, 280)] == [PerfRecovered]
     assert monitor.health.watched_by == "kernel"
 
@@ -162,8 +163,17 @@ def test_what_a_service_depends_on_is_watched_through_it(caller):
     assert (monitor.health.watched_by, monitor.health.starving, monitor.health.attention) == ("caller", None, None)
 
 
-def test_an_applications_metric_may_be_called_held_back_percent():
-    monitor = MonitorDriver(ThresholdSettings(workload="nav", above={"held_back_percent": 20}))
-    sample = AppMetrics(node="hpc-1", workload_id="nav", values={"held_back_percent": 50})
+@pytest.mark.parametrize("labels", [{}, SERVICE])
+@pytest.mark.parametrize("name", ["held_back_percent", HELD_BACK])
+def test_an_applications_metric_may_have_the_name_of_the_kernels(name, labels):
+    monitor = MonitorDriver(ThresholdSettings(workload="nav", above={name: 20}))
+    monitor.report(report(**labels))
+    sample = AppMetrics(node="hpc-1", workload_id="nav", values={name: 50})
     heard = [one for _ in range(5) for one in monitor.hear(sample) if isinstance(one, PerfDegraded)]
     assert [(one.value, one.is_app_metric) for one in heard[0].indicators] == [(50, True)]
+
+
+def test_the_kernels_word_is_never_told_under_a_name_that_the_application_has_taken():
+    monitor = MonitorDriver(ThresholdSettings(workload="nav", above={HELD_BACK: 20}))
+    monitor.report(report(**SERVICE))
+    assert HELD_BACK not in {one.metric for event in run(monitor, 30, 300, 100) for one in event.indicators}

@@ -47,7 +47,7 @@ from components.tools.overview.decisions import (
 from components.tools.overview.words import joined, listed
 from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.limits import Limits
-from schemas.performance import USE_METRICS, PerfEffect, PerfOutcome
+from schemas.performance import PerfEffect, PerfOutcome
 from schemas.scaling import OURS, Cause, ScalingStatus
 from schemas.topics import Role
 from schemas.wording import describe, for_people
@@ -110,7 +110,7 @@ class Entry:
         """Whether it was not done, or did not help."""
         done = self.end.outcome == EventOutcome.COMPLETED
         idle = self.end.outcome == EventOutcome.NOT_REQUIRED and self.end.reason is None
-        in_vain = self.effect is not None and self.effect.metric not in USE_METRICS and self.effect.judged.in_vain
+        in_vain = self.effect is not None and self.effect.is_app_metric and self.effect.judged.in_vain
         return not (done or idle) or in_vain or self.observed
 
     def row(self, times: int = 1) -> tuple[str | Text, ...]:

@@ -6,7 +6,7 @@ from components.tools.overview.words import compared, joined, measure, number
 from schemas.allocation import WorkloadDemand
 from schemas.enums import CauseType, Reason
 from schemas.limits import KINDS, Limits
-from schemas.performance import USE_METRICS, PerfEffect, PerfOutcome, PerfState
+from schemas.performance import PerfEffect, PerfOutcome, PerfState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from schemas.wording import describe, for_people
 
@@ -82,7 +82,7 @@ def would_meet(demand: WorkloadDemand | None) -> str:
 
 def verdict_of(effect: PerfEffect) -> str:
     """Whether a scaling helped. Only the application's own metric can tell: more use is not yet help."""
-    if effect.metric in USE_METRICS:
+    if not effect.is_app_metric:
         return "use afterwards"
     return effect.judged.words
 
@@ -91,7 +91,7 @@ def result_of(effect: PerfEffect | None) -> str:
     """What a scaling did: "helped: 900 → 95 ms (threshold 300)", or what is now used; empty: not known (yet)."""
     if effect is None:
         return ""
-    if effect.metric in USE_METRICS:
+    if not effect.is_app_metric:
         return for_people(effect.message) or f"now {measure(effect.metric, effect.after)}"
     threshold = None if effect.threshold is None else f"(threshold {number(effect.threshold)})"
     result = joined(f"{verdict_of(effect)}:", compared(effect.metric, effect.before, "→", effect.after), threshold)

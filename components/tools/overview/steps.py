@@ -30,7 +30,6 @@ from schemas.message import Message
 from schemas.node import UpdateReply, UpdateRequest
 from schemas.operations import ComponentStatus, DeadLetter
 from schemas.performance import (
-    USE_METRICS,
     Ending,
     PerfDegraded,
     PerfEffect,
@@ -274,7 +273,7 @@ def _of_update(one: _Update, why: str) -> _Words:
 
 def level_of_effect(effect: PerfEffect) -> Level:
     """Use alone is neither good nor bad news."""
-    if effect.metric in USE_METRICS or effect.judged is RaiseVerdict.CANNOT_TELL:
+    if not effect.is_app_metric or effect.judged is RaiseVerdict.CANNOT_TELL:
         return Level.QUIET
     return Level.GOOD if effect.helped else Level.WARN
 
