@@ -187,16 +187,18 @@ class TestWhereItCannotBeKnown:
         "unshare", [["--net"], ["--pid", "--fork", "--mount-proc"]], ids=["network", "processes"]
     )
     def test_from_another_namespace(self, place: Place, unshare: list[str]) -> None:
-        asked = (
-            "import sys; from components.node_agent.podman.adapter import PodmanRuntime as P; "
-            "p = P(sys.argv[1], 5.0); p.containers(fresh=True); "
-            "print(p.has_ended(sys.argv[2]), p.origin == sys.argv[3])"
-        )
-        place.wait_for_end()
-        words = [place.podman.url, place.box.id, place.runtime.origin]
-        for prefix, said in ((["unshare", *unshare], f"False {unshare != ['--net']}"), ([], "True True")):
-            told = subprocess.run([*prefix, sys.executable, "-c", asked, *words], check=False, capture_output=True)
-            assert told.stdout.decode().strip() == said, told.stderr
+        def answer(*prefix: str) -> str:
+            """Whether any of many looks saw the end, and whether the origin is ours."""
+            asked = (
+                "import sys; from components.node_agent.podman.adapter import PodmanRuntime as P; "
+                "p = P(sys.argv[1], 5.0); p.containers(fresh=True); "
+                "print(any(p.has_ended(sys.argv[2]) for _ in range(100)), p.origin == sys.argv[3])"
+            )
+            words = [place.podman.url, place.box.id, place.runtime.origin]
+            return subprocess.check_output([*prefix, sys.executable, "-c", asked, *words], text=True).strip()
+
+        wait_for(lambda: answer() == "True True", "a process of our namespaces sees the end", 60)
+        assert answer("unshare", *unshare) == f"False {unshare != ['--net']}"
 
 
 @pytest.mark.parametrize("kills", [20, pytest.param(300, marks=pytest.mark.slow)])
