@@ -155,13 +155,28 @@ class Vehicle:
             lambda: self.publish(f"metrics/{NODE}/app/{workload}", latency_ms=latency_ms),
         )
 
+    def lower_to_its_use(self, workload):
+        """Returns when a sample shows it at its limit. Before that, an event would find nothing short."""
+        since = len(self.messages)
+        assert self.scale(workload, cpu_limit=BUSY_CPU)["outcome"] == "COMPLETED"
+
+        def at_its_limit():
+            return any(
+                one["limits"]["cpu_limit"] == BUSY_CPU and one["usage"].get("cpu", 0) > 0.9 * BUSY_CPU
+                for sample in self.published(f"metrics/{NODE}/containers", since)
+                for one in sample["containers"]
+                if one["workload_id"] == workload
+            )
+
+        self.until(f"sample of {workload} at its limit", at_its_limit)
+
     def relieve(self, workload):
         """The whole chain: a workload is lowered by hand, is slow, is raised, and recovers.
 
         Slow samples may still arrive after the raise. It is then rightly undone, so it need not last.
         """
         since = len(self.messages)
-        assert self.scale(workload, cpu_limit=BUSY_CPU)["outcome"] == "COMPLETED"
+        self.lower_to_its_use(workload)
         self.degrade(workload, outcome="COMPLETED")
         self.recover(workload)
         done = self.published("scaling/status", since, workload_id=workload, outcome="COMPLETED")
