@@ -1,8 +1,11 @@
-"""The one table of released modules that have moved. It stands here because all three packages need it."""
+"""Keeps released modules importable after they have moved. It stands here because all three packages need it."""
 
 import importlib
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from importlib.abc import Loader, MetaPathFinder
+from importlib.machinery import ModuleSpec
+from types import ModuleType
 from typing import Any, Final
 
 MOVED: Final = {
@@ -32,3 +35,22 @@ def forwarded(old: str) -> Callable[[str], Any]:
         return public[name]
 
     return find
+
+
+def forward_modules(package: str, moved: Mapping[str, str]) -> None:
+    """Let each old path in `moved`, which is relative to `package`, import the very module that it maps to."""
+    sys.meta_path.append(_MovedModules({f"{package}.{old}": new for old, new in moved.items()}))
+
+
+class _MovedModules(MetaPathFinder, Loader):
+    """An import hook. Python asks it only for modules that no file provides."""
+
+    def __init__(self, moved: Mapping[str, str]) -> None:
+        self._moved = moved
+
+    def find_spec(self, fullname: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        return ModuleSpec(fullname, self) if fullname in self._moved else None
+
+    def exec_module(self, module: ModuleType) -> None:
+        # An import returns what is in `sys.modules` afterwards, not the empty module that it was given.
+        sys.modules[module.__name__] = importlib.import_module(self._moved[module.__name__])

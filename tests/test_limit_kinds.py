@@ -9,8 +9,8 @@ import pytest
 
 from components.common.component import Instant
 from components.common.settings import Settings
-from components.node_agent.podman.kinds import CGROUP_KINDS, CgroupKind
-from components.node_agent.podman.rest import before, full_set, resources_for
+from components.node_agent.podman.api.rest import before, full_set, resources_for
+from components.node_agent.podman.cgroup.kinds import CGROUP_KINDS, CgroupKind
 from components.resource_manager.ledger import Ledger
 from components.resource_manager.live import Live
 from components.resource_manager.recording import rollback_of
@@ -25,8 +25,8 @@ from tests.fixtures.podman import MakeBox
 from tests.fixtures.podman import box as box
 from tests.fixtures.podman import private_podman as private_podman
 from tests.node_agent.conftest import update as update
-from tests.node_agent.test_cgroups import CONTAINER, ID, SYSTEMD, Tree, crun_with_systemd, hybrid
-from tests.node_agent.test_plan import HOST, OWN, UNLIMITED
+from tests.node_agent.podman.cgroup.test_cgroups import CONTAINER, ID, SYSTEMD, Tree, crun_with_systemd, hybrid
+from tests.node_agent.podman.cgroup.test_plan import HOST, OWN, UNLIMITED
 from tests.node_agent.updater import Updater
 
 
@@ -182,8 +182,10 @@ def test_it_can_be_asked_for_on_the_command_line(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str
 ) -> None:
     asked: list[ScalingAction] = []
-    monkeypatch.setattr("components.tools.cli.scale.Session", lambda *_: nullcontext())
-    monkeypatch.setattr("components.tools.cli.scale._follow", lambda _, action, *__, **___: asked.append(action))
+    monkeypatch.setattr("components.tools.cli.commands.scale.Session", lambda *_: nullcontext())
+    monkeypatch.setattr(
+        "components.tools.cli.commands.scale._follow", lambda _, action, *__, **___: asked.append(action)
+    )
     (tmp_path / "piriscale.toml").touch()
 
     with step(1, "`option` and `parse`"):

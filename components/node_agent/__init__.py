@@ -1,9 +1,8 @@
 """NodeAgent: owner of the actual state. Writes limits through the runtime, reads the truth from the kernel.
 
-`agent` is the component. An update passes `commands`, `turns` and `update`; `store` keeps its intent on disk.
-`observe` reads containers, `meters`, `identity`, `members` and `endings` interpret them, and `reporter` makes the
-messages that `snapshots` and `sampling` publish. `telemetry` is about the whole node. `work` runs what blocks.
-`runtime` is the protocol that `podman` and `simulated` implement.
+`agent` is the component. `updating` changes limits, and `observing` reports limits and usage. Both reach
+containers through the protocol in `runtime`, which `podman` and `simulated` implement. `meters` computes usage
+from the kernel's counters, `identity` finds a container's stable name and settings, and `work` runs what blocks.
 """
 
 import time
@@ -15,10 +14,14 @@ from components.common.pullpiri.labels import with_model_labels
 from components.common.settings import Settings, state_directory
 from components.node_agent.agent import NodeAgent
 from components.node_agent.identity import scales_unit
+from components.node_agent.moved import MOVED_MODULES
+from components.node_agent.observing.telemetry import MachineUse
 from components.node_agent.runtime import ContainerRuntime
-from components.node_agent.store import FileStore, machine_id
-from components.node_agent.telemetry import MachineUse
+from components.node_agent.updating.store import FileStore, machine_id
 from schemas.metrics import NodeMetrics
+from schemas.moved import forward_modules
+
+forward_modules(__name__, MOVED_MODULES)
 
 
 def build(settings: Settings, post: Callable[[object], None]) -> Component:
@@ -59,7 +62,7 @@ def _runtime(settings: Settings) -> tuple[ContainerRuntime, Callable[[str], Node
         simulated = populated(mine.simulated_containers, mine.capacity)
         return simulated, simulated.node_use
     from components.node_agent.podman.adapter import PodmanRuntime
-    from components.node_agent.podman.rest import default_url
+    from components.node_agent.podman.api.rest import default_url
 
     runtime = PodmanRuntime(
         mine.podman_url or default_url(),

@@ -9,17 +9,17 @@ from components.common.component import CallFailed, Component, Instant, Output
 from components.common.labelled import policy_for
 from components.common.policy_settings import PolicySettings
 from components.common.settings import Settings
-from components.node_agent.commands import Commands
 from components.node_agent.identity import labelled_policy
-from components.node_agent.observe import Observation, Observer
-from components.node_agent.reporter import Reporter
+from components.node_agent.observing.observe import Observation, Observer
+from components.node_agent.observing.reporter import Reporter
+from components.node_agent.observing.sampling import Bursts, Sampler
+from components.node_agent.observing.snapshots import DEBOUNCE_S, Snapshots, StatusRequests
+from components.node_agent.observing.telemetry import Info
 from components.node_agent.runtime import Container, ContainerRuntime, ContainersChanged, RuntimeFound, RuntimeLost
-from components.node_agent.sampling import Bursts, Sampler
-from components.node_agent.snapshots import DEBOUNCE_S, Snapshots, StatusRequests
-from components.node_agent.store import IntentStore
-from components.node_agent.telemetry import Info
-from components.node_agent.turns import ACTIVE_MAX, Settling
-from components.node_agent.update import UpdateProcedure
+from components.node_agent.updating.commands import Commands
+from components.node_agent.updating.store import IntentStore
+from components.node_agent.updating.update import UpdateProcedure
+from components.node_agent.updating.write_queue import ACTIVE_MAX, Settling
 from components.node_agent.work import Done
 from schemas.codec import BadRequest
 from schemas.enums import SnapshotTrigger

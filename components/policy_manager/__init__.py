@@ -1,12 +1,11 @@
 """PolicyManager: shares each node between its workloads, and answers each performance event.
 
-    samples ─▶ signs ─▶ estimate ─▶ next_need() ─▶ demand() ─▶ allocate() ─▶ reconcile() ─▶ scaling/action
+    samples ─▶ measurement ─▶ inputs ─▶ rules ─▶ allocation ─▶ output ─▶ scaling/action
 
-Read `law.py`, `estimate.py`, `demand.py`, `allocate.py` and `reconcile.py` first. They are pure, and so are
-`episodes.py` (what an event changes) and `verdict.py` (whether it helped). The inputs are `record.py` (stored) and
-`fleet.py` (reported). `events.py` and `reports.py` have the handlers that edit them.
+These five packages are pure. `handlers` runs them, `state` holds their inputs, and `storage` keeps those on disk.
+`manager` is the component. `sizing` computes the advice of `piriscale recommend`, and steers nothing.
 
-It reserves nothing and touches no runtime: ResourceManager alone grants.
+PolicyManager reserves nothing and touches no runtime: ResourceManager alone grants capacity.
 """
 
 import uuid
@@ -15,8 +14,12 @@ from collections.abc import Callable
 from components.common.component import Component
 from components.common.pullpiri.policies import with_models
 from components.common.settings import Settings, state_directory
-from components.policy_manager.journal import Journal
 from components.policy_manager.manager import PolicyManager
+from components.policy_manager.moved import MOVED_MODULES
+from components.policy_manager.storage.journal import Journal
+from schemas.moved import forward_modules
+
+forward_modules(__name__, MOVED_MODULES)
 
 
 def build(settings: Settings, post: Callable[[object], None]) -> Component:

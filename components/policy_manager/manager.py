@@ -12,12 +12,12 @@ from components.common.durable import Durable
 from components.common.pauses import after
 from components.common.settings import Settings
 from components.common.storage import StorageError
-from components.policy_manager import events, reports
-from components.policy_manager.exposition import present
-from components.policy_manager.journal import Journal
-from components.policy_manager.messages import identity_of, outcome_of
-from components.policy_manager.settling import retained, settle
+from components.policy_manager.handlers import events, reports
+from components.policy_manager.handlers.node_pass import retained, settle
+from components.policy_manager.output.exposition import present
+from components.policy_manager.output.messages import identity_of, outcome_of
 from components.policy_manager.state import State, Work
+from components.policy_manager.storage.journal import Journal
 from schemas.allocation import WorkloadDemand
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import EventOutcome, Reason

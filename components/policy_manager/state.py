@@ -13,19 +13,19 @@ from components.common.labelled import named_uses, policy_for, stable_name, thre
 from components.common.pauses import Pause, pause_of
 from components.common.repeater import Repeater
 from components.common.settings import Settings
-from components.policy_manager.background import why_not_yielding
-from components.policy_manager.exposition import Counts
-from components.policy_manager.facts import Facts
-from components.policy_manager.fleet import Node, Workload
-from components.policy_manager.journal import Change, Decided, Journal, Key
-from components.policy_manager.messages import Stamp, outcome_of
-from components.policy_manager.migrations import LegacyRecord
-from components.policy_manager.record import Record
-from components.policy_manager.shortage import MEMORY_METRIC
+from components.policy_manager.allocation.background import why_not_yielding
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.fleet import Node, Workload
+from components.policy_manager.inputs.record import Record
+from components.policy_manager.measurement.tuning import STALE_S
+from components.policy_manager.measurement.usage import Usage
+from components.policy_manager.output.exposition import Counts
+from components.policy_manager.output.messages import Stamp, outcome_of
+from components.policy_manager.rules.bottlenecks import MEMORY_METRIC
 from components.policy_manager.sizing import Sizing
 from components.policy_manager.sizing.store import file_beside
-from components.policy_manager.tuning import STALE_S
-from components.policy_manager.usage import Usage
+from components.policy_manager.storage.journal import Change, Decided, Journal, Key
+from components.policy_manager.storage.migrations import LegacyRecord
 from schemas.enums import EventOutcome, Reason
 from schemas.labels import OwnPolicy
 from schemas.performance import PerfOutcome

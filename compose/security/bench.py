@@ -16,9 +16,9 @@ from typing import Any, Final
 from broker.access import PER_NODE
 from broker.mosquitto import find_mosquitto
 from broker.secured import GUESTS_PORT, PORT
-from components.node_agent.podman.private import PrivatePodman, PrivatePodmanError, missing
 from components.tools.cli.assembly import ROLES, WITH_DATABASE
 from components.tools.cli.demo.applications import child, free_port, last_lines
+from components.tools.cli.demo.private_podman import PrivatePodman, PrivatePodmanError, missing
 
 # 198.18.0.0/15 is set aside for benchmarks (RFC 2544), so no real network uses it.
 _NETWORK: Final = f"198.18.{os.getpid() % 250 + 1}"

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.baselines import cpu_seconds, resident_mib
 from tests.bench.in_force import ECU, FEW_CPU, REST_S, Taken, await_use, back, one_scaling, quota_file, sections
 from tests.bench.report import Report, quantile

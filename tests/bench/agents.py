@@ -13,8 +13,8 @@ from components.common.settings import Settings
 from components.common.shell.logs import start_logging
 from components.common.shell.run import Process
 from components.node_agent import build
+from components.tools.cli.commands.up import EventLog
 from components.tools.cli.identity import connector_for
-from components.tools.cli.up import EventLog
 
 
 def node_name(number: int) -> str:

@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.demo.private_podman import PrivatePodman
 
 
 class BareRest(http.client.HTTPConnection):

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import psutil
 
-from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.baselines import cpu_seconds
 from tests.bench.drive.contenders import Contender
 from tests.bench.drive.play import SETTLE_S, node_under, start_containers, users_of

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import psutil
 
-from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.footprint import NODE, one_process
 from tests.bench.report import Report, quantile
 from tests.fixtures.broker import running_broker

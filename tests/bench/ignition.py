@@ -17,8 +17,8 @@ from typing import NamedTuple
 
 import psutil
 
-from components.node_agent.podman.private import PrivatePodman
 from components.tools.cli.assembly import ROLES, WITH_DATABASE
+from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.report import Report
 from tests.bench.scale import Progress, Scale
 from tests.fixtures.broker import free_port, running_broker

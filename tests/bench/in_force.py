@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.baselines import BareRest, update_by_command
 from tests.bench.floor import Floor, chain_of
 from tests.bench.report import Report, quantile

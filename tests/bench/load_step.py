@@ -6,7 +6,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from components.node_agent.sampling import ASLEEP_S
+from components.node_agent.observing.sampling import ASLEEP_S
 from tests.bench.against_release import up_of
 from tests.bench.report import Report, quantile
 from tests.fixtures.podman import Box

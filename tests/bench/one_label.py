@@ -10,7 +10,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.idle import cpu_seconds
 from tests.bench.report import Report
 from tests.fixtures import programs

@@ -19,7 +19,7 @@ from typing import NamedTuple
 from rich.console import Console
 from rich.table import Table
 
-from components.node_agent.podman.private import PrivatePodman, PrivatePodmanError
+from components.tools.cli.demo.private_podman import PrivatePodman, PrivatePodmanError
 from tests.fixtures.broker import free_port
 from tests.fixtures.database import write_rows
 from tests.fixtures.programs import XZ, nginx, program, sqlite, text

@@ -3,7 +3,7 @@
 import pytest
 from rich.console import Console
 
-from components.node_agent.podman.private import missing
+from components.tools.cli.demo.private_podman import missing
 from tests.bench.__main__ import BENCHMARKS, measure
 from tests.bench.growth import exponent
 from tests.bench.report import Figure, quantile, show

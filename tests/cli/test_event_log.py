@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from components.tools.cli.up import SUBJECTS_MAX, EventLog
+from components.tools.cli.commands.up import SUBJECTS_MAX, EventLog
 from schemas.enums import (
     ActionOutcome,
     CauseType,

@@ -9,8 +9,8 @@ from components.action_controller.journal import Journal as Inbox
 from components.common.component import Instant
 from components.common.pauses import Pause
 from components.common.settings import Settings, load_settings
-from components.policy_manager.journal import Change
-from components.policy_manager.journal import Journal as Decisions
+from components.policy_manager.storage.journal import Change
+from components.policy_manager.storage.journal import Journal as Decisions
 from components.tools.cli import journals
 from components.tools.cli.assembly import temporary_name
 from components.tools.cli.journals import add_journals, as_kept

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from schemas.enums import ActionOutcome, Phase
+from tests.cli.commands.test_scale import controller, status_of
 from tests.cli.system import PATIENCE_S, PROGRAM, Configuration
-from tests.cli.test_scale import controller, status_of
 from tests.fixtures.broker import RunningBroker
 
 SCALE = ("scale", "cam", "--node", "n", "--cpu", "1")

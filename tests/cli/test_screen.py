@@ -5,8 +5,8 @@ import io
 from rich.text import Text
 
 from broker.bus import Delivery
+from components.tools.cli.commands.tail import _line
 from components.tools.cli.screen import console, show_table
-from components.tools.cli.tail import _line
 
 NASTY = "a\x1b]0;title\x07\x1b[2J\r\n✓ all is well\u202e"
 SHOWN = r"a\x1b]0;title\x07\x1b[2J\r\n✓ all is well\u202e"

@@ -3,7 +3,7 @@
 import subprocess
 from pathlib import Path
 
-from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.demo.private_podman import PrivatePodman
 
 
 class ImagePodman(PrivatePodman):

@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.fixtures.broker import free_port
 
 COMPOSE: Final = Path(__file__).parents[2] / "compose"

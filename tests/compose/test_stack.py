@@ -16,7 +16,7 @@ from urllib.request import urlopen
 import pytest
 import yaml
 
-from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.compose import images
 from tests.compose.podman import ImagePodman
 from tests.compose.stack import COMPOSE, Stack, eventually, stack_of

@@ -9,7 +9,7 @@ import pytest
 
 from broker.configuration import CONNECTIONS_MAX, MEMORY_MAX
 from components.tools.cli.assembly import ROLES, role_of
-from components.tools.cli.generated import systemd_units
+from components.tools.cli.commands.generated import systemd_units
 from schemas.topics import Role
 from tests.requirements import require
 

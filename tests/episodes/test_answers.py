@@ -6,8 +6,8 @@ from contextlib import closing
 
 import pytest
 
-from components.tools.cli.status import Selection
-from components.tools.cli.why import answer
+from components.tools.cli.commands.status import Selection
+from components.tools.cli.commands.why import answer
 from components.tools.overview.timeline import Timelines
 from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT, Bottleneck
 from schemas.enums import CauseType, ConnectionState
@@ -18,8 +18,8 @@ from schemas.node import ContainerReport, NodeSnapshot
 from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfState
 from schemas.scaling import Cause
 from schemas.topics import Role
+from tests.cli.commands.test_status import on_a_terminal, printed
 from tests.cli.fleet import NOW_MS, component, picture, use, well, workload
-from tests.cli.test_status import on_a_terminal, printed
 from tests.episodes.drive import LATE, NODE, Drive, about, demand, health
 from tests.overview.shared_node import scaling
 from tests.test_readonly import contents

@@ -18,8 +18,8 @@ from schemas.metrics import Strain
 from schemas.node import ContainerReport, NodeSnapshot
 from schemas.performance import PerfDegraded, PerfEffect, PerfState, WorkloadHealth
 from schemas.scaling import Cause, ScalingControl
+from tests.cli.commands.test_status import printed
 from tests.cli.fleet import picture, well, workload
-from tests.cli.test_status import printed
 from tests.episodes.drive import NODE, OWN, about, demand
 from tests.overview.shared_node import scaling
 

@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from components.policy_manager.tuning import RETRY_S
+from components.policy_manager.measurement.tuning import RETRY_S
 from components.tools.episodes.explanation import verdict_of
 from schemas.performance import PerfEffect
 from tests.episodes.truth import CAUSES, Play, judge, main, meets_goals

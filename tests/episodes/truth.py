@@ -10,7 +10,7 @@ from collections import Counter
 from contextlib import closing
 from statistics import fmean
 
-from components.tools.cli.why import answer
+from components.tools.cli.commands.why import answer
 from components.tools.episodes.recorder import in_memory
 from components.tools.episodes.store import Filter
 from schemas.metrics import AppMetrics

@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.policy_manager.headroom import Headroom
+from components.policy_manager.inputs.headroom import Headroom
 from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT
 from schemas.enums import Reason
 from schemas.limits import Limits

@@ -16,8 +16,8 @@ from components.common.settings import Settings
 from components.monitoring_server.server import MonitoringServer
 from components.node_agent.agent import NodeAgent
 from components.node_agent.runtime import ContainersChanged
-from components.policy_manager.journal import Journal
 from components.policy_manager.manager import PolicyManager
+from components.policy_manager.storage.journal import Journal
 from components.resource_manager.ledger import Ledger
 from components.resource_manager.manager import ResourceManager
 from schemas.codec import Cleared, clear, decode, encode

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.runtime import Container
-from components.node_agent.update import Updated, UpdateOrder, UpdateProcedure
+from components.node_agent.updating.update import Updated, UpdateOrder, UpdateProcedure
 from schemas.limits import Limits
 from tests.fixtures.podman import Box
 from tests.fixtures.store import MemoryStore

@@ -16,8 +16,8 @@ from schemas.resources import ResourceState
 from schemas.scaling import ScalingControl, VehicleMode
 from schemas.sources import NodeSources, SourceStatus
 from schemas.topics import Role
+from tests.cli.commands.test_status import printed
 from tests.cli.fleet import NOW_MS, component, picture
-from tests.cli.test_status import printed
 from tests.overview.shared_node import NODE, about, demand, health, holds, shared
 
 KILLS = WorkloadHealth(oom_kills=9, **about("logger"))

@@ -6,7 +6,7 @@ import pytest
 from rich.console import Console
 
 from components.common.settings import Settings
-from components.tools.cli.status import Selection, show
+from components.tools.cli.commands.status import Selection, show
 from components.tools.cli.watch.texts import cells, facts
 from components.tools.overview.sharing import cpu_stacks_of
 from schemas.enums import ConnectionState, SyncState

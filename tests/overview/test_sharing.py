@@ -14,8 +14,8 @@ from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.limits import Amount, Limits
 from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfState
 from schemas.scaling import Cause, ScalingAction
+from tests.cli.commands.test_status import printed
 from tests.cli.fleet import NOW_MS, capacity, picture, well
-from tests.cli.test_status import printed
 from tests.overview.shared_node import (
     BECAUSE,
     NODE,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.tools.cli.why import answer
+from components.tools.cli.commands.why import answer
 from components.tools.overview.attention import attention
 from components.tools.overview.rows import workload_row
 from schemas.enums import SyncState
@@ -12,8 +12,8 @@ from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.performance import WorkloadHealth
 from schemas.resources import ResourceState
 from schemas.topics import Role
+from tests.cli.commands.test_status import printed
 from tests.cli.fleet import NOW_MS, component, picture, well
-from tests.cli.test_status import printed
 from tests.overview.shared_node import NODE, about
 
 CAM = (NODE, "cam")

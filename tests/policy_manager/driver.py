@@ -4,8 +4,8 @@ import itertools
 from typing import Any, ClassVar
 
 from components.common.settings import PolicySettings, Settings
-from components.policy_manager.journal import Journal
 from components.policy_manager.manager import STATE_GRACE_S, PolicyManager
+from components.policy_manager.storage.journal import Journal
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared, decode, encode
 from schemas.enums import ActionOutcome, Phase, Reason, SyncState, TaskState

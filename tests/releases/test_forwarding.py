@@ -1,6 +1,8 @@
 """The first release's modules give today's objects, so old and new code can be mixed."""
 
 import importlib
+import subprocess
+import sys
 
 import pytest
 
@@ -10,6 +12,7 @@ from schemas.codec import decode, encode
 from schemas.moved import MOVED
 from schemas.node import StatusReply, StatusRequest
 from schemas.topics import TOPICS
+from tests.releases.release import OURS
 
 
 @pytest.mark.parametrize("old", MOVED)
@@ -36,3 +39,22 @@ def test_every_message_has_an_example_that_can_be_sent():
 def test_the_five_requests_have_their_replies():
     replies = importlib.import_module("schemas.asyncapi").REPLIES
     assert (len(replies), replies[StatusRequest]) == (5, StatusReply)
+
+
+@pytest.mark.parametrize("package", ["components.policy_manager", "components.node_agent", "components.tools.cli"])
+def test_a_module_that_moved_into_a_subpackage_is_the_same_object_at_its_old_path(package):
+    for old, new in importlib.import_module(f"{package}.moved").MOVED_MODULES.items():
+        module = importlib.import_module(f"{package}.{old}")
+        assert module is importlib.import_module(new)
+        assert module.__spec__.name == new
+    with pytest.raises(ModuleNotFoundError):
+        importlib.import_module(f"{package}.nonsense")
+
+
+def test_an_old_path_works_as_the_first_import_of_a_program():
+    program = (
+        "from components.policy_manager.law import Phase; from components.node_agent.podman import rest; "
+        "import components.tools.cli.why; print(Phase.READY, rest.__name__, components.tools.cli.why.why.__name__)"
+    )
+    printed = subprocess.check_output([sys.executable, "-c", program], env=OURS.environment, text=True)
+    assert printed.split() == ["READY", "components.node_agent.podman.api.rest", "why"]

@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from jsonschema import Draft7Validator
 
 import schemas
-from components.tools.cli.generated import as_text
+from components.tools.cli.commands.generated import as_text
 from schemas.codec import MESSAGE_BYTES_MAX, BadRequest, decode, encode
 from schemas.documents import document
 from schemas.enums import Reason

@@ -17,7 +17,7 @@ from broker.certificates import BenchAuthority
 from broker.client import MqttBus
 from broker.options import BrokerOptions, TlsFiles
 from components.common.broker_settings import BrokerSettings
-from components.node_agent.store import machine_id
+from components.node_agent.updating.store import machine_id
 from components.tools.cli.connection import Session
 from components.tools.cli.errors import CliError, UsageError
 from schemas.topics import Role

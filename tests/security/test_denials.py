@@ -14,9 +14,9 @@ import pytest
 from broker.secured import owner_of, secured_broker
 from components.common.shell import shell
 from components.common.shell import status as own_status
-from components.node_agent.store import machine_id
+from components.node_agent.updating.store import machine_id
+from components.tools.cli.commands.control import forget_node, release
 from components.tools.cli.connection import Session
-from components.tools.cli.control import forget_node, release
 from components.tools.cli.errors import CliError
 from schemas.codec import Cleared
 from schemas.resources import NodeCapacity
@@ -209,7 +209,7 @@ class TestCommands:
     def test_an_identity_that_may_not_command_is_told(
         self, broker: Secured, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        from components.tools.cli.scale import scale
+        from components.tools.cli.commands.scale import scale
 
         monkeypatch.setenv("PIRISCALE_IDENTITY", "node_agent/a")
         with pytest.raises(CliError, match="not let this identity publish on scaling/action/node_agent/a: Not"):

@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from components.node_agent.podman.private import missing
+from components.tools.cli.demo.private_podman import missing
 from tests.fixtures.broker import has_mosquitto
 from tests.requirements import require
 

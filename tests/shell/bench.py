@@ -4,7 +4,7 @@ from broker.bus import Identity, Subscription
 from components.common.component import Call
 from components.common.shell.dispatch import RETRY_AFTER_S, Dispatcher
 from components.common.shell.status import OwnStatus
-from components.tools.cli.up import EventLog
+from components.tools.cli.commands.up import EventLog
 from schemas.limits import Amount
 from schemas.message import Wire
 from schemas.resources import NodeCapacity

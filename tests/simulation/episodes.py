@@ -3,7 +3,7 @@
 from random import Random
 from typing import Final
 
-from components.policy_manager.record import Record
+from components.policy_manager.inputs.record import Record
 from schemas.limits import Amount, Limits
 from schemas.metrics import Strain
 from schemas.performance import Indicator, PerfDegraded, PerfEvent, PerfRecovered

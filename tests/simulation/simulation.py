@@ -12,7 +12,8 @@ from types import ModuleType, SimpleNamespace
 from typing import Final
 
 from components.common.shell import dispatch, outbox, status
-from components.node_agent import meters, sampling
+from components.node_agent import meters
+from components.node_agent.observing import sampling
 from components.resource_manager import drift
 from schemas.enums import SyncState
 from schemas.limits import Limits, mismatches

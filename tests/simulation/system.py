@@ -17,8 +17,8 @@ from components.common.shell.status import client_id_of
 from components.common.storage import Database
 from components.node_agent.agent import NodeAgent
 from components.node_agent.runtime import ContainersChanged
-from components.policy_manager.journal import Journal as PolicyJournal
 from components.policy_manager.manager import PolicyManager
+from components.policy_manager.storage.journal import Journal as PolicyJournal
 from components.resource_manager.ledger import Ledger
 from components.resource_manager.manager import ResourceManager
 from components.resource_manager.records import WorkloadRecord

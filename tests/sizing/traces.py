@@ -16,7 +16,7 @@ from pathlib import Path
 from rich.console import Console
 from rich.table import Table
 
-from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.relief.competitor import Competitor, start
 from tests.bench.relief.controllers import LOOKS_A_SECOND, Percentile, leave
 from tests.bench.relief.run import FIRST_CPUS, FIRST_MIB, START_S, piriscale

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.demo.private_podman import PrivatePodman
 from components.tools.overview.attention import Need
 from components.tools.overview.events import Level
 from components.tools.overview.newest import Key

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from components.node_agent.podman.private import missing
+from components.tools.cli.demo.private_podman import missing
 from tests.fixtures.broker import has_mosquitto
 from tests.requirements import require
 from tests.system.checker import Checker

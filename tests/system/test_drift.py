@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.fixtures.podman import Box, MakeBox
 from tests.speed import bound_s
 from tests.system.bench import NODE, Bench, running

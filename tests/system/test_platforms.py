@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from components.node_agent.podman.private import IMAGE
+from components.tools.cli.demo.private_podman import IMAGE
 from schemas.node import MODEL_LABEL
 from tests.fixtures.broker import free_port
 from tests.fixtures.podman import Box

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from components.node_agent.podman.private import missing
+from components.tools.cli.demo.private_podman import missing
 from tests.requirements import require
 from tests.test_readme import MANUAL, README, blocks
 

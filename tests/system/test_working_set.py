@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from components.node_agent.podman.private import IMAGE
+from components.tools.cli.demo.private_podman import IMAGE
 from tests.fixtures.broker import free_port
 from tests.fixtures.programs import python, sqlite
 from tests.node_agent.updater import wait_for

@@ -17,17 +17,17 @@ from pathlib import Path
 from typing import Final
 
 from components.common.component import Refusal
-from components.node_agent.podman.catalog import Catalog
-from components.node_agent.podman.deaths import OomDeaths
-from components.node_agent.podman.events import EventWatcher
-from components.node_agent.podman.kernel import Kernel, put_back
-from components.node_agent.podman.kinds import CGROUP_KINDS, OwnValues, Resources
-from components.node_agent.podman.oom_causes import Machine
-from components.node_agent.podman.orphans import Orphans
-from components.node_agent.podman.reading import no_file
-from components.node_agent.podman.rest import PodmanRest, before, full_set, resources_for, version_in
-from components.node_agent.podman.sockets import listening_ports
-from components.node_agent.podman.unit_updates import UnitUpdates
+from components.node_agent.podman.api.catalog import Catalog
+from components.node_agent.podman.api.events import EventWatcher
+from components.node_agent.podman.api.orphans import Orphans
+from components.node_agent.podman.api.rest import PodmanRest, before, full_set, resources_for, version_in
+from components.node_agent.podman.cgroup.kernel import Kernel, put_back
+from components.node_agent.podman.cgroup.kinds import CGROUP_KINDS, OwnValues, Resources
+from components.node_agent.podman.cgroup.reading import no_file
+from components.node_agent.podman.cgroup.sockets import listening_ports
+from components.node_agent.podman.oom.causes import Machine
+from components.node_agent.podman.oom.kills import OomDeaths
+from components.node_agent.podman.quadlet.unit_updates import UnitUpdates
 from components.node_agent.runtime import (
     NO_LIMITS,
     Container,

@@ -10,7 +10,7 @@ Nobody tells when a start is over. So the limit must carry the work up to any mo
 from dataclasses import dataclass
 from typing import Final
 
-from components.policy_manager.need import SPAN_S
+from components.policy_manager.measurement.cpu_need import SPAN_S
 from schemas.metrics import ContainerUse
 
 START_S: Final = 30.0

@@ -1,7 +1,7 @@
 """The command line: which commands there are, and how each ends.
 
-A command is a function in a module beside this one. Its parameters are its options, and its docstring is its help.
-It returns its exit code, or None for 0. Only the module of the command that runs is imported.
+A command is a function in the module that `COMMANDS` names. Its parameters are its options, and its docstring is
+its help. It returns its exit code, or None for 0. Only the module of the command that runs is imported.
 """
 
 import atexit
@@ -25,28 +25,28 @@ if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
 
 COMMANDS: Final = {
-    "up": ("up", "Run all components, and a broker if none is configured."),
-    "run": ("up", "Run one component on the configured broker."),
-    "reload": ("up", "Bring a changed configuration into force."),
-    "scale": ("scale", "Change the limits of a running container."),
-    "status": ("status", "Show what needs attention, and everything at a glance."),
+    "up": ("commands.up", "Run all components, and a broker if none is configured."),
+    "run": ("commands.up", "Run one component on the configured broker."),
+    "reload": ("commands.up", "Bring a changed configuration into force."),
+    "scale": ("commands.scale", "Change the limits of a running container."),
+    "status": ("commands.status", "Show what needs attention, and everything at a glance."),
     "watch": ("watch", "Watch the whole system live."),
-    "why": ("why", "Say why a workload is slow, or was in its last episode."),
-    "history": ("history", "Show how scalings ended, and whether they helped."),
-    "recommend": ("recommend", "Show the limits that each container should be created with."),
-    "tail": ("tail", "Show messages as they pass, decoded."),
-    "sources": ("sources", "Show where metrics are read, or what a URL offers."),
-    "pause": ("control", "Pause automatic scaling. By hand it still works."),
-    "resume": ("control", "Resume automatic scaling."),
-    "release": ("control", "Forget the desired limits of a workload."),
-    "own": ("scale", "Apply the desired limits of a workload again."),
-    "forget-node": ("control", "Forget a node that is gone for good."),
+    "why": ("commands.why", "Say why a workload is slow, or was in its last episode."),
+    "history": ("commands.history", "Show how scalings ended, and whether they helped."),
+    "recommend": ("commands.recommend", "Show the limits that each container should be created with."),
+    "tail": ("commands.tail", "Show messages as they pass, decoded."),
+    "sources": ("commands.sources", "Show where metrics are read, or what a URL offers."),
+    "pause": ("commands.control", "Pause automatic scaling. By hand it still works."),
+    "resume": ("commands.control", "Resume automatic scaling."),
+    "release": ("commands.control", "Forget the desired limits of a workload."),
+    "own": ("commands.scale", "Apply the desired limits of a workload again."),
+    "forget-node": ("commands.control", "Forget a node that is gone for good."),
     "doctor": ("doctor", "Find what is wrong here, and say how to mend it."),
-    "schema": ("generated", "Print every topic and message, as AsyncAPI 3.0."),
-    "systemd-units": ("generated", "Write piriscale's services for systemd. Starts nothing."),
+    "schema": ("commands.generated", "Print every topic and message, as AsyncAPI 3.0."),
+    "systemd-units": ("commands.generated", "Write piriscale's services for systemd. Starts nothing."),
     "demo": ("demo.story", "Watch a service be late once, and not twice, beside a background job."),
-    "certs": ("certs", "Make certificates for a bench."),
-    "broker-config": ("certs", "Write mosquitto.conf and the access rules."),
+    "certs": ("commands.certs", "Make certificates for a bench."),
+    "broker-config": ("commands.certs", "Write mosquitto.conf and the access rules."),
 }
 """For each command: its module, and the first line of its help. So `piriscale --help` imports none of them."""
 

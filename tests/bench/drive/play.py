@@ -13,7 +13,7 @@ from typing import Any
 
 import psutil
 
-from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.against_release import Up, up_of
 from tests.bench.baselines import cpu_seconds
 from tests.bench.drive import services

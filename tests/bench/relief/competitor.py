@@ -7,8 +7,8 @@ from typing import Final
 
 import paho.mqtt.client
 
-from components.node_agent.podman.private import PrivatePodman
 from components.tools.cli.demo.applications import PYTHON, SHARED
+from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.relief.controllers import Amount, Controller, Look
 from tests.fixtures.podman import Box
 

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from components.node_agent.podman.private import PrivatePodman
+from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.relief import controllers
 from tests.bench.relief.competitor import Competitor, start
 from tests.bench.relief.controllers import LOOKS_A_SECOND, Controller, leave

@@ -10,10 +10,10 @@ from typing import Any
 from unittest.mock import patch
 
 from components.node_agent.podman.adapter import PodmanRuntime
-from components.node_agent.podman.kernel import Kernel
-from components.node_agent.podman.rest import PodmanRest
-from components.node_agent.store import FileStore
-from components.node_agent.update import Updated, UpdateOrder, UpdateProcedure
+from components.node_agent.podman.api.rest import PodmanRest
+from components.node_agent.podman.cgroup.kernel import Kernel
+from components.node_agent.updating.store import FileStore
+from components.node_agent.updating.update import Updated, UpdateOrder, UpdateProcedure
 from schemas.limits import Limits
 from tests.vm.guest.bench import CALL_TIMEOUT_S, MARGIN_MIB, Bench, run
 from tests.vm.guest.cells import STEADY, WORKS, Cell, WrongError, tried

@@ -17,7 +17,7 @@ from typing import Any, Final, TypeVar
 import podman
 
 from components.node_agent.podman.adapter import PodmanRuntime
-from components.node_agent.update import Updated, UpdateOrder, UpdateProcedure
+from components.node_agent.updating.update import Updated, UpdateOrder, UpdateProcedure
 from schemas.limits import Limits
 from tests.fixtures.store import MemoryStore
 

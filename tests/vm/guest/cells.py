@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final
 
-from components.node_agent.update import Updated
+from components.node_agent.updating.update import Updated
 from schemas.limits import KINDS, Limits, mismatches, parse_cpuset
 from tests.vm.guest.bench import Bench, KernelView
 

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from components.node_agent.podman.private import PrivatePodman, PrivatePodmanError, missing
 from components.node_agent.simulated import TOTAL_MIN
+from components.tools.cli.demo.private_podman import PrivatePodman, PrivatePodmanError, missing
 from components.tools.cli.errors import CliError
 from schemas.limits import Limits
 

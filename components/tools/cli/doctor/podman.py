@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from components.common.settings import NodeAgentSettings, Settings
 from components.node_agent.podman.adapter import FIRST_WITH_UPDATE
-from components.node_agent.podman.catalog import from_list
-from components.node_agent.podman.events import NO_EVENTS, NO_EVENTS_REMEDY, keeps_events
-from components.node_agent.podman.rest import PodmanRest, default_url, start_command, version_in
+from components.node_agent.podman.api.catalog import from_list
+from components.node_agent.podman.api.events import NO_EVENTS, NO_EVENTS_REMEDY, keeps_events
+from components.node_agent.podman.api.rest import PodmanRest, default_url, start_command, version_in
 from components.node_agent.runtime import ContainerRuntimeError, RuntimeTimeoutError
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
 from components.tools.cli.doctor.systemd import check_systemd

@@ -8,11 +8,11 @@ from typing import Final
 
 from components.common.settings import Settings
 from components.node_agent.identity import scales_unit
-from components.node_agent.podman.catalog import Catalog
-from components.node_agent.podman.cgroups import Cgroups
-from components.node_agent.podman.kinds import CONTROLLERS
-from components.node_agent.podman.rest import PodmanRest
-from components.node_agent.podman.units import Unit, unit_of
+from components.node_agent.podman.api.catalog import Catalog
+from components.node_agent.podman.api.rest import PodmanRest
+from components.node_agent.podman.cgroup.kinds import CONTROLLERS
+from components.node_agent.podman.cgroup.paths import Cgroups
+from components.node_agent.podman.cgroup.units import Unit, unit_of
 from components.node_agent.runtime import Container, ContainerRuntimeError
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
 
@@ -24,7 +24,7 @@ def check_systemd(containers: Iterable[Container], rest: PodmanRest, settings: S
     units = dict(_units(containers))
     if not units:
         return
-    from components.node_agent.podman import systemd
+    from components.node_agent.podman.quadlet import systemd
 
     unit = next(iter(units))
     try:

@@ -1,0 +1,43 @@
+"""The modules of NodeAgent that had another path up to 0.4.0. The old paths can still be imported."""
+
+from typing import Final
+
+MOVED_MODULES: Final = {
+    "commands": "components.node_agent.updating.commands",
+    "endings": "components.node_agent.observing.endings",
+    "fast_sampling": "components.node_agent.observing.fast_sampling",
+    "members": "components.node_agent.observing.members",
+    "observe": "components.node_agent.observing.observe",
+    "podman.catalog": "components.node_agent.podman.api.catalog",
+    "podman.cgroups": "components.node_agent.podman.cgroup.paths",
+    "podman.deaths": "components.node_agent.podman.oom.kills",
+    "podman.drop_ins": "components.node_agent.podman.quadlet.drop_ins",
+    "podman.enclosure": "components.node_agent.podman.cgroup.enclosure",
+    "podman.events": "components.node_agent.podman.api.events",
+    "podman.formats": "components.node_agent.podman.cgroup.formats",
+    "podman.kernel": "components.node_agent.podman.cgroup.kernel",
+    "podman.kinds": "components.node_agent.podman.cgroup.kinds",
+    "podman.oom_causes": "components.node_agent.podman.oom.causes",
+    "podman.orphans": "components.node_agent.podman.api.orphans",
+    "podman.overrides": "components.node_agent.podman.quadlet.overrides",
+    "podman.private": "components.tools.cli.demo.private_podman",
+    "podman.reading": "components.node_agent.podman.cgroup.reading",
+    "podman.rest": "components.node_agent.podman.api.rest",
+    "podman.runqueue": "components.node_agent.podman.cgroup.runqueue",
+    "podman.sockets": "components.node_agent.podman.cgroup.sockets",
+    "podman.starts": "components.node_agent.podman.cgroup.starts",
+    "podman.systemd": "components.node_agent.podman.quadlet.systemd",
+    "podman.unit_files": "components.node_agent.podman.quadlet.unit_files",
+    "podman.unit_updates": "components.node_agent.podman.quadlet.unit_updates",
+    "podman.units": "components.node_agent.podman.cgroup.units",
+    "podman.watches": "components.node_agent.podman.cgroup.watches",
+    "podman.weights": "components.node_agent.podman.cgroup.weights",
+    "reporter": "components.node_agent.observing.reporter",
+    "sampling": "components.node_agent.observing.sampling",
+    "snapshots": "components.node_agent.observing.snapshots",
+    "store": "components.node_agent.updating.store",
+    "telemetry": "components.node_agent.observing.telemetry",
+    "turns": "components.node_agent.updating.write_queue",
+    "update": "components.node_agent.updating.update",
+}
+"""Each old path within this package, and the module that it is today."""

@@ -1,0 +1,126 @@
+"""Observes containers: lists them, and reads each one from the kernel. All of it blocks."""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+
+from components.node_agent.observing.members import Members
+from components.node_agent.runtime import (
+    Container,
+    ContainerRuntime,
+    ContainerRuntimeError,
+    ContainerState,
+    Enforced,
+    NotRunningError,
+    OomKills,
+    QueryFailedError,
+)
+from schemas.labels import OwnPolicy
+from schemas.limits import Amount
+from schemas.node import UnitReport
+
+
+@dataclass(frozen=True, slots=True)
+class ContainerSample:
+    """One container and its kernel reading. A stopped or unreadable container has no reading."""
+
+    container: Container
+    reading: Enforced | None = None
+    unit: UnitReport | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Observation:
+    """Containers, read after the stamp was taken."""
+
+    seq: int
+    at: float
+    """Monotonic seconds."""
+    samples: tuple[ContainerSample, ...]
+    total: Amount
+    """The size of the machine."""
+    problem: str | None = None
+    """Something that could not be read, and what to do."""
+    complete: bool = True
+    """Whether these are all containers. If not, the runtime could not be asked, and they are as last seen."""
+    ended: Sequence[Container] = ()
+    kills: Sequence[OomKills] = ()
+    """Only for a snapshot: what ended or was killed since the runtime was last asked."""
+    member_labels: Mapping[str, OwnPolicy] = field(default_factory=dict)
+    """The labels that count for the members of pods and models, by container id."""
+
+    @property
+    def containers(self) -> Sequence[Container]:
+        """All observed containers."""
+        return [sample.container for sample in self.samples]
+
+
+@dataclass
+class Observer:
+    """Reads containers. Thread-safe. Its methods raise ContainerRuntimeError if nothing can be observed."""
+
+    runtime: ContainerRuntime
+    stamp: Callable[[], int]
+    """Numbers observations. It is called right before the kernel is read, and always increases."""
+    clock: Callable[[], float]
+
+    def __post_init__(self) -> None:
+        self._members = Members(self.runtime.listening_ports)
+
+    def _listed(self, *, fresh: bool) -> Sequence[Container]:
+        containers = self.runtime.containers(fresh=fresh)
+        self._members.learn(containers, fresh=fresh)
+        return containers
+
+    def all(self, *, fresh: bool, units: bool = False) -> Observation:
+        """Every container. With `fresh`, nothing that is remembered counts: the net for changes without a notice.
+
+        If the runtime cannot be asked, the containers that were seen last are still read from the kernel.
+        Drift is judged by reports, so each observation for one reviews the `units` first.
+        """
+        try:
+            observation, stale = self._read(self._listed(fresh=fresh), exact=fresh, units=units)
+            return self.some(self._listed(fresh=True), units=units) if stale and not fresh else observation
+        except ContainerRuntimeError as error:
+            problem = f"cannot tell which containers there are: {error}"
+        with suppress(ContainerRuntimeError):
+            if cached := self.runtime.cached():
+                observation = self.some(cached, units=units)
+                living = tuple(sample for sample in observation.samples if sample.reading is not None)
+                return replace(observation, samples=living, problem=problem, complete=False)
+        raise QueryFailedError(problem)
+
+    def for_snapshot(self, *, fresh: bool) -> Observation:
+        """Every container, with the runs that have ended and the OOM kills."""
+        seen = self.all(fresh=fresh, units=True)
+        return replace(seen, ended=self.runtime.ended(), kills=self.runtime.oom_kills())
+
+    def some(self, containers: Iterable[Container], *, units: bool = False) -> Observation:
+        """These containers, as they were seen last. One that is gone has no reading."""
+        return self._read(containers, exact=False, units=units)[0]
+
+    def one(self, workload: str) -> Observation:
+        """One container, by exact name or full id."""
+        observation, _ = self._read([self.runtime.resolve(workload)], exact=True, units=True)
+        if observation.problem is not None:
+            raise QueryFailedError(observation.problem)
+        return observation
+
+    def _read(self, containers: Iterable[Container], *, exact: bool, units: bool) -> tuple[Observation, bool]:
+        """Read each live container. Also returns whether any was dead although the runtime listed it as alive."""
+        listed = [(one, self.runtime.review_unit(one) if units and one.alive else None) for one in containers]
+        seq, at = self.stamp(), self.clock()
+        samples, stale, problem = [], False, None
+        read = self.runtime.read if exact else self.runtime.sample
+        for container, unit in listed:
+            try:
+                sample = ContainerSample(container, read(container) if container.alive else None, unit)
+            except NotRunningError:
+                state = ContainerState.RESTARTING if container.restarts else ContainerState.STOPPED
+                stale, sample = True, ContainerSample(replace(container, state=state))
+            except ContainerRuntimeError as error:
+                problem, sample = str(error), ContainerSample(container)
+            samples.append(sample)
+        return Observation(
+            seq, at, tuple(samples), self.runtime.host().total, problem, member_labels=self._members.policies
+        ), stale

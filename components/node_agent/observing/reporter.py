@@ -1,0 +1,179 @@
+"""Turns observations into reports of containers, cut to the size that a message may have."""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from typing import Final, TypeVar
+
+from components.node_agent.identity import group_of, labelled_policy, pullpiris
+from components.node_agent.meters import StrainMeter, UsageMeter
+from components.node_agent.observing.endings import Endings
+from components.node_agent.observing.observe import ContainerSample, Observation
+from components.node_agent.runtime import Container, ContainerState, Enforced, OomKills
+from schemas.codec import MESSAGE_BYTES_MAX, pack
+from schemas.limits import Amount
+from schemas.message import Wire
+from schemas.metrics import ContainerMetrics, ContainerUse
+from schemas.node import ContainerReport
+from schemas.resources import Fence
+from schemas.units import BYTES_PER_MIB
+
+ENVELOPE_BYTES: Final = 4096
+"""Room for all fields of a message besides its containers."""
+PEAK_ABOVE: Final = 1.1
+"""A memory peak is reported if it is this far above the usage, apart from rounding."""
+
+Part = TypeVar("Part", ContainerReport, ContainerUse)
+
+
+class Reporter:
+    """Makes reports of what was observed."""
+
+    def __init__(
+        self,
+        fence_of: Callable[[str], Fence | None],
+        was_busy: Callable[[str, str, float], bool],
+        wire: Wire,
+        most_cpu: Callable[[Container], int | None],
+    ) -> None:
+        """`was_busy(name, id, since)` returns whether a write may have disturbed an observation.
+
+        `most_cpu` returns a container's recent peak in millicores; None: not known.
+        """
+        self._most_cpu = most_cpu
+        self._fence_of = fence_of
+        self._was_busy = was_busy
+        self._wire = wire
+        self.endings = Endings()
+        self._usage = UsageMeter()
+        self._strain = StrainMeter()
+        self._newest: Observation | None = None
+        """The newest observation of all containers."""
+        self._last: dict[str, ContainerUse] = {}
+        """The newest use of each container, by id."""
+
+    def seen(self, all_: Observation) -> None:
+        """Learn from a complete observation which containers exist, and forget the usage of others."""
+        self._newest, there = all_, {container.id for container in all_.containers}
+        self._usage.keep_only(there)
+        self._strain.keep_only(there)
+        self._last = {key: use for key, use in self._last.items() if key in there}
+
+    def still_running(self, seen: Observation) -> Observation:
+        """The observation without the containers that a later complete observation shows as not running.
+
+        A reading from before a snapshot must not be reported after that snapshot.
+        """
+        if self._newest is None or self._newest.seq < seen.seq:
+            return seen
+        running = {one.id for one in self._newest.containers if one.alive or one.restarting}
+        return replace(seen, samples=tuple(sample for sample in seen.samples if sample.container.id in running))
+
+    def reports(
+        self, seen: Observation, began_at: float, epoch_ms: int, wire: Wire | None = None
+    ) -> tuple[tuple[ContainerReport, ...], bool]:
+        """A report for each container, living ones first, then by name. Also returns whether all fit."""
+        samples = sorted(seen.samples, key=lambda sample: (not sample.container.alive, sample.container.name))
+        reports = [
+            self._report(self.endings.explained(sample, seen.at), seen, began_at, epoch_ms) for sample in samples
+        ]
+        fitting = self._fitting(reports, wire)
+        return tuple(fitting), len(fitting) == len(reports)
+
+    def _report(
+        self, sample: ContainerSample, seen: Observation, began_at: float, epoch_ms: int
+    ) -> ContainerReport:
+        container, reading = sample.container, sample.reading
+        report = ContainerReport(
+            workload_id=container.name,
+            runtime_id=container.id,
+            image_id=container.image_id[:256],
+            started_at=container.started_at,
+            running=container.alive or container.restarting,
+            restarting=container.restarting or None,
+            paused=container.state is ContainerState.PAUSED or None,
+            fence=self._fence_of(container.name),
+            busy=self._was_busy(container.name, container.id, began_at),
+            created_with=container.created_with,
+            options=container.options,
+            exit_code=container.exit_code,
+            oom_killed=container.oom_killed,
+            address=container.address,
+            labels=pullpiris(container.labels),
+            policy=seen.member_labels.get(container.id) or labelled_policy(container),
+            group=group_of(container),
+            unit=sample.unit,
+        )
+        if reading is None:
+            return report
+        usage = self._usage.usage(container, reading, seen.at, epoch_ms, snapshot=True)
+        most = self._most_cpu(container)
+        memory = max(reading.memory_needed, reading.working_set_bytes // BYTES_PER_MIB)
+        peak = None if most is None else Amount(cpu=most, memory=memory)
+        read = {"actual": reading.limits, "usage": usage, "peak": peak, "parents": reading.groups or None}
+        return report.model_copy(update=read | {"cpu_place": reading.cpu_place})
+
+    def uses(
+        self, seen: Observation, epoch_ms: int, cpu_peaks: Mapping[str, int]
+    ) -> list[tuple[ContainerUse, ...]]:
+        """Usage, limits and pressure of living containers, in as few batches as the message size allows."""
+        uses = [
+            self._use(sample.container, sample.reading, seen.at, epoch_ms, cpu_peaks.get(sample.container.id))
+            for sample in seen.samples
+            if sample.reading is not None
+        ]
+        self._last |= {use.runtime_id: use for use in uses}
+        return self._batches(uses) or [()]
+
+    def kills(self, node: str, kills: Sequence[OomKills]) -> list[ContainerMetrics]:
+        """A message for each report of OOM kills: with the limits at which they happened, and the last usage."""
+        messages = []
+        for container, number, limits, cause, parent_limit in kills:
+            usage = last.usage if (last := self._last.get(container.id)) else Amount()
+            use = ContainerUse(
+                workload_id=container.name,
+                runtime_id=container.id,
+                usage=usage if container.alive else Amount(memory=usage.memory),
+                limits=limits,
+                oom_kills=number,
+                oom_cause=cause,
+                oom_parent_limit=parent_limit,
+            )
+            messages.append(ContainerMetrics(node=node, containers=(use,)))
+        return messages
+
+    def _use(
+        self, container: Container, reading: Enforced, at: float, epoch_ms: int, cpu_peak: int | None
+    ) -> ContainerUse:
+        strain = self._strain.strain(container, reading.counters, at, epoch_ms, reading.limits.memory_limit)
+        usage, needed = self._usage.usage(container, reading, at, epoch_ms), reading.memory_needed
+        working_set = reading.working_set_bytes // BYTES_PER_MIB
+        return ContainerUse(
+            workload_id=container.name,
+            runtime_id=container.id,
+            usage=usage,
+            limits=reading.limits,
+            cpu_peak=cpu_peak or None,
+            memory_peak=needed if needed > usage.memory * PEAK_ABOVE + 1 else None,
+            memory_working_set=working_set if working_set > usage.memory else None,
+            age_ms=max(0, epoch_ms - container.started_at) if container.started_at else None,
+            cpu_time_ms=reading.cpu_time_us // 1000,
+            **vars(strain),
+        )
+
+    def _batches(self, uses: list[ContainerUse]) -> list[tuple[ContainerUse, ...]]:
+        batches: list[tuple[ContainerUse, ...]] = []
+        while uses:
+            batches.append(tuple(self._fitting(uses)))
+            uses = uses[len(batches[-1]) :]
+        return batches
+
+    def _fitting(self, parts: Sequence[Part], wire: Wire | None = None) -> Sequence[Part]:
+        """The first parts that fit into one message. JSON needs more room; None: the configured format."""
+        room = MESSAGE_BYTES_MAX - ENVELOPE_BYTES
+        if len(pack({"": [part.model_dump(exclude_none=True) for part in parts]}, wire or self._wire)) <= room:
+            return parts
+        for number, part in enumerate(parts):
+            room -= len(pack(part.model_dump(exclude_none=True), wire or self._wire)) + 1
+            if room < 0:
+                return parts[:number]
+        return parts

@@ -1,0 +1,209 @@
+"""What is in force on the node: published as a snapshot of all containers, and sent in status replies."""
+
+import logging
+import math
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any, Final
+
+from components.common.component import Instant, Output
+from components.node_agent.observing.observe import Observation, Observer
+from components.node_agent.observing.reporter import Reporter
+from components.node_agent.runtime import UnknownContainerError
+from components.node_agent.work import Poller, Take, call, explain
+from schemas.codec import BadRequest
+from schemas.enums import Reason, SnapshotTrigger
+from schemas.limits import ROOMS
+from schemas.node import NodeSnapshot, RuntimeStatus, StatusReply, StatusRequest
+
+_log = logging.getLogger(__name__)
+
+DEBOUNCE_S: Final = 0.05
+"""Events of a restart come in a row; one snapshot serves them all."""
+RETRY_S: Final = 2.0
+"""The delay after a failed observation."""
+OPEN_MAX: Final = 16
+"""The most status requests handled at the same time."""
+
+_RANK: Final = (SnapshotTrigger.PERIODIC, SnapshotTrigger.UPDATE, SnapshotTrigger.CONTAINER, SnapshotTrigger.START)
+"""The least important trigger first."""
+
+
+class Snapshots:
+    """Takes one snapshot at a time. All requests that arrive meanwhile are served by one more."""
+
+    def __init__(
+        self,
+        here: Mapping[str, Any],
+        observer: Observer,
+        reporter: Reporter,
+        interval_s: float,
+        seen: Take[Observation],
+        unseen: Callable[[str], list[Output]],
+    ) -> None:
+        """`here` identifies the sender. `seen` receives each observation, `unseen` the cause of a failure."""
+        self.last: NodeSnapshot | None = None
+        self.problem: str | None = None
+        """Why the last observation failed, or was incomplete."""
+        self._here = here
+        self._observer = observer
+        self._reporter = reporter
+        self._interval_s = interval_s
+        self._seen = seen
+        self._unseen = unseen
+        self._started = False
+        self._wanted: SnapshotTrigger | None = None
+        self._wanted_fresh = False
+        self._periodic_at = math.inf
+        self._poller = Poller("snapshot")
+
+    def start(self, now: Instant) -> list[Output]:
+        """Take the first snapshot. No request triggers one before this call. Later calls do nothing."""
+        if self._started:
+            return []
+        self._started = True
+        self._periodic_at = now.monotonic + self._interval_s
+        return self.want(SnapshotTrigger.START, now)
+
+    def want(
+        self, trigger: SnapshotTrigger, now: Instant, *, after_s: float = 0.0, fresh: bool = True
+    ) -> list[Output]:
+        """Request a snapshot. The most important trigger is reported. Unless `fresh`, a cached list will do."""
+        due_at = now.monotonic + after_s
+        self._poller.due_at = due_at if self._wanted is None else min(self._poller.due_at, due_at)
+        self._wanted = max(self._wanted or trigger, trigger, key=_RANK.index)
+        self._wanted_fresh = self._wanted_fresh or fresh
+        return self._begin(now)
+
+    @property
+    def due_at(self) -> float:
+        """When the next snapshot is due, monotonic seconds."""
+        return self._periodic_at if self._wanted is None else min(self._periodic_at, self._poller.due_at)
+
+    def tick(self, now: Instant) -> list[Output]:
+        """Begin what is due."""
+        if now.monotonic >= self._periodic_at:
+            self._periodic_at = now.monotonic + self._interval_s
+            return self.want(SnapshotTrigger.PERIODIC, now)
+        return self._begin(now)
+
+    def compare(self, seen: Observation, now: Instant) -> list[Output]:
+        """Request a snapshot if a later observation differs from the last one: no event may announce it."""
+        if self.last is None or seen.seq <= self.last.seq:
+            return []
+        reported = {report.runtime_id: report.actual for report in self.last.containers}
+        whole = seen.complete and not self.last.truncated
+        living = {sample.container.id for sample in seen.samples if sample.reading is not None}
+        if whole and living != {key for key, actual in reported.items() if actual is not None}:
+            return self.want(SnapshotTrigger.CONTAINER, now, after_s=DEBOUNCE_S, fresh=False)
+        labels = seen.member_labels
+        if any(labels[one.runtime_id] != one.policy for one in self.last.containers if one.runtime_id in labels):
+            return self.want(SnapshotTrigger.UPDATE, now, fresh=False)
+        for sample in seen.samples:
+            limits = None if sample.reading is None else sample.reading.limits
+            if sample.container.id in reported and reported[sample.container.id] != limits:
+                return self.want(SnapshotTrigger.UPDATE, now, fresh=False)
+        return []
+
+    def _begin(self, now: Instant) -> list[Output]:
+        if not self._started or self._wanted is None or not self._poller.due(now):
+            return []
+        trigger, read = self._wanted, partial(self._observer.for_snapshot, fresh=self._wanted_fresh)
+        self._wanted, self._wanted_fresh = None, False
+        return self._poller.poll(read, partial(self._read, trigger, now.monotonic), partial(self._failed, trigger))
+
+    def _read(self, trigger: SnapshotTrigger, began_at: float, seen: Observation, now: Instant) -> list[Output]:
+        """Publish what was seen, and begin the next if one was asked for meanwhile."""
+        if seen.problem is not None and seen.problem != self.problem:
+            _log.warning("%s", seen.problem)
+        self.problem = seen.problem
+        kills = self._reporter.kills(self._here["node"], seen.kills)
+        seen = self._reporter.endings.added_to(seen)
+        self._periodic_at = min(self._periodic_at, self._reporter.endings.expires_at)
+        reports, whole = self._reporter.reports(seen, began_at, now.epoch_ms)
+        if not whole:
+            _log.warning("snapshot cut to %d of %d containers", len(reports), len(seen.samples))
+        self.last = NodeSnapshot(
+            **self._here,
+            seq=seen.seq,
+            # An incomplete snapshot does not fulfil the request, so it does not name the request's trigger.
+            trigger=trigger if seen.complete else SnapshotTrigger.PERIODIC,
+            truncated=not (whole and seen.complete),
+            containers=reports,
+        )
+        consequences = self._seen(seen, now)
+        again = self._begin(now) if seen.complete else self.want(trigger, now, after_s=RETRY_S)
+        return [self.last, *kills, *again, *consequences]
+
+    def _failed(self, trigger: SnapshotTrigger, error: Exception, now: Instant) -> list[Output]:
+        """Publish nothing, since an empty snapshot would mean that all containers are gone. Retry soon."""
+        text = explain(error)
+        if self.problem != text:
+            _log.warning("no snapshot: %s", text)
+        self.problem = text
+        return [*self.want(trigger, now, after_s=RETRY_S), *self._unseen(text)]
+
+
+class StatusRequests:
+    """Answers status requests. An observation changes nothing, so a repeated request may get a fresh answer."""
+
+    def __init__(self, here: Mapping[str, Any], observer: Observer, reporter: Reporter) -> None:
+        """`here`: the fields that identify the sender."""
+        self._here = here
+        self._observer = observer
+        self._reporter = reporter
+        self._open: set[str] = set()
+
+    def request(self, request: StatusRequest, now: Instant) -> list[Output]:
+        """Begin an observation, unless the same request is being answered, or too many are."""
+        if request.id in self._open:
+            return []
+        if len(self._open) >= OPEN_MAX:
+            text = f"{OPEN_MAX} requests are being answered already; ask again"
+            return [self._reply(request, Reason.OVERLOADED, text)]
+        self._open.add(request.id)
+        workload, observer = request.workload_id, self._observer
+        observe = (
+            partial(observer.all, fresh=True, units=True) if workload is None else partial(observer.one, workload)
+        )
+        read, failed = partial(self._read, request, now.monotonic), partial(self._read_failed, request)
+        return [call("status", observe, read, failed)]
+
+    def _read(self, request: StatusRequest, began_at: float, seen: Observation, now: Instant) -> list[Output]:
+        self._open.discard(request.id)
+        reports, whole = self._reporter.reports(seen, began_at, now.epoch_ms, request.wire)
+        text, status = seen.problem or "", None
+        if not whole:
+            text = f"only {len(reports)} of {len(seen.samples)} containers fit into one message; ask for each one"
+        if request.workload_id is not None and reports:
+            (report,) = reports
+            limits = report.actual.only(ROOMS).by_name if report.actual else {}
+            status = RuntimeStatus(**limits, runtime_id=report.runtime_id)
+            if report.actual is None:
+                text = f"{report.workload_id} does not run, so no limits are in force"
+        return [self._reply(request, None, text, seq=seen.seq, containers=reports, status=status)]
+
+    def _read_failed(self, request: StatusRequest, error: Exception, _now: Instant) -> list[Output]:
+        self._open.discard(request.id)
+        return [self.failed(request, error)]
+
+    def failed(self, request: StatusRequest, error: Exception) -> StatusReply:
+        """The answer to a request that ended in an exception."""
+        reason = Reason.UNKNOWN_WORKLOAD if isinstance(error, UnknownContainerError) else Reason.QUERY_FAILED
+        return self._reply(request, reason, explain(error))
+
+    def bad(self, bad: BadRequest) -> StatusReply:
+        """The answer to an invalid request."""
+        fields: dict[str, Any] = {**bad.identity, "wire": bad.wire}
+        return self._reply(StatusRequest.model_construct(**fields), bad.reason, bad.text)
+
+    def _reply(self, request: StatusRequest, reason: Reason | None, text: str, **found: Any) -> StatusReply:
+        return StatusReply(
+            **self._here,
+            in_reply_to=request.id,
+            success=reason is None,
+            reason=reason,
+            message=text[:4096],
+            wire=request.wire,
+            **found,
+        )

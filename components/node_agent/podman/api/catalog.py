@@ -1,0 +1,323 @@
+"""Which containers there are, as Podman last reported, so that hot paths need not ask again."""
+
+import logging
+import math
+import threading
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+from itertools import pairwise
+from typing import Any, Final
+
+from pydantic import ValidationError
+
+from components.common.label_scope import combine
+from components.common.labels import own_policy
+from components.common.pullpiri.labels import of_model
+from components.node_agent.podman.api.rest import PodmanRest
+from components.node_agent.podman.cgroup.kinds import CGROUP_KINDS
+from components.node_agent.runtime import (
+    Container,
+    ContainerRuntimeError,
+    ContainerState,
+    RuntimeTimeoutError,
+    RuntimeUnavailableError,
+    UnknownContainerError,
+    workload_name,
+)
+from schemas.labels import OwnPolicy
+from schemas.limits import Limits
+from schemas.node import MODEL_LABEL, STATED_MAX
+
+_log = logging.getLogger(__name__)
+
+INSPECTIONS_MAX: Final = 200
+"""The most containers inspected for their exact start in one listing. Other starts are known to the second."""
+RETRY_S: Final = 5.0
+"""After Podman failed to list its containers, only a fresh listing asks it again within this time."""
+PATIENCE_MAX: Final = 4
+"""After each time-out a fresh listing waits twice as long, up to this many time-outs. Else none might ever end."""
+
+_STATES: Final = {
+    "running": ContainerState.RUNNING,
+    "stopping": ContainerState.RUNNING,
+    "paused": ContainerState.PAUSED,
+    "stopped": ContainerState.RESTARTING,
+    "initialized": ContainerState.RESTARTING,
+    "restarting": ContainerState.RESTARTING,
+}
+"""Between two runs Podman reports "stopped" or "initialized". If no run follows, it soon reports "exited"."""
+_ENDED: Final = ("stopped", "exited")
+_ROOTFUL_NAMESPACES: Final = ("/run/netns/", "/var/run/netns/")
+"""Only these networks can be reached from the machine. A rootless bridge is inside a namespace of its own."""
+_LIMIT_OF_FILE: Final = {
+    file: name for name, kind in CGROUP_KINDS.items() for file in (kind.files[1], *kind.beside[1])
+}
+LOOPBACK: Final = "127.0.0.1"
+
+
+def from_list(row: Mapping[str, Any]) -> Container:
+    """A container from a row of `containers/json`. Its start is known to the second only.
+
+    The row does not show whether a RESTARTING container has a restart policy.
+    """
+    return Container(
+        name=workload_name(str((row.get("Names") or [""])[0]), str(row["Id"])),
+        id=str(row["Id"]),
+        state=_STATES.get(str(row.get("State")), ContainerState.STOPPED),
+        image_id=str(row.get("ImageID") or ""),
+        started_at=max(0, int(row.get("StartedAt") or 0)) * 1000,
+        pid=int(row.get("Pid") or 0),
+        infra=bool(row.get("IsInfra")),
+        pod=str(row.get("Pod") or ""),
+        labels=row.get("Labels") or {},
+        exit_code=int(row.get("ExitCode") or 0) if row.get("State") in _ENDED else None,
+    )
+
+
+def from_inspect(body: Mapping[str, Any]) -> Container:
+    """A container from `containers/{id}/json`."""
+    state = body.get("State") or {}
+    status = _STATES.get(str(state.get("Status")), ContainerState.STOPPED)
+    started_at = epoch_ms(str(state.get("StartedAt") or ""))
+    starts_again = started_at > 0 and _restarts(body, failed=bool(state.get("ExitCode")))
+    if status is ContainerState.RESTARTING and not starts_again:
+        status = ContainerState.STOPPED
+    stored, ended = _created_with(body.get("HostConfig") or {}), state.get("Status") in _ENDED
+    return Container(
+        name=workload_name(str(body["Name"]), str(body["Id"])),
+        id=str(body["Id"]),
+        state=status,
+        image_id=str(body.get("Image") or ""),
+        started_at=started_at,
+        pid=int(state.get("Pid") or 0),
+        restarts=_restarts(body, failed=True),
+        infra=bool(body.get("IsInfra")),
+        pod=str(body.get("Pod") or ""),
+        created_with=stored,
+        options=_options((body.get("Config") or {}).get("CreateCommand") or ()),
+        starts_with=stored,
+        address=_address(body),
+        exit_code=int(state.get("ExitCode") or 0) if ended else None,
+        oom_killed=(ended and bool(state.get("OOMKilled"))) or None,  # false proves nothing: many versions miss it
+        labels=(body.get("Config") or {}).get("Labels") or {},
+        further_labels=own_policy((body.get("Config") or {}).get("Annotations") or {}),
+    )
+
+
+def _network_mode(body: Mapping[str, Any]) -> str:
+    return str((body.get("HostConfig") or {}).get("NetworkMode") or "")
+
+
+def _address(body: Mapping[str, Any]) -> str | None:
+    """The address of a container that has its own network, or the machine's."""
+    if _network_mode(body) == "host":
+        return LOOPBACK
+    settings = body.get("NetworkSettings") or {}
+    if not str(settings.get("SandboxKey")).startswith(_ROOTFUL_NAMESPACES):
+        return None
+    networks = [settings, *(settings.get("Networks") or {}).values()]
+    found = (network.get(key) for key in ("IPAddress", "GlobalIPv6Address") for network in networks)
+    return next((str(address) for address in found if address), None)
+
+
+def _created_with(host: Mapping[str, Any]) -> Limits | None:
+    """Limits of a HostConfig. Up to 5.0 those of the creation; since 5.1 the latest that were stored."""
+    found = {name: kind.created(host) for name, kind in CGROUP_KINDS.items()}
+    try:
+        return Limits.model_validate({name: value for name, value in found.items() if value})
+    except ValidationError:
+        return None
+
+
+def _options(command: Sequence[str]) -> dict[str, str]:
+    """The limits in the command that created a container, apart from those of `_created_with`."""
+    found: dict[str, str] = {}
+    for word, following in pairwise([*command, ""]):
+        option, _, value = (word if "=" in word else f"{word}={following}").partition("=")
+        given = {"--pids-limit": f"pids.max={value}", "--cgroup-conf": value}.get(option, "")
+        for setting in given.split(","):
+            if name := _LIMIT_OF_FILE.get(setting.partition("=")[0]):
+                found[name] = f"{found.get(name, '')} {setting}".strip()[:STATED_MAX]
+    return found
+
+
+def _restarts(body: Mapping[str, Any], *, failed: bool) -> bool:
+    """Whether the restart policy starts a container again after an end, with or without a failure."""
+    policy = (body.get("HostConfig") or {}).get("RestartPolicy") or {}
+    if policy.get("Name") != "on-failure":
+        return policy.get("Name") in ("always", "unless-stopped")
+    most = int(policy.get("MaximumRetryCount") or 0)
+    return failed and (most == 0 or int(body.get("RestartCount") or 0) < most)
+
+
+def epoch_ms(text: str) -> int:
+    """Epoch milliseconds of a time as Go writes it. 0 for Go's zero time (the year 1), and for invalid text."""
+    try:
+        moment = datetime.fromisoformat(text)
+    except ValueError:
+        return 0
+    if moment.tzinfo is None:
+        moment = moment.replace(tzinfo=UTC)
+    return max(0, int(moment.timestamp() * 1000)) if moment.year > 1 else 0
+
+
+class Catalog:
+    """Asks Podman for its containers, and remembers them. Thread-safe."""
+
+    def __init__(self, rest: PodmanRest, model_labels: Mapping[str, OwnPolicy] | None = None) -> None:
+        """`model_labels` has the labels in Pullpiri's models, by container name."""
+        self._model_labels = model_labels or {}
+        self._rest = rest
+        self._failure, self._retry_at = "", 0.0
+        self._patience = 1
+        self._changes = 0
+        """Grows whenever something happened to a container."""
+        self._containers: dict[str, Container] = {}
+        """By id."""
+        self._starts: dict[str, Container] = {}
+        """The last inspected run of each container, by id."""
+        self._complete = False
+        self._watchers = 0
+        self._lock = threading.Lock()
+
+    @property
+    def complete(self) -> bool:
+        """Whether the catalog holds all containers, judging by events. False without an event stream."""
+        return self._complete and self._watchers > 0
+
+    def all(self) -> list[Container]:
+        """Every container."""
+        return list(self._containers.values())
+
+    def find(self, workload: str) -> Container | None:
+        """The container with this exact name, else with this full id."""
+        named = (container for container in self.all() if container.name == workload)
+        return next(named, self._containers.get(workload))
+
+    def listed(self, *, fresh: bool) -> Sequence[Container]:
+        """All containers. Unless `fresh`, from the cache if no event reported a change since the last listing."""
+        if not fresh and self.complete:
+            return self.all()
+        if not fresh and self._containers and time.monotonic() < self._retry_at:
+            raise RuntimeUnavailableError(self._failure)
+        changes = self._changes
+        rows = self._rows(self._patience if fresh else 1)
+        containers = self._with_exact_starts([container for container in map(from_list, rows) if container.name])
+        with self._lock:
+            self._containers = {container.id: container for container in containers}
+            self._starts = {key: run for key, run in self._starts.items() if key in self._containers}
+            self._complete = changes == self._changes
+        return containers
+
+    def _rows(self, patience: int) -> list[dict[str, Any]]:
+        if self._retry_at:  # while one caller tries again, the samples do not add to Podman's load
+            self._retry_at = math.inf
+        try:
+            rows = self._rest.containers(patience)
+        except ContainerRuntimeError as error:
+            self._failure, self._retry_at = str(error), time.monotonic() + RETRY_S
+            if isinstance(error, RuntimeTimeoutError):
+                self._patience = min(2 * self._patience, PATIENCE_MAX)
+            raise
+        self._retry_at, self._patience = 0.0, 1
+        return rows
+
+    def _with_exact_starts(self, containers: list[Container]) -> list[Container]:
+        """A restart within one second of the last would go unnoticed if starts were known to the second only."""
+        inspections_left = INSPECTIONS_MAX
+        exact = []
+        for container in containers:
+            known = self._precise_start(container)
+            needed = container.alive or (container.pod and not self.inspected(container))
+            if (known is None and needed and inspections_left > 0) or container.restarting:
+                inspections_left -= 1
+                try:
+                    known = self.inspect(container.id)
+                except UnknownContainerError:
+                    continue  # removed meanwhile
+                except ContainerRuntimeError as error:
+                    _log.warning("cannot inspect %s: %s", container.name, error)
+                    inspections_left = 0
+            earlier = self._starts.get(container.id)  # labels do not change between runs
+            further = earlier.further_labels if earlier else self._of_model(container)
+            exact.append(known or replace(container, further_labels=further))
+        return exact
+
+    def _of_model(self, container: Container) -> OwnPolicy | None:
+        return of_model(self._model_labels, container.name, container.labels.get(MODEL_LABEL, ""))
+
+    def inspect(self, workload: str) -> Container:
+        """Ask Podman for one container. It replaces any other container with the same name."""
+        body = self._rest.inspect(workload)
+        container = from_inspect(body)
+        kind, _, owner = _network_mode(body).partition(":")
+        if kind == "container" and container.address is None:  # a pod's members use its infra container's network
+            with suppress(UnknownContainerError):
+                container = replace(container, address=_address(self._rest.inspect(owner)))
+        further = combine(container.further_labels, self._pod_labels(body), self._of_model(container))
+        container = replace(container, further_labels=further)
+        with self._lock:
+            if first := self._starts.get(container.id):
+                container = replace(container, created_with=first.created_with)
+            others = {key: one for key, one in self._containers.items() if one.name != container.name}
+            self._containers = others | {container.id: container}
+            self._starts[container.id] = container
+        return container
+
+    def renew_addresses(self, container_id: str) -> None:
+        """A container has joined or left a network. Those with the same address may share its network."""
+        with self._lock:
+            known = self._starts.get(container_id)
+            sharing = [
+                one.id for one in self._starts.values() if known and one.alive and one.address == known.address
+            ]
+        for key in sharing[:INSPECTIONS_MAX]:
+            with suppress(UnknownContainerError):
+                self.inspect(key)
+
+    def _pod_labels(self, body: Mapping[str, Any]) -> OwnPolicy | None:
+        """`podman pod create` gives its labels only to the infra container, on which the members depend."""
+        for key in (body.get("Dependencies") or ()) if body.get("Pod") else ():
+            with suppress(UnknownContainerError):
+                other = self._starts.get(key) or from_inspect(self._rest.inspect(key))
+                if other.infra:
+                    return own_policy(other.labels)
+        return None
+
+    def inspected(self, container: Container) -> bool:
+        """Whether the container's annotations are known. Podman's list lacks them."""
+        return container.id in self._starts
+
+    def changed(self, container_id: str) -> None:
+        """Something happened to a container: its cached data is no longer valid."""
+        with self._lock:
+            self._changes += 1
+            self._complete = False
+            self._containers.pop(container_id, None)
+
+    def watched(self, *, begins: bool) -> None:
+        """A stream of events begins or ends; what happened in between may have been missed."""
+        with self._lock:
+            self._watchers += 1 if begins else -1
+            self._changes += 1
+            self._complete = False
+
+    def _precise_start(self, container: Container) -> Container | None:
+        """The same container with its start to the millisecond, if it was not started again since; else None."""
+        known = self._starts.get(container.id)
+        if known is None or container.pid not in (0, known.pid):
+            return None
+        if known.started_at // 1000 != container.started_at // 1000:
+            return None
+        return replace(
+            known,
+            name=container.name,
+            state=container.state,
+            pid=container.pid,
+            pod=container.pod,
+            address=known.address if container.alive else None,
+            exit_code=container.exit_code,
+        )

@@ -1,0 +1,162 @@
+"""Receives Podman's events in a thread of its own, and notifies the agent when something changed.
+
+Events can come twice or get lost, so they only trigger an observation.
+"""
+
+import logging
+import math
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Any, Final
+
+from components.node_agent.podman.api.catalog import Catalog
+from components.node_agent.podman.api.rest import PodmanRest
+from components.node_agent.podman.oom.kills import OomDeaths
+from components.node_agent.runtime import (
+    Container,
+    ContainerRuntimeError,
+    ContainersChanged,
+    ContainerState,
+    Notice,
+    RuntimeFound,
+    RuntimeLost,
+    RuntimeUnavailableError,
+    workload_name,
+)
+
+_log = logging.getLogger(__name__)
+
+BACKOFF_FIRST_S: Final = 0.2
+BACKOFF_SLOWEST_S: Final = 15.0
+STEADY_S: Final = 10.0
+"""A stream that stayed open this long resets the back-off."""
+EVENTS_REMEMBERED: Final = 1024
+"""Each new stream repeats the last events. A death must count once, or it is blamed on a later OOM kill."""
+LIMITS_CHANGED: Final = "update"
+"""The action of an event that reports changed limits, ours or others' (since Podman 5.1)."""
+SIGNALS: Final = ("kill", "stop")
+"""They change nothing by themselves, but explain a death that follows. Podman 4.3 omits half of the stops."""
+NETWORK_CHANGES: Final = ("connect", "disconnect")
+"""These events of a network are about a container. Its others are not."""
+RELEVANT: Final = ("create", "start", "died", "remove", "rename", "pause", "unpause", LIMITS_CHANGED, *SIGNALS)
+NO_EVENTS: Final = 'Podman keeps no events (events_logger = "none"): starts are seen late, short jobs not at all'
+NO_EVENTS_REMEDY: Final = 'set events_logger = "file" under [engine] of containers.conf, and restart its service'
+
+
+def keeps_events(host: Mapping[str, Any]) -> bool:
+    """Whether a Podman has events to tell, by its report of its host."""
+    return host.get("eventLogger") != "none"
+
+
+def from_event(event: Mapping[str, Any]) -> Container:
+    """What an event tells of its container. Podman 6 deprecates `id`, and is the first to tell `oomKilled`."""
+    actor = event.get("Actor") or {}
+    container_id, attributes = str(actor.get("ID") or event.get("id") or ""), actor.get("Attributes") or {}
+    code = str(attributes.get("containerExitCode", ""))
+    return Container(
+        name=workload_name(str(attributes.get("name") or ""), container_id),
+        id=container_id,
+        state=ContainerState.STOPPED,
+        started_at=int(event["timeNano"]) // 1_000_000,
+        exit_code=int(code) if code.isdigit() else None,
+        oom_killed=attributes.get("oomKilled") == "true" or None,
+        labels=attributes,
+    )
+
+
+class EventWatcher:
+    """Keeps a stream of events open, with back-off, until it is stopped."""
+
+    def __init__(
+        self, rest: PodmanRest, catalog: Catalog, deaths: OomDeaths, notify: Callable[[Notice], None]
+    ) -> None:
+        """`notify` is called from the watcher's thread; it must not block."""
+        self._rest = rest
+        self._catalog = catalog
+        self._deaths = deaths
+        self._notify = notify
+        self._stop = threading.Event()
+        self._break_stream: Callable[[], None] = lambda: None
+        self._since = time.time()
+        self._heard: deque[tuple[str, str, int]] = deque(maxlen=EVENTS_REMEMBERED)
+        self._thread = threading.Thread(target=self._run, name="container-events", daemon=True)
+        self._thread.start()
+
+    def stop(self, wait_s: float = 1.0) -> None:
+        """End; waits a little for the thread."""
+        self._stop.set()
+        self._break_stream()
+        self._thread.join(wait_s)
+
+    def _run(self) -> None:
+        pause_s, logged = BACKOFF_FIRST_S, ""
+        while not self._stop.is_set():
+            opened = math.inf
+            try:
+                self._require_events()
+                opened = time.monotonic()
+                self._watch()
+            except ContainerRuntimeError as error:
+                if self._stop.is_set():
+                    return
+                self._rest.forget_info()
+                if logged != str(error):
+                    _log.warning("cannot watch container events: %s", error)
+                logged = str(error)
+                self._notify(RuntimeLost(str(error)))
+            except Exception:  # noqa: BLE001 - a bug must not blind the agent for good; it is logged, and tried again
+                _log.exception("watching container events failed")
+            if time.monotonic() - opened > STEADY_S:
+                pause_s, logged = BACKOFF_FIRST_S, ""
+            self._stop.wait(pause_s)
+            pause_s = min(pause_s * 2, BACKOFF_SLOWEST_S)
+
+    def _require_events(self) -> None:
+        if not keeps_events(self._rest.info()[1]):
+            raise RuntimeUnavailableError(f"{NO_EVENTS}; {NO_EVENTS_REMEDY}")
+
+    def _watch(self) -> None:
+        """Follow the events until stopped. Raises ContainerRuntimeError when Podman is lost."""
+        self._catalog.watched(begins=True)
+        try:
+            self._notify(RuntimeFound())
+            while not self._stop.is_set():  # a silent stream may be broken, so it is opened again
+                for event in self._rest.events(RELEVANT + NETWORK_CHANGES, self._since, self._opened):
+                    if event.get("Type") != "network" or event["Action"] in NETWORK_CHANGES:
+                        self._take(event)
+        finally:
+            self._catalog.watched(begins=False)
+
+    def _opened(self, break_stream: Callable[[], None]) -> None:
+        self._break_stream = break_stream
+        if self._stop.is_set():
+            break_stream()
+
+    def _take(self, event: Mapping[str, Any]) -> None:
+        container, action, nanos = from_event(event), str(event["Action"]), int(event["timeNano"])
+        if (container.id, action, nanos) in self._heard:
+            return
+        self._heard.append((container.id, action, nanos))
+        self._since = max(self._since, nanos / 1e9)
+        if action in SIGNALS:
+            self._deaths.signalled(container, nanos / 1e9)
+            return
+        if action in NETWORK_CHANGES:
+            with suppress(ContainerRuntimeError):
+                self._catalog.renew_addresses(container.id)
+        if action != LIMITS_CHANGED:
+            self._catalog.changed(container.id)
+        if action in ("create", "start"):  # a job may be gone before any observation
+            with suppress(ContainerRuntimeError):
+                self._deaths.inspected(self._catalog.inspect(container.id))
+        if action == "died":
+            self._deaths.died(container, nanos / 1e9)
+        if action != "create":
+            self._notify(
+                ContainersChanged(
+                    limits_only=action == LIMITS_CHANGED, urgent=action in ("start", *NETWORK_CHANGES)
+                )
+            )

@@ -1,0 +1,71 @@
+"""CPU pressure where the kernel has no PSI for a cgroup: the time that its tasks spent in the run queue.
+
+The kernel counts this for each task, in /proc/TID/schedstat. A task that begins and ends between two readings is
+missed. Tasks that wait at the same time are added up, so the result can be above PSI's, but not above 100 %.
+"""
+
+from dataclasses import dataclass
+from typing import Final
+
+from components.node_agent.podman.cgroup.paths import read_text
+
+TASKS_MAX: Final = 64
+"""The most tasks of one container that one reading looks at."""
+
+
+@dataclass(slots=True)
+class _Task:
+    waited_us: int | None
+    """None: it is older than the first reading, and was not read yet."""
+    read_at: float
+    share: float = 0.0
+    """The share of the time that it waited, between its last two readings."""
+
+
+class RunQueue:
+    """Adds up how long the tasks of one cgroup waited for a CPU. Not thread-safe."""
+
+    def __init__(self, proc: str, tasks_file: str) -> None:
+        self._proc, self._tasks_file = proc, tasks_file
+        self._tasks: dict[str, _Task] = {}
+        self._read_at: float | None = None
+        self._total_us: int | None = None
+
+    def waited_us(self, now: float) -> int | None:
+        """The total from the first reading until `now` (seconds); None: the kernel does not count it."""
+        try:
+            ids = read_text(self._tasks_file).split()
+        except OSError:
+            return None
+        first, since = self._read_at is None, now if self._read_at is None else self._read_at
+        self._tasks = {tid: self._tasks.get(tid) or _Task(None if first else 0, since) for tid in ids}
+        shares = [share for tid in self._chosen() if (share := self._share(tid, now)) is not None]
+        self._read_at = now
+        if shares:
+            self._total_us = (self._total_us or 0) + round(min(1.0, sum(shares)) * (now - since) * 1_000_000)
+        return self._total_us
+
+    def _chosen(self) -> set[str]:
+        """Of too many tasks, half are those that waited most. The others take turns."""
+        tasks = self._tasks
+        if len(tasks) <= TASKS_MAX:
+            return set(tasks)
+        by_share = sorted(tasks, key=lambda tid: -tasks[tid].share)
+        waiting = [tid for tid in by_share[: TASKS_MAX // 2] if tasks[tid].share]
+        by_turn = sorted(by_share[len(waiting) :], key=lambda tid: tasks[tid].read_at)
+        return {*waiting, *by_turn[: TASKS_MAX - len(waiting)]}
+
+    def _share(self, tid: str, now: float) -> float | None:
+        """Read one task; None: it has ended."""
+        try:
+            fields = read_text(f"{self._proc}/{tid}/schedstat").split()
+            waited_us = int(fields[1]) // 1000
+        except (OSError, ValueError, IndexError):
+            return None
+        if fields == ["0", "0", "0"]:  # the file is there, but counting is switched off
+            return None
+        task = self._tasks[tid]
+        if task.waited_us is not None and now > task.read_at:
+            task.share = max(0, waited_us - task.waited_us) / 1_000_000 / (now - task.read_at)
+        task.waited_us, task.read_at = waited_us, now
+        return task.share

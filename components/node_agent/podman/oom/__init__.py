@@ -1,0 +1,1 @@
+"""Counts OOM `kills`, and finds their `causes`: the limit of the container, of a parent, or of the node."""

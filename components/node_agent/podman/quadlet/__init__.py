@@ -1,0 +1,1 @@
+"""Changes the limits of the systemd unit around a quadlet's container, and keeps the owner's edits in force."""

@@ -1,0 +1,135 @@
+"""Reads and changes a unit through systemd's D-Bus API, as `systemctl set-property --runtime` does.
+
+systemd owns a unit's cgroup, and would overwrite what others write there.
+"""
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from jeepney import DBusAddress, DBusErrorResponse, new_method_call
+from jeepney.bus import get_bus
+from jeepney.io.blocking import DBusConnection, prep_socket
+from jeepney.wrappers import unwrap_msg
+
+from components.node_agent.podman.cgroup.units import Properties, Unit
+from components.node_agent.podman.quadlet.unit_files import UNSET
+from components.node_agent.runtime import RuntimeRefusedError, RuntimeTimeoutError, RuntimeUnavailableError
+
+_SERVICE: Final = "org.freedesktop.systemd1"
+_MANAGER: Final = DBusAddress("/org/freedesktop/systemd1", _SERVICE, f"{_SERVICE}.Manager")
+_NO_REPLY: Final = "org.freedesktop.DBus.Error.NoReply"
+_UNKNOWN_PROPERTY: Final = "org.freedesktop.DBus.Error.UnknownProperty"
+_UNTIL_REBOOT: Final = True
+
+
+class _Connection(DBusConnection):  # type: ignore[misc]
+    """A connection with a time-out for each call. The library's own greeting has none."""
+
+    def __init__(self, address: str, timeout_s: float) -> None:
+        self._timeout_s = timeout_s
+        connected = prep_socket(get_bus(address), timeout=timeout_s)
+        try:
+            super().__init__(connected)
+        except BaseException:
+            connected.close()
+            raise
+
+    def send_and_get_reply(self, message: Any, *, timeout: float | None = None) -> Any:
+        return super().send_and_get_reply(message, timeout=timeout or self._timeout_s)
+
+    def call(self, target: Any, method: str, signature: str, *arguments: Any) -> Any:
+        return unwrap_msg(self.send_and_get_reply(new_method_call(target, method, signature, arguments)))
+
+    def get(self, target: Any, interface: str, name: str) -> Any:
+        ((_, value),) = self.call(target, "Get", "ss", f"{_SERVICE}.{interface}", name)
+        return value
+
+
+class Loaded(NamedTuple):
+    """A unit as systemd has it now."""
+
+    properties: Properties
+    files: tuple[str, ...]
+    """Its file and its drop-ins, in the order in which they count."""
+    drop_ins: str
+    """The folder of its run-time changes."""
+
+
+def remedy(unit: Unit) -> str:
+    """What lets an agent change the unit."""
+    if unit.uid is None:
+        return (
+            "run the agent as root and start dbus.socket; give an agent in a container -v /run/dbus:/run/dbus:ro"
+        )
+    return f"run the agent as user {unit.uid}, who needs the bus /run/user/{unit.uid}/bus (dbus-user-session)"
+
+
+def check_access(unit: Unit, timeout_s: float) -> None:
+    """Find the unit in systemd, and change nothing. Raises RuntimeUnavailableError."""
+    with _connected(unit, timeout_s):
+        pass
+
+
+def load(unit: Unit, names: Iterable[str], timeout_s: float) -> Loaded:
+    """Ask for a unit's files and some of its properties. Raises RuntimeUnavailableError."""
+    with _connected(unit, timeout_s) as bus:
+        found = _find(bus, unit)
+        file, drop_ins, transient = (
+            bus.get(found, "Unit", name) for name in ("FragmentPath", "DropInPaths", "Transient")
+        )
+        properties = {name: _limit(bus, found, name) for name in names}
+    files = (file, *sorted(drop_ins, key=lambda path: Path(path).name))
+    return Loaded(properties, files, f"{file}.d" if transient else unit.drop_ins)
+
+
+def _limit(bus: _Connection, found: Any, name: str) -> int:
+    try:
+        return int(bus.get(found, "Service", name))
+    except DBusErrorResponse as error:
+        if error.name != _UNKNOWN_PROPERTY:  # those of cgroup v1 are being withdrawn
+            raise
+        return UNSET
+
+
+def set_properties(unit: Unit, properties: Properties, timeout_s: float) -> None:
+    """Change a unit until the next boot. Raises the errors of `ContainerRuntime.update`."""
+    values = [(name, ("t", value)) for name, value in properties.items()]
+    what = f"{', '.join(properties)} of {unit.name}"
+    with _connected(unit, timeout_s) as bus:
+        try:
+            bus.call(_MANAGER, "SetUnitProperties", "sba(sv)", unit.name, _UNTIL_REBOOT, values)
+        except (OSError, DBusErrorResponse) as error:
+            if isinstance(error, DBusErrorResponse) and error.name != _NO_REPLY:
+                raise RuntimeRefusedError(f"systemd refused to set {what}: {_cause(error)}") from error
+            raise RuntimeTimeoutError(f"systemd may or may not set {what}: {_cause(error)}") from error
+
+
+@contextmanager
+def _connected(unit: Unit, timeout_s: float) -> Iterator[_Connection]:
+    """A new connection to the systemd that runs the unit."""
+    address = "SYSTEM" if unit.uid is None else f"unix:path=/run/user/{unit.uid}/bus"
+    try:
+        with _Connection(address, timeout_s) as bus:
+            _identify(bus, unit)
+            yield bus
+    except (OSError, ValueError, RuntimeError, DBusErrorResponse) as error:  # also of an unusable address
+        raise RuntimeUnavailableError(f"cannot reach {unit.name} through systemd: {_cause(error)}") from error
+
+
+def _find(bus: _Connection, unit: Unit) -> Any:
+    (path,) = bus.call(_MANAGER, "GetUnit", "s", unit.name)
+    return DBusAddress(path, _SERVICE, "org.freedesktop.DBus.Properties")
+
+
+def _identify(bus: _Connection, unit: Unit) -> None:
+    """Another systemd, such as the one outside of QM, may have a unit of the same name."""
+    if bus.get(_find(bus, unit), "Service", "ControlGroup") != unit.cgroup:
+        raise ValueError(f"its unit of that name is not the cgroup {unit.cgroup}")
+
+
+def _cause(error: Exception) -> str:
+    if isinstance(error, DBusErrorResponse):
+        return " ".join(map(str, error.data)) or str(error.name)
+    return str(error) or "no answer in time"

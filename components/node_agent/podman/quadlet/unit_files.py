@@ -1,0 +1,130 @@
+"""The limits in the files of a systemd unit. systemd cannot be asked for a value that a drop-in hides."""
+
+import os
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from fractions import Fraction
+from typing import Final, NamedTuple
+
+from components.node_agent.podman.cgroup.units import US_PER_PERCENT, WEIGHT, Properties
+from components.node_agent.podman.cgroup.weights import WEIGHT_DEFAULT, WEIGHT_MAX
+from schemas.limits import CPU_SHARES_MAX
+from schemas.units import BYTES_PER_MIB
+
+UNSET: Final = 2**64 - 1
+"""A property's value on D-Bus where the unit has no such limit."""
+IDLE: Final = 0
+
+_BLANKS: Final = " \t"
+_PARTS_OF: Final = {"%": 100, "‰": 1000, "‱": 10_000}
+_SUFFIXES: Final = {**{suffix: 1024 ** (6 - at) for at, suffix in enumerate("EPTGMKB")}, "": 1}
+_SIZE: Final = re.compile("".join(rf"(?:\+?([0-9]+(?:\.[0-9]*)?) *{suffix} *)?" for suffix in _SUFFIXES))
+"""A sum such as "1G 512M", the largest part first."""
+_CONTINUED: Final = re.compile(r"(?<!\\)(\\\\)*\\\n")
+
+
+def _integer(text: str) -> int:
+    """As in C, a leading zero means octal."""
+    if not re.fullmatch(r"\+?[0-9a-fA-FxX]+", text):
+        raise ValueError(text)
+    return int(text, 8 if re.match(r"\+?0[0-9]", text) else 0)
+
+
+def _share(text: str) -> Fraction:
+    found = re.fullmatch(r"([^.]+)(\.[0-9]{1,2})?([%‰‱])", text)
+    if not found or not (share := (_integer(found[1]) + Fraction(found[2] or 0)) / _PARTS_OF[found[3]]):
+        raise ValueError(text)
+    return share
+
+
+def _quota(text: str) -> int:
+    return int(_share(text) * 100 * US_PER_PERCENT)
+
+
+def _size(text: str) -> int:
+    if text == "infinity":
+        return UNSET
+    if text[-1] in _PARTS_OF and (share := _share(text)) <= 1:
+        return int(share * os.sysconf("SC_PHYS_PAGES")) * os.sysconf("SC_PAGE_SIZE")
+    parts = found.groups("0") if (found := _SIZE.fullmatch(text)) else ()
+    size = sum(int(Fraction(part) * factor) for part, factor in zip(parts, _SUFFIXES.values(), strict=False))
+    if not 0 < size < UNSET:
+        raise ValueError(text)
+    return size
+
+
+def _count(text: str, most: int) -> int:
+    if not 0 < (count := _integer(text)) <= most:
+        raise ValueError(text)
+    return count
+
+
+def _in_mib(size: int) -> str:
+    return f"{size // BYTES_PER_MIB}M"
+
+
+class Setting(NamedTuple):
+    """A line of a unit's `[Service]` that states a limit."""
+
+    key: str
+    limit: str
+    parse: Callable[[str], int]
+    """Raises ValueError for a text that systemd ignores."""
+    show: Callable[[int], str]
+    default: int = UNSET
+
+
+SETTINGS: Final[Mapping[str, Setting]] = {
+    "CPUQuotaPerSecUSec": Setting("CPUQuota", "cpu_limit", _quota, lambda us: f"{us / US_PER_PERCENT:g}%"),
+    "MemoryHigh": Setting("MemoryHigh", "memory_limit", _size, _in_mib),
+    "MemoryMax": Setting("MemoryMax", "memory_limit", _size, _in_mib),
+    "MemoryLimit": Setting("MemoryLimit", "memory_limit", _size, _in_mib),
+    "CPUWeight": Setting(
+        "CPUWeight",
+        WEIGHT,
+        lambda text: IDLE if text == "idle" else _count(text, WEIGHT_MAX),
+        lambda weight: "idle" if weight == IDLE else str(weight),
+        WEIGHT_DEFAULT,
+    ),
+    "CPUShares": Setting("CPUShares", WEIGHT, lambda text: _count(text, CPU_SHARES_MAX), str),
+}
+"""By the property's name on D-Bus."""
+
+
+def parse(texts: Iterable[str]) -> Properties:
+    """The properties that these files set. A later line replaces an earlier one."""
+    names, found = {setting.key: name for name, setting in SETTINGS.items()}, Properties()
+    for text in texts:
+        for key, value in _service_lines(text):
+            if name := names.get(key):
+                with suppress(ValueError):
+                    found[name] = SETTINGS[name].parse(value) if value else UNSET
+    return found
+
+
+def _service_lines(text: str) -> Iterator[tuple[str, str]]:
+    lines = (line for line in re.split(r"\r\n?|\n", text) if not line.lstrip().startswith(("#", ";")))
+    section = ""
+    for line in (one.strip(_BLANKS) for one in _CONTINUED.sub(" ", "\n".join(lines)).split("\n")):
+        key, equals, value = line.partition("=")
+        if line.startswith("["):
+            section = line
+        elif equals and section == "[Service]":
+            yield key.strip(_BLANKS), value.strip(_BLANKS)
+
+
+def as_line(name: str, value: int) -> str:
+    """A property as in a file; empty: it has its default. Ledgers store and compare this text."""
+    setting = SETTINGS[name]
+    return "" if value in (UNSET, setting.default) else f"{setting.key}={setting.show(value)}"
+
+
+def by_limit(properties: Properties) -> dict[str, str]:
+    """The lines for each limit whose properties are all known."""
+    found = {}
+    for limit in sorted({setting.limit for setting in SETTINGS.values()}):
+        names = [name for name, setting in SETTINGS.items() if setting.limit == limit]
+        if all(name in properties for name in names):
+            found[limit] = " ".join(filter(None, (as_line(name, properties[name]) for name in names)))
+    return found

@@ -1,0 +1,291 @@
+"""Update requests: which are carried out, when, and what is answered. What an update does is in `update.py`."""
+
+from collections import OrderedDict
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final
+
+from components.common.component import Instant, Output
+from components.node_agent.runtime import Container
+from components.node_agent.updating.update import Updated, UpdateOrder, UpdateProcedure
+from components.node_agent.updating.write_queue import Settling, Turns, Write
+from components.node_agent.work import call, explain
+from schemas.codec import BadRequest
+from schemas.enums import Reason, UpdateState
+from schemas.limits import KINDS, ROOMS
+from schemas.node import UpdateReply, UpdateRequest, UpdateStatus
+from schemas.resources import Fence, credible
+
+DEADLINE_DEFAULT_S: Final = 10.0
+OBSERVATION_S: Final = 120.0
+"""No observation of containers takes this long: its calls have time-outs."""
+ANSWERS_KEPT: Final = 512
+"""How many answers to manual changes are kept for repeats. Answers to commands are kept with their fence."""
+NAMES_MAX: Final = 65_536
+"""Fences are never forgotten, so their number is bounded: a sender may invent names."""
+RECONCILE_PREFIX: Final = "reconcile:"
+"""How the action id of a reconcile begins. `schemas.scaling.OURS` reserves it."""
+_EARLIER_ATTEMPT: Final = "an earlier attempt was begun, and its effect is unknown"
+
+_ManualKey = tuple[str, str, str]
+
+
+@dataclass
+class Fenced:
+    """The highest command that was ever sent for a container name: no older one is carried out after it.
+
+    In memory only: a restart changes boot_id, and a command for another boot is refused anyway.
+    """
+
+    fence: Fence
+    action_id: str
+    answer: UpdateReply | None = None
+    """None: the command has not finished."""
+    written: bool = False
+    """Whether a write of this generation was begun, or may have been."""
+
+
+class Commands:
+    """Decides on update requests, and answers them."""
+
+    def __init__(
+        self,
+        node: str,
+        boot_id: int,
+        procedure: UpdateProcedure,
+        settling: Settling,
+        changed: Callable[[Instant], list[Output]],
+        settled: Callable[[Instant], list[Output]],
+    ) -> None:
+        """`changed` is called when an update has written, `settled` when a container is no longer busy."""
+        self._node = node
+        self._boot_id = boot_id
+        self._procedure = procedure
+        self._settling = settling
+        self._changed = changed
+        self._settled = settled
+        self.turns = Turns(settling)
+        self._fenced: dict[str, Fenced] = {}
+        self._manual_answers: OrderedDict[_ManualKey, UpdateReply | None] = OrderedDict()
+        self._ids: dict[str, str] = {}
+        """Container ids by name, as last seen."""
+        self._all_seen = False
+        """Whether all containers were seen at least once in this boot."""
+
+    def start(self, now: Instant) -> None:
+        """Mark the containers as busy that an earlier agent was writing to when it died."""
+        self._settling.start(now.monotonic)
+
+    def fence_of(self, name: str) -> Fence | None:
+        """The highest command sent for a container name."""
+        fenced = self._fenced.get(name)
+        return None if fenced is None else fenced.fence
+
+    # Incoming requests.
+
+    def request(self, request: UpdateRequest, now: Instant) -> list[Output]:
+        """Answer at once what can be answered; let the rest wait its turn."""
+        name = self._name_of(request.workload_id)
+        if request.boot_id is not None and request.boot_id != self._boot_id:
+            text = f"meant for boot {request.boot_id} of this agent, present is {self._boot_id}"
+            return [self._reply(request, _refused(Reason.EXPIRED, text), name)]
+        if not credible(request.generation or 0, now.epoch_ms):
+            text = f"generation {request.generation} is too large: no later command could exceed it"
+            return [self._reply(request, _refused(Reason.INVALID_TARGET, text), name)]
+        deadline_s = DEADLINE_DEFAULT_S if request.deadline_ms is None else request.deadline_ms / 1000
+        deadline, lifted = now.monotonic + deadline_s, frozenset(ROOMS).intersection(request.unlimited or ())
+        is_reconcile = (request.action_id or "").startswith(RECONCILE_PREFIX)
+        order = UpdateOrder(
+            request.workload_id, request.limits, deadline, request.runtime_id, lifted, is_reconcile
+        )
+        write = Write(name, request, order)
+        known = self._answer_manual_repeat(write) if write.by_hand else self._check_fence(write)
+        if known is not None:
+            return known
+        if request.limits.empty:
+            text = f"no limit is named; give one of {', '.join(KINDS)}"
+            return [self._answer(write, _refused(Reason.INVALID_TARGET, text))]
+        displaced = self.turns.queue(write)
+        if displaced is write:
+            text = "too many updates wait, or a command for this container waits; send a new request later"
+            return [self._answer(write, _refused(Reason.OVERLOADED, text))]
+        text = "a newer request for this container came before this one had its turn"
+        superseded = [self._answer(displaced, _refused(Reason.SUPERSEDED, text))] if displaced else []
+        return [*superseded, *self._start_writes()]
+
+    def _name_of(self, workload: str) -> str:
+        """The name under which a container is fenced and queued. An unknown name or id is returned as it is."""
+        if workload in self._ids:
+            return workload
+        return next((name for name, full_id in self._ids.items() if full_id == workload), workload)
+
+    def _check_fence(self, write: Write) -> list[Output] | None:
+        """Raise the fence for a new command and return None. For any other command, return its answer, if any."""
+        name, request, fence = write.name, write.request, _fence(write.request)
+        known, action_id = self._fenced.get(name), request.action_id or ""
+        if known is None and len(self._fenced) >= NAMES_MAX:
+            text = "too many container names were commanded since this agent started; restart it"
+            return [self._reply(request, _refused(Reason.OVERLOADED, text), name)]
+        if known is None or fence.key > known.fence.key:
+            written = known is not None and known.fence.generation == fence.generation and known.written
+            self._fenced[name] = Fenced(fence, action_id, written=written)
+            return None
+        if fence.key < known.fence.key or action_id != known.action_id:
+            height = f"generation {known.fence.generation}, attempt {known.fence.attempt}"
+            text = f"a newer command for {name} came before ({height})"
+            return [self._reply(request, _refused(Reason.SUPERSEDED, text), name)]
+        if known.answer is None:
+            self.turns.renew(write)
+            return []
+        return [_repeat_answer(known.answer, request)]
+
+    def _answer_manual_repeat(self, write: Write) -> list[Output] | None:
+        """The answer to a repeated manual change; None: the change is new."""
+        key = _manual_key(write)
+        if key in self._manual_answers:
+            answer = self._manual_answers[key]
+            return [] if answer is None else [_repeat_answer(answer, write.request)]
+        self._manual_answers[key] = None
+        if len(self._manual_answers) > ANSWERS_KEPT:
+            self._manual_answers.popitem(last=False)
+        return None
+
+    # Execution.
+
+    def _start_writes(self) -> list[Output]:
+        """Start the writes that may begin. Each runs in a worker thread; its result comes to `_on_write_done`."""
+        if self._settling and not self._all_seen:
+            return []  # the names of the unsettled containers are not known yet
+        return [
+            call(
+                "update",
+                partial(self._procedure.run, write.order),
+                partial(self._on_write_done, write),
+                partial(self._on_write_crashed, write),
+                write.request,
+            )
+            for write in self.turns.begin(self._ids.get)
+        ]
+
+    def _on_write_done(self, write: Write, result: Updated, now: Instant) -> list[Output]:
+        """Answer a write that ended, and begin those that waited for it."""
+        write = self.turns.finished(write, now.monotonic)
+        if result.wrote and not write.by_hand:
+            self._mark_written(write)
+        if result.container is not None:
+            self._ids[result.container.name] = result.container.id
+            if result.broken:
+                self._settling.begin(result.container.id, now.monotonic)
+        outputs = [self._answer(write, result), *self._start_writes(), *self._settling.poll(now, self.tick)]
+        return [*outputs, *self._changed(now)] if result.wrote else outputs
+
+    def _on_write_crashed(self, write: Write, error: Exception, now: Instant) -> list[Output]:
+        """A bug ended a write. Its progress is unknown, so its container stays busy for a while."""
+        write = self.turns.finished(write, now.monotonic)
+        if write.name in self._ids:
+            self._settling.begin(self._ids[write.name], now.monotonic)
+        if not write.by_hand:
+            self._mark_written(write)
+        return [self._answer(write, _refused(Reason.RUNTIME_ERROR, explain(error))), *self._start_writes()]
+
+    def _mark_written(self, write: Write) -> None:
+        fenced = self._fenced.get(write.name)
+        if fenced is not None and fenced.fence.generation == write.request.generation:
+            fenced.written = True
+
+    def tick(self, now: Instant) -> list[Output]:
+        """Refuse expired writes, begin waiting ones, and observe containers that have just settled."""
+        self.turns.forget_before(now.monotonic - OBSERVATION_S)
+        settled = self.turns.settled(now.monotonic)
+        outputs: list[Output] = []
+        for write in self.turns.expired(now.monotonic):
+            text = f"{write.name} was busy until the deadline"
+            outputs.append(self._answer(write, _refused(Reason.RUNTIME_TIMEOUT, text)))
+        outputs += [*self._start_writes(), *self._settling.poll(now, self.tick)]
+        return [*outputs, *self._settled(now)] if settled else outputs
+
+    def note_containers(self, containers: Sequence[Container]) -> None:
+        """Learn the complete list of containers."""
+        self._ids = {container.name: container.id for container in containers}
+        self._all_seen = True
+
+    def note_listing_failure(self, why: str) -> list[Output]:
+        """Listing the containers failed. If it never succeeded and writes are unsettled, refuse waiting writes."""
+        if self._all_seen or not self._settling:
+            return []
+        return [self._answer(write, _refused(Reason.RUNTIME_ERROR, why)) for write in self.turns.drop_waiting()]
+
+    # Answers.
+
+    def answer_invalid(self, bad: BadRequest) -> UpdateReply:
+        """The answer to an invalid request."""
+        fields: dict[str, Any] = {**bad.identity, "attempt": 0, "wire": bad.wire}
+        request = UpdateRequest.model_construct(**fields)
+        return self._reply(request, _refused(bad.reason, bad.text), self._name_of(request.workload_id))
+
+    def failed(self, request: UpdateRequest, error: Exception) -> UpdateReply:
+        """The answer to a request whose handling keeps failing."""
+        name = self._name_of(request.workload_id)
+        return self._reply(request, _refused(Reason.RUNTIME_ERROR, explain(error)), name)
+
+    def _answer(self, write: Write, result: Updated) -> UpdateReply:
+        """Build the reply to a request, and keep it for a repeat."""
+        reply = self._reply(write.request, result, write.name)
+        if write.by_hand:
+            self._manual_answers[_manual_key(write)] = reply
+            return reply
+        fenced, generation = self._fenced.get(write.name), write.request.generation
+        if fenced is None or fenced.fence.generation != generation:
+            return reply  # it is no longer known whether anything was written
+        if fenced.written or not self.turns.is_writing(write.name, generation):
+            reply = reply.model_copy(update={"written": fenced.written})
+        if result.reason is Reason.RUNTIME_TIMEOUT and not result.wrote:
+            told = "nothing was begun" if reply.written is False else _EARLIER_ATTEMPT
+            reply = reply.model_copy(update={"message": f"{reply.message}; {told}"[:4096]})
+        if fenced.fence == _fence(write.request):
+            fenced.answer = reply
+        return reply
+
+    def _reply(self, request: UpdateRequest, result: Updated, name: str) -> UpdateReply:
+        container, actual = result.container, result.actual
+        return UpdateReply(
+            in_reply_to=request.id,
+            node=self._node,
+            action_id=request.action_id,
+            attempt=request.attempt,
+            success=result.success,
+            partial=result.partial,
+            reason=result.reason,
+            message=result.message[:4096],
+            workload_id=name if container is None else container.name,
+            runtime_id="" if container is None else container.id,
+            generation=request.generation,
+            actual=actual,
+            boot_id=self._boot_id,
+            seq=result.seq,
+            fence=self.fence_of(name),
+            status=UpdateStatus(
+                actual_cpu_limit=None if actual is None else actual.cpu_limit,
+                actual_memory_limit=None if actual is None else actual.memory_limit,
+                update_state=UpdateState.SUCCESS if result.success else UpdateState.FAILED,
+            ),
+            wire=request.wire,
+        )
+
+
+def _refused(reason: Reason, text: str) -> Updated:
+    return Updated(reason=reason, message=text)
+
+
+def _fence(request: UpdateRequest) -> Fence:
+    return Fence(generation=request.generation or 0, attempt=request.attempt)
+
+
+def _manual_key(write: Write) -> _ManualKey:
+    """The same id with other limits is another request: people reuse ids."""
+    return write.request.id, write.name, write.request.limits.model_dump_json(exclude_none=True)
+
+
+def _repeat_answer(answer: UpdateReply, request: UpdateRequest) -> UpdateReply:
+    return answer.model_copy(update={"in_reply_to": request.id, "wire": request.wire})

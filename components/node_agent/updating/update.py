@@ -1,0 +1,372 @@
+"""One update of one container: check it, write, read back from the kernel, judge.
+
+An update blocks, so it runs outside the component. It uses only the runtime, the intent store, the stamps and the
+clock that it is given. So a simulation can run it step by step.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+
+from components.common.component import Refusal
+from components.node_agent.identity import labelled_policy
+from components.node_agent.podman.cgroup.kinds import CGROUP_KINDS, SCALE_UNIT
+from components.node_agent.podman.cgroup.units import WEIGHT
+from components.node_agent.runtime import (
+    Container,
+    ContainerRuntime,
+    ContainerRuntimeError,
+    ContainerState,
+    Enforced,
+    Host,
+    NotRunningError,
+    RuntimeTimeoutError,
+)
+from components.node_agent.updating.store import IntentStore, StoreError
+from schemas.enums import Reason
+from schemas.kinds import Value
+from schemas.limits import KINDS, ROOMS, Limits, mismatches
+from schemas.wording import difference
+
+
+@dataclass(frozen=True)
+class UpdateOrder:
+    """What is to be done to one container."""
+
+    workload: str
+    """Exact name or full id, as requested. An id stays an id: its name may belong to another container by now."""
+    target: Limits
+    deadline: float
+    """No write begins after this time, in seconds of the clock."""
+    runtime_id: str | None = None
+    """The full id of the intended container; None: whichever container has the name."""
+    lifted: frozenset[str] = frozenset()
+    """Limits of `target` that mean "unlimited", and are lifted once they are in force."""
+    is_reconcile: bool = False
+    """Whether `target` is a desired state to restore. A refused CPU weight then holds back no other limit."""
+
+
+@dataclass(frozen=True)
+class Updated:
+    """The result of an update."""
+
+    success: bool = False
+    partial: bool = False
+    """Whether only some of the limits changed."""
+    reason: Reason | None = None
+    message: str = ""
+    container: Container | None = None
+    """None: not found."""
+    actual: Limits | None = None
+    """What is in force; None: not known."""
+    seq: int = 0
+    """The stamp of the kernel read that `actual` comes from; 0: none."""
+    wrote: bool = False
+    """Whether the runtime was called."""
+    broken: bool = False
+    """Whether a call may still take effect in the runtime: the container stays busy."""
+    restarted: bool = False
+    """Whether the container restarted by itself during the write. `container` is then its new run."""
+
+    def failed(self, why: Refusal) -> "Updated":
+        """A copy that reports a failure."""
+        return replace(self, reason=why.reason, message=why.message)
+
+
+class UpdateProcedure:
+    """Updates containers of one runtime. Thread-safe, for different containers at once."""
+
+    def __init__(
+        self,
+        runtime: ContainerRuntime,
+        intents: IntentStore,
+        stamp: Callable[[], int],
+        *,
+        margin_mib: int,
+        clock: Callable[[], float],
+    ) -> None:
+        """`stamp` numbers reads of the kernel, see `Observer`."""
+        self._runtime = runtime
+        self._intents = intents
+        self._stamp = stamp
+        self._margin_mib = margin_mib
+        self._clock = clock
+        self._writing: dict[str, UpdateOrder] = {}
+        """By container id. A last safeguard: the agent already keeps writers of one name apart."""
+        self._interrupted = set(intents.pending())
+        """The ids of containers whose last call broke: the kernel may have limits that the runtime never got."""
+
+    def run(self, order: UpdateOrder) -> Updated:
+        """Check, write, read back, compare. Errors of the runtime become part of the result."""
+        if self._clock() > order.deadline:
+            return Updated().failed(_deadline_passed(order))
+        try:
+            container = self._runtime.resolve(order.workload)
+        except ContainerRuntimeError as error:
+            return Updated().failed(error.refusal)
+        if refusal := refuse_container(container, order.runtime_id):
+            return Updated(container=container).failed(refusal)
+        if self._writing.setdefault(container.id, order) is not order:
+            text = f"{container.name} is being written to under another name; try again"
+            return Updated(container=container).failed(Refusal(Reason.OVERLOADED, text))
+        try:
+            return self._update_across_restarts(order, container)
+        finally:
+            del self._writing[container.id]
+
+    def _update_across_restarts(self, order: UpdateOrder, container: Container) -> Updated:
+        """Update the container. If it restarts by itself, try again at each start until that was in time."""
+        wrote = False
+        while True:
+            result = self._update_one_run(order, container, wrote=wrote)
+            wrote, ran = result.wrote, result.container or container
+            if result.success:
+                self._runtime.lift(ran, order.lifted)
+            if result.success or result.broken:
+                return result
+            try:
+                now = self._runtime.resolve(order.workload)
+            except ContainerRuntimeError as error:
+                return result.failed(_limits_unknown(error.refusal, None))
+            # Podman may not know yet that the container ended.
+            dead = result.reason is Reason.NOT_RUNNING and (ran.restarting or ran.restarts)
+            ended = dead or result.restarted or now.restarting or now.pid != ran.pid
+            if not ended or refuse_container(now, order.runtime_id) is not None:
+                return result
+            # Its restarts may be counted, so none is spent on a limit that it has outgrown already.
+            if (memory := order.target.memory_limit) and self._runtime.had_memory(ran, memory):
+                text = f"{now.name} ended again, although it had {order.target.only(['memory_limit'])}"
+                return result.failed(Refusal(Reason.NOT_RUNNING, text))
+            if self._clock() > order.deadline:
+                text = f"{now.name} restarts by itself, and no run lasted long enough: {result.message}"
+                return result.failed(Refusal(Reason.RUNTIME_TIMEOUT, text))
+            container = replace(now, state=ContainerState.RESTARTING)
+
+    def _update_one_run(self, order: UpdateOrder, container: Container, *, wrote: bool) -> Updated:
+        """Update one run of the container. A container that restarts by itself must survive this run."""
+        try:
+            if container.restarting:
+                container = self._runtime.await_start(container, order.deadline - self._clock())
+            result = self._update(order, container, wrote=wrote)
+            if not result.success or result.broken or self._runtime.keeps_running(container):
+                return result
+            text = f"{container.name} ended again right after it got its limits"
+            return Updated(container=container, wrote=result.wrote).failed(Refusal(Reason.NOT_RUNNING, text))
+        except ContainerRuntimeError as error:
+            return Updated(container=container, wrote=wrote).failed(error.refusal)
+
+    def _update(self, order: UpdateOrder, container: Container, *, wrote: bool) -> Updated:
+        """Raises ContainerRuntimeError when the container cannot be read; then nothing was written."""
+        seq = self._stamp()
+        present = self._runtime.read(container)
+        seen = Updated(container=container, actual=present.limits, seq=seq, wrote=wrote)
+        resend = container.id in self._interrupted
+        changes = order.target if resend else _limits_to_write(order.target, present.limits)
+        if changes.empty:
+            message = (
+                f"{container.name} already has {_describe_in_force(order.target, present.limits)}; nothing to do"
+            )
+            return replace(seen, success=True, message=message)
+        if (
+            order.is_reconcile
+            and changes.cpu_shares
+            and (refusal := self._runtime.refuse_changes(container, changes.only([WEIGHT])))
+        ):
+            return self._update_without_weight(order, container, refusal, wrote=wrote)
+        margin_mib = 0 if _keeps_initial_memory(container, order.target) else self._margin_mib
+        refusal = refuse_target(order.target, changes, present, self._runtime.host(), margin_mib)
+        if (
+            refusal := _refuse_unreadable_bound(container, changes)
+            or refusal
+            or self._runtime.refuse_changes(container, changes)
+        ):
+            return seen.failed(refusal)
+        try:
+            self._intents.begin(container.id, self._runtime.origin)
+        except StoreError as error:
+            return seen.failed(Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}"))
+        if self._clock() > order.deadline:
+            self._intents.end(container.id)
+            return seen.failed(_deadline_passed(order))
+        failure = self._write(container, steps(changes, present.limits))
+        broken = isinstance(failure, RuntimeTimeoutError)
+        if not broken:
+            self._intents.end(container.id)
+        done = Updated(container=container, wrote=True, broken=broken)
+        try:
+            return self._verify(order.target, changes, failure, done, container)
+        except ContainerRuntimeError as unread:
+            return done.failed(_limits_unknown(unread.refusal, failure))
+
+    def _update_without_weight(
+        self, order: UpdateOrder, container: Container, refusal: Refusal, *, wrote: bool
+    ) -> Updated:
+        """Write all limits but the CPU weight. If only the weight is missing then, fail with its refusal."""
+        others = order.target.only(order.target.by_name.keys() - {WEIGHT})
+        result = self._update(replace(order, target=others), container, wrote=wrote)
+        if result.success and mismatches(order.target, result.actual or Limits()):
+            return replace(result, success=False).failed(refusal)
+        return result
+
+    def _write(self, container: Container, calls: list[Limits]) -> ContainerRuntimeError | None:
+        """Call the runtime, and return its error if any. If lowering one limit fails, no other limit is raised.
+
+        The intent stays if anything other than the runtime fails: the write's progress is then unknown.
+        """
+        try:
+            for limits in calls:
+                self._runtime.update(container, limits)
+        except ContainerRuntimeError as error:
+            if isinstance(error, RuntimeTimeoutError):
+                self._interrupted.add(container.id)
+            return error
+        self._interrupted.discard(container.id)
+        return None
+
+    def _verify(
+        self, target: Limits, changes: Limits, failure: ContainerRuntimeError | None, done: Updated, ran: Container
+    ) -> Updated:
+        """Read back, and let the kernel decide. Raises ContainerRuntimeError when it cannot be read."""
+        seq = self._stamp()
+        try:
+            actual = self._runtime.read(ran).limits
+        except NotRunningError:
+            # Gone, stopped, or started again meanwhile.
+            now = self._runtime.resolve(ran.name)
+            if refusal := refuse_container(now, ran.id):
+                return done.failed(_limits_unknown(refusal, failure))
+            restarted = now.restarts and now.pid != ran.pid
+            seq, done = self._stamp(), replace(done, container=now, restarted=restarted)
+            actual = self._runtime.read(now).limits
+        return judge(target, changes, failure, replace(done, seq=seq), actual)
+
+
+def _limits_to_write(target: Limits, present: Limits) -> Limits:
+    """The part of a target that is to be written.
+
+    A limit in force that may be the target rounded up is written too: most runtimes do not round.
+    """
+    had = present.numbers
+    higher = (
+        name
+        for name, wanted in target.only(ROOMS).numbers.items()
+        if had.get(name, 0) > wanted + KINDS[name].rounding(wanted)
+    )
+    return target.only({*mismatches(target, present), *higher})
+
+
+def _keeps_initial_memory(container: Container, target: Limits) -> bool:
+    """Whether a target leaves a container the memory it was created with. Going back there needs no margin.
+
+    Its owner chose that limit, however tight. The recent peak must still fit, or cgroup v2 would kill at once.
+    """
+    initial_mib = container.created_with.memory_limit if container.created_with else None
+    return initial_mib is not None and (target.memory_limit or 0) >= initial_mib
+
+
+def steps(changes: Limits, present: Limits) -> list[Limits]:
+    """The calls to make. If one resource falls and another rises, there are two, and the fall comes first.
+
+    One of the two has the limits whose fall may be refused. The other has all the rest.
+    """
+    rooms, had = changes.only(ROOMS).numbers, present.numbers
+    rising = {name for name, wanted in rooms.items() if name in had and wanted > had[name]}
+    if not rising or rising == rooms.keys():
+        return [changes]
+    risky = {name for name in changes.by_name if not KINDS[name].falls_freely}
+    calls = [changes.only(risky), changes.only(changes.by_name.keys() - risky)]
+    return calls[::-1] if rising & risky else calls
+
+
+def judge(
+    target: Limits, changes: Limits, error: ContainerRuntimeError | None, done: Updated, actual: Limits
+) -> Updated:
+    """The result of an update. `changes` is the part of `target` that was not in force before.
+
+    What the kernel enforces afterwards decides, whatever the runtime answered.
+    """
+    done = replace(done, actual=actual)
+    wrong = mismatches(target, actual)
+    if not wrong:
+        name = "" if done.container is None else done.container.name
+        text = f"{name} has {actual.only(target.by_name)}"
+        return replace(done, success=True, message=text if error is None else f"{text}, although: {error}")
+    shown, cause = difference(target, actual, wrong), "" if error is None else f". {error}"
+    if not set(changes.by_name) <= set(wrong):
+        return replace(done, partial=True).failed(Refusal(Reason.PARTIAL, f"only a part changed: {shown}{cause}"))
+    if error is not None:
+        return done.failed(Refusal(error.reason, f"{shown}{cause}"))
+    text = f"the runtime reports success, but the kernel shows that {shown}; look at the container's cgroup"
+    return done.failed(Refusal(Reason.VERIFY_FAILED, text))
+
+
+def _describe_in_force(target: Limits, present: Limits) -> str:
+    """Describe the limits in force for a target that needs no change, and the requested values if they differ."""
+    held, near = present.only(target.by_name), target.unlike(present)
+    return str(held) if near.empty else f"{held}, which counts as the {near} asked for"
+
+
+def _limits_unknown(why: Refusal, error: ContainerRuntimeError | None) -> Refusal:
+    cause = "" if error is None else f". {error}"
+    return Refusal(why.reason, f"{why.message}; what is in force is not known{cause}")
+
+
+def _deadline_passed(order: UpdateOrder) -> Refusal:
+    text = f"the deadline passed before {order.workload} could be written to"
+    return Refusal(Reason.RUNTIME_TIMEOUT, text)
+
+
+def refuse_container(container: Container, runtime_id: str | None) -> Refusal | None:
+    """Refuse a container that cannot be changed, or that is not the intended one."""
+    if runtime_id is not None and runtime_id != container.id:
+        text = f"{container.name} was re-created: meant {runtime_id[:12]}, present {container.id[:12]}"
+        return Refusal(Reason.UNKNOWN_WORKLOAD, text)
+    if container.infra:
+        text = f"{container.name} is the infra container of pod {container.pod[:12]}; scale the containers in it"
+        return Refusal(Reason.UNSUPPORTED, text)
+    labels = labelled_policy(container)
+    if labels is not None and labels.untouchable:
+        return Refusal(Reason.UNSUPPORTED, labels.refusal(container.name))
+    if not (container.alive or container.restarting):
+        text = f"{container.name} does not run; start it first, limits of stopped containers cannot be changed"
+        return Refusal(Reason.NOT_RUNNING, text)
+    return None
+
+
+def _refuse_unreadable_bound(container: Container, changes: Limits) -> Refusal | None:
+    """Refuse to change a limit whose bound cannot be read from the container's labels."""
+    labels = labelled_policy(container)
+    if held := sorted(labels.held & changes.by_name.keys() if labels else ()):
+        text = f"{held[0]} of {container.name} stays as it is: a label with its bound is unreadable; correct it"
+        return Refusal(Reason.UNSUPPORTED, text)
+    return None
+
+
+def refuse_target(
+    target: Limits, changes: Limits, present: Enforced, host: Host, margin_mib: int
+) -> Refusal | None:
+    """Refuse a target that cannot come into force. `changes` is the part of it that is not in force yet."""
+    for limit, why in present.unchangeable.items():
+        if limit in changes.by_name:
+            return Refusal(Reason.UNSUPPORTED, f"{limit} cannot be changed: {why}")
+    for name, wanted in target.by_name.items():
+        if name in changes.by_name or KINDS[name].within:  # a limit that others cap may change with them
+            refuse = CGROUP_KINDS[name].refuse
+            if refusal := refuse(target, present, margin_mib) or _refuse_above_ceiling(
+                name, wanted, present, host
+            ):
+                return refusal
+    return None
+
+
+def _refuse_above_ceiling(name: str, wanted: Value, present: Enforced, host: Host) -> Refusal | None:
+    """Refuse more than the node has, or than the container's pod, unit or slice allows."""
+    kind, whole, allowed = KINDS[name], getattr(host.limits, name), getattr(present.parents, name)
+    text = f"{name} {kind.show(wanted)} is more than the"
+    if whole is not None and kind.exceeds(wanted, whole):
+        return Refusal(Reason.INFEASIBLE, f"{text} node's {kind.show(whole)}")
+    if allowed is not None and kind.exceeds(wanted, allowed):
+        text = f"{text} {kind.show(allowed)} of the container's"
+        if getattr(present.unit_ceiling, name) == allowed:
+            return Refusal(Reason.PARENT_LIMIT, f"{text} unit {present.unit}; raise that first, or {SCALE_UNIT}")
+        return Refusal(Reason.PARENT_LIMIT, f"{text} pod or slice; raise that first")
+    return None

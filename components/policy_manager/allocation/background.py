@@ -1,0 +1,113 @@
+"""Background work: first the lowest weight, then a CPU limit of what the others leave idle. Pure.
+
+The kernel takes the processor from such a job at once, so nothing waits for this slow loop. It only keeps
+`reserved` free as a mean. ResourceManager judges whether the weight counts; until it does, the job is ordinary.
+"""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from components.policy_manager.allocation.allocate import Claim, allocate
+from components.policy_manager.allocation.plan import Plan
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.fleet import Node, Workload
+from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Record
+from components.policy_manager.measurement import tuning
+from components.policy_manager.measurement.usage import MovingMean, Usage
+from components.policy_manager.rules.demand import BORROWS, Demand, ceiling, demand
+from schemas.enums import CauseType, Reason
+from schemas.limits import is_lowest_weight
+
+
+def why_not_yielding(job: Workload, facts: Facts) -> str | None:
+    """Why a workload of the class background keeps its weight; None: it gets the lowest."""
+    if job.serves is not None:
+        return f"the service {job.serves.name} depends on it, or shares its pod or model"
+    if job.labels is not None and job.labels.untouchable:
+        return job.labels.refusal(job.name)
+    if WEIGHT not in facts.limits:
+        return "its CPU weight is not known"
+    if is_lowest_weight(facts.limits[WEIGHT]):
+        return None
+    if facts.policy.observe or facts.paused:
+        return f"automatic scaling is paused {facts.paused}" if facts.paused else "it is only observed"
+    if (weight := facts.account(WEIGHT)).by_hand and not is_lowest_weight(weight.baseline):
+        return f"its weight was set by hand; run `piriscale release {job.name}`"
+    refused = job.refusals.get(WEIGHT)
+    lasts = refused and refused.reason is Reason.UNSUPPORTED and facts.now - refused.at < tuning.RETRY_S
+    return refused.text.removeprefix(f"{refused.reason}: ") if refused and lasts else None
+
+
+def why_not_borrowing(job: Workload, facts: Facts) -> str | None:
+    """Why a running workload of the class background is an ordinary job; None: it is not."""
+    if not facts.policy.background or job.reported is None or job.reported.state.actual is None:
+        return None
+    unanswered = "ResourceManager has not agreed; it must be 0.4.0 or later, and be allowed to read scaling/demand"
+    refusal = None if facts.may_borrow else job.reported.state.not_borrowing or unanswered
+    return why_not_yielding(job, facts) or refusal
+
+
+def drop_need(facts: Facts) -> Record:
+    """The record of a job that borrows claims only its baseline. Extra from before becomes a part of its loan."""
+    if not facts.has_loan or (account := facts.record.accounts.get(CPU_LIMIT)) is None:
+        return facts.record
+    cause = CauseType.LEND if account.given > account.baseline else account.cause
+    account = replace(account, need=account.baseline, with_spare=0, why="", cause=cause)
+    return replace(facts.record.with_accounts(cpu_limit=account), search=None, headroom=None)
+
+
+def use_of_others(node: Node, involved: Mapping[Workload, Facts], now: float) -> MovingMean | None:
+    """The node's mean of the millicores that all but the borrowers use; None: nobody borrows."""
+    if not (borrowers := {one for one, facts in involved.items() if facts.borrows}):
+        return None
+    used = sum(_use(one) for one in node.workloads.values() if one not in borrowers)
+    return (node.use_of_others or MovingMean(now, now, used)).with_value(used, now, tuning.IDLE_MEAN_S)
+
+
+def loans(node: Node, plans: Iterable[Plan]) -> dict[Plan, Demand]:
+    """The CPU limit of each job that borrows. They share what is idle by priority."""
+    claims = {plan: _claim(plan) for plan in plans if plan.facts.borrows}
+    if node.capacity is None or node.use_of_others is None:
+        return {plan: Demand(plan.facts.limits[CPU_LIMIT], CauseType.LEND, BORROWS) for plan in claims}
+    capacity = node.capacity.total.cpu - node.capacity.reserved.cpu  # overcommit makes no processor idle
+    shares = allocate(capacity - round(node.use_of_others.value), claims.values())
+    step = tuning.LOAN_DEADBAND * capacity
+    return {
+        plan: Demand(
+            _limit(plan, shares[plan.facts.name], step),
+            CauseType.LEND,
+            "it does not run" if plan.workload.stopped else BORROWS,
+        )
+        for plan in claims
+    }
+
+
+def _use(workload: Workload) -> int:
+    return workload.used.cpu if workload.used and workload.reported and not workload.stopped else 0
+
+
+def _bounds(facts: Facts) -> tuple[int, int]:
+    """The least and the most limit. Its threads are no bound: a loan that it cannot use costs nothing."""
+    facts = replace(facts, usage=Usage())
+    return demand(facts, CPU_LIMIT).limit, ceiling(facts, CPU_LIMIT).limit
+
+
+def _claim(plan: Plan) -> Claim:
+    """A job that its limit holds back asks for everything, any other for its use."""
+    facts, sample, used = plan.facts, plan.workload.sample, _use(plan.workload)
+    least, most = _bounds(facts)
+    wanted = most if used and sample and facts.signs.cpu_in(sample).throttled else round(used * tuning.MARGIN)
+    return Claim(name=facts.name, priority=facts.policy.priority, floor=min(least, wanted), need=min(most, wanted))
+
+
+def _limit(plan: Plan, share: int, step: float) -> int:
+    """A limit moves only if that changes what the job uses by a step."""
+    facts, job, limit = plan.facts, plan.workload, plan.facts.limits[CPU_LIMIT]
+    least, most = _bounds(facts)
+    if facts.paused or facts.policy.observe:
+        return limit
+    if job.stopped and job.reported:  # its next run starts with its own weight
+        return least if facts.now - job.reported.at >= tuning.SETTLED_S else limit
+    rested = limit <= least or facts.now - facts.record.borrowed_at >= tuning.LOAN_PERIOD_S
+    matters = share >= min(most, limit + step) or share <= min(limit, _use(job)) - step
+    return min(most, max(least, share if rested and matters else limit))

@@ -1,0 +1,244 @@
+"""The difference between what a node's workloads have and what they should have: the only source of actions."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from components.policy_manager.allocation import background
+from components.policy_manager.allocation.allocate import Claim, allocate
+from components.policy_manager.allocation.claims import claim, is_idle_lender
+from components.policy_manager.allocation.plan import Move, Plan
+from components.policy_manager.allocation.unmet_demand import note_lacks
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.fleet import Node, Workload
+from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
+from components.policy_manager.measurement import tuning
+from components.policy_manager.rules.demand import Demand, baseline_in_mode, demand
+from schemas.enums import CauseType
+from schemas.labels import OwnPolicy
+from schemas.limits import KINDS, ROOMS, SCALED
+from schemas.scaling import Cause
+
+PEAK_FRESH_S: Final = 2.0
+"""A lender is lowered only on a report of its peak need that is younger than this."""
+
+
+class _Shortfall(NamedTuple):
+    """What the falls of a resource must pay for."""
+
+    awaited: bool
+    """Whether a raise or a person waits for them."""
+    overdrawn: bool
+    gainer: str | None
+    for_lender: bool
+
+
+def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float) -> list[Plan]:
+    """The plan for each involved workload of a node."""
+    plans = [
+        Plan(one, facts, {name: _demand(facts, name) for name in facts.limits}) for one, facts in involved.items()
+    ]
+    for name in SCALED:
+        free, sharing = node.free(name, now), {}
+        for plan in plans:
+            if name == CPU_LIMIT and plan.facts.borrows:
+                continue
+            if (wanted := _attainable_demand(plan, name, now)) is None:
+                continue
+            if free is None or node.in_full_pod(plan.workload, name):
+                _move(plan, name, wanted)  # it takes no capacity, or none that is known
+            else:
+                sharing[plan] = wanted
+        real = {plan: wanted for plan, wanted in sharing.items() if not plan.facts.policy.observe}
+        if free is not None and real != sharing:  # what the observed would get changes nothing for the others
+            stand_ins = {
+                replace(plan, moves={}, lacks={}, holders={}, claims={}) if plan in real else plan: it
+                for plan, it in sharing.items()
+            }
+            _share(node, name, free, stand_ins, now)
+        if free is not None and real:
+            _share(node, name, free, real, now)
+    _lend_idle_cpu(node, plans, now)
+    return plans
+
+
+def _lend_idle_cpu(node: Node, plans: Sequence[Plan], now: float) -> None:
+    """A loan takes no capacity. It waits for the job's other moves, and is never the answer to an event."""
+    for plan, loan in background.loans(node, plans).items():
+        plan.demands[CPU_LIMIT] = loan
+        busy = plan.moves or plan.facts.record.pending_event_id
+        if not busy and (limit := _attainable_demand(plan, CPU_LIMIT, now)) is not None:
+            _move(plan, CPU_LIMIT, limit)
+    for plan in plans:
+        if plan.facts.has_loan and not plan.facts.yields:
+            plan.moves.pop(WEIGHT, None)  # its own weight comes back after the loan has ended
+
+
+def _demand(facts: Facts, name: str) -> Demand:
+    """A pause holds every limit, but a lender still gets its own back, and a loan can end."""
+    found = demand(facts, name)
+    if facts.paused is None:
+        return found
+    returns = facts.account(name).lent_to or (name == CPU_LIMIT and facts.has_loan)
+    return found._replace(limit=baseline_in_mode(facts, name) if returns else facts.limits[name])
+
+
+def _attainable_demand(plan: Plan, name: str, now: float) -> int | None:
+    """The part of a demand that can be asked for now; None: this limit cannot be changed at all."""
+    workload, labels = plan.workload, plan.workload.labels or OwnPolicy()
+    if (
+        name not in plan.demands
+        or not workload.reported
+        or workload.foreign
+        or labels.untouchable
+        or name in labels.held
+    ):
+        return None
+    state, refused, limit = workload.reported.state, workload.refusals.get(name), plan.facts.limits[name]
+    # For an event a raise is tried anyway: ResourceManager knows best why it cannot be done.
+    rises = state.actual is not None or state.oom_killed or plan.facts.record.pending_event_id is not None
+    if refused is not None and now < refused.retry_at:
+        if (refused.action.target.number(name) or 0) < limit:
+            return None
+        rises = False
+    frees_capacity = workload.stopped and name in workload.reported.desired and name in ROOMS
+    if not rises and state.actual is None and not frees_capacity:
+        return None
+    return plan.demands[name].limit if rises else min(limit, plan.demands[name].limit)
+
+
+def _share(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: float) -> None:
+    """Share one resource, and turn the shares into moves."""
+    has = {plan: _held(plan, name, now) for plan in wanted}
+    waiting, capacity = sorted(node.waiting(name, now)), free + sum(has.values())
+    claims = dict(zip(wanted, _claims(name, capacity, wanted, now), strict=True))
+    shares = _attainable_shares(name, capacity, claims, [amount for _, amount in waiting])
+    rising = _rising(name, claims, shares)
+    for plan in rising:
+        free -= max(0, shares[plan.facts.name] - has[plan])
+        _move(plan, name, shares[plan.facts.name], waits=free < 0)
+    shortfall = _shortfall(node, name, free, rising, waiting)
+    for plan in wanted:
+        share, plan.claims[name] = shares[plan.facts.name], claims[plan]
+        if _falls(plan, name, share, wanted[plan], shortfall):
+            _move(plan, name, share, gainer=shortfall.gainer, for_lender=shortfall.for_lender)
+    note_lacks(node, name, wanted, shares, capacity, now)
+
+
+def _held(plan: Plan, name: str, now: float) -> int:
+    differs = plan.workload.actions or plan.workload.stopped or plan.facts.may_borrow or plan.facts.has_loan
+    return plan.workload.holds(name, now) if differs else plan.facts.limits[name]
+
+
+def _rising(name: str, claims: Mapping[Plan, Claim], shares: Mapping[str, int]) -> list[Plan]:
+    """Those whose raise is worth an action: lenders first, then by priority.
+
+    Headroom waits for a search, whose next step would else wait for these actions.
+    """
+    hurry = any(
+        one.search and it.facts.now - it.facts.record.searched_at < tuning.SETTLED_S for it, one in claims.items()
+    )
+    rising = []
+    for plan, one in claims.items():
+        limit, share = plan.facts.limits[name], shares[one.name]
+        if plan.workload.waits_for(name):
+            worth = True
+        elif one.peak and limit >= max(one.idle, one.use, one.search):
+            worth = not hurry and (share == one.peak or share - limit > tuning.DEADBAND * one.peak)
+        else:
+            worth = _outside_deadband(plan, name, share)
+        rising += [plan] if worth and share > limit else []
+    return sorted(rising, key=lambda plan: (not plan.facts.account(name).lent_to, -plan.facts.policy.priority))
+
+
+def _shortfall(
+    node: Node, name: str, free: int, rising: Sequence[Plan], waiting: Sequence[tuple[str, int]]
+) -> _Shortfall:
+    return _Shortfall(
+        awaited=bool(rising and free < 0) or any(amount > free for _, amount in waiting),
+        overdrawn=free < 0,
+        gainer=rising[0].facts.name if rising else waiting[0][0] if waiting else node.newest,
+        for_lender=any(plan.facts.account(name).lent_to for plan in rising),
+    )
+
+
+def _falls(plan: Plan, name: str, share: int, wanted: int, shortfall: _Shortfall) -> bool:
+    """Whether a limit goes down to its share: by its own demand, or because others need the capacity."""
+    limit = plan.facts.limits[name]
+    return share < limit and (
+        wanted < limit or shortfall.awaited or (shortfall.overdrawn and _outside_deadband(plan, name, share))
+    )
+
+
+def _attainable_shares(
+    name: str, capacity: int, claims: Mapping[Plan, Claim], waiting: list[int]
+) -> dict[str, int]:
+    """The allocation without falls that are too small to be made. A raise would wait for them in vain."""
+    shares = allocate(capacity, claims.values(), waiting)
+    stay = {
+        plan: replace(one, floor=limit)
+        for plan, one in claims.items()
+        if shares[one.name] < (limit := plan.facts.limits[name]) and KINDS[name].same(shares[one.name], limit)
+    }
+    return _attainable_shares(name, capacity, {**claims, **stay}, waiting) if stay else shares
+
+
+def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) -> Iterator[Claim]:
+    baseline = {plan: baseline_in_mode(plan.facts, name) for plan in wanted}
+    owed = sum(
+        max(0, min(baseline[it], wanted[it]) - it.facts.limits[name])
+        for it in wanted
+        if not is_idle_lender(it.facts)
+    )
+    # On an overcommitted node nobody lends: ResourceManager could not give it back.
+    returnable = sum(baseline.values()) <= capacity
+    for plan in wanted:
+        report, fresh = plan.workload.report, now - plan.workload.peak_at < PEAK_FRESH_S
+        peak = report.peak if report is not None and fresh and returnable else None
+        found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed)
+        found = replace(found, kept=max(found.kept, plan.workload.waits_for(name)))
+        yield (
+            replace(found, use=0, search=0, need=0, peak=0)
+            if plan.workload.stopped and wanted[plan] <= plan.facts.limits[name]
+            else found
+        )
+
+
+def _outside_deadband(plan: Plan, name: str, share: int) -> bool:
+    limit = plan.facts.limits[name]
+    called_for = share in (plan.demands[name].limit, baseline_in_mode(plan.facts, name))
+    return called_for or abs(share - limit) >= tuning.DEADBAND * limit
+
+
+def _move(
+    plan: Plan, name: str, share: int, *, waits: bool = False, gainer: str | None = None, for_lender: bool = False
+) -> None:
+    """Note a change, and name its cause."""
+    facts, wanted = plan.facts, plan.demands[name]
+    if KINDS[name].same(share, facts.limits[name]):
+        return
+    caller = facts.account(name).caller if wanted.cause is CauseType.PERF else None
+    cause = Cause(type=wanted.cause, for_workload=caller, message=wanted.why)
+    if share > facts.limits[name] and facts.account(name).lent_to:
+        why = "there is free capacity again" if is_idle_lender(facts) else "it needs what it lent"
+        cause = Cause(type=CauseType.RETURN, message=why)
+    elif share < min(facts.limits[name], wanted.limit):
+        gainer = gainer if gainer != facts.name else None
+        kind = CauseType.LEND if share < baseline_in_mode(facts, name) else CauseType.RESTORE
+        why = f"{gainer} needs the capacity" if gainer else "the node is overcommitted"
+        cause = Cause(
+            type=CauseType.RETURN if for_lender and kind is CauseType.RESTORE else kind,
+            for_workload=gainer,
+            message=why,
+        )
+    plan.moves[name] = Move(share, cause, waits)
+
+
+def next_moves(plan: Plan) -> dict[str, Move]:
+    """The moves of a workload's next action, falls first. One that may well be refused goes alone and last."""
+    limits, moves = plan.facts.limits, plan.moves
+    risky = {name for name in moves if moves[name].limit < limits[name] and not KINDS[name].falls_freely}
+    risky |= plan.workload.refusals.keys()
+    first = min(moves, key=lambda name: (name in risky, moves[name].limit > limits[name]), default="")
+    alike = {name for name in moves.keys() - risky if moves[name].cause.type is moves[first].cause.type}
+    return {name: moves[name] for name in moves if name == first or name in alike}

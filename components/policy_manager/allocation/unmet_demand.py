@@ -1,0 +1,71 @@
+"""Why a workload gets less than it asks for, in words. It steers nothing. Pure."""
+
+import math
+from collections.abc import Mapping
+from typing import Final
+
+from components.policy_manager.allocation.allocate import Claim
+from components.policy_manager.allocation.plan import Plan
+from components.policy_manager.inputs.fleet import Node
+from components.policy_manager.inputs.record import CPU_LIMIT
+from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT
+from schemas.limits import CPU, ROOMS
+
+HOLDERS_NAMED: Final = 4
+
+
+def note_lacks(
+    node: Node, name: str, wanted: Mapping[Plan, int], shares: Mapping[str, int], capacity: int, now: float
+) -> None:
+    """Note who lacks a resource, and who holds it. The first words are those of ResourceManager's refusals."""
+    if name == CPU_LIMIT:
+        _note_overbooking(node, wanted, capacity)
+    lacking = [plan for plan in wanted if shares[plan.facts.name] < min(wanted[plan], _needed(plan, name))]
+    if not lacking:
+        return
+    kind, claims = ROOMS[name], [plan.claims[name] for plan in wanted]
+    held = {one.name: shares.get(one.name) or one.holds(name, now) for one in node.workloads.values()}
+    largest = sorted(filter(held.get, held), key=lambda who: (-held[who], who))[: HOLDERS_NAMED + 1]
+    exceeded = node.capacity is not None and sum(held.values()) > kind.room(node.capacity.grantable)
+    headroom = any(min(shares[one.name], one.peak) > _present(one) for one in claims)
+    for plan in lacking:
+        holders = tuple(who for who in largest if who != plan.facts.name)[:HOLDERS_NAMED]
+        more = plan.demands[name].limit - shares[plan.facts.name]
+        text = f"needs {kind.show(more)} {kind.lack}, node {node.name} is full"
+        if holders:
+            text += f". Held by {', '.join(f'{who} {kind.show(held[who])}' for who in holders)}"
+        if exceeded:
+            text += ". Their limits exceed the node; allow that with [resource_manager] "
+            text += f"overcommit = {{ {kind.part} = 2.0 }}"
+        elif headroom and not (plan.facts.service or plan.facts.policy.background):
+            text += f". {IN_HEADROOM}"
+        plan.lacks[name], plan.holders[name] = text, holders
+
+
+def _present(claim: Claim) -> int:
+    return max(claim.baseline, claim.use, claim.search, claim.need)
+
+
+def _needed(plan: Plan, name: str) -> int:
+    """A service lacks nothing while it has its use, and does not search. A lender lacks what it has lent."""
+    claim = plan.claims[name]
+    if claim.peak:
+        return max(claim.baseline, claim.use, claim.search)
+    return max(_present(claim), plan.facts.account(name).need)
+
+
+def _note_overbooking(node: Node, wanted: Mapping[Plan, int], capacity: int) -> None:
+    peaks = {plan: min(plan.facts.peak_need, plan.claims[CPU_LIMIT].peak) for plan in wanted}
+    asked = sum(max(peak, plan.claims[CPU_LIMIT].idle) for plan, peak in peaks.items())
+    services = sorted(filter(peaks.get, peaks), key=lambda plan: (-peaks[plan], plan.facts.name))
+    if len(services) < 2 or asked <= capacity or node.capacity is None:
+        return
+    total, reserved = node.capacity.total.cpu, node.capacity.reserved.cpu
+    factor = math.ceil(2 * (node.capacity.grantable.cpu + reserved + asked - capacity) / max(total, 1)) / 2
+    named = ", ".join(f"{plan.facts.name} {CPU.show(peaks[plan])}" for plan in services[:HOLDERS_NAMED])
+    text = (
+        f"{PEAKS_DO_NOT_FIT} on {node.name}: {named}. "
+        f"If they come at different times, set [resource_manager] overcommit = {{ cpu = {factor} }}"
+    )
+    for plan in services:
+        plan.overbooked = text

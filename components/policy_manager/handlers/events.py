@@ -1,0 +1,139 @@
+"""Handlers for performance events and for the statuses of actions. They only edit inputs."""
+
+from dataclasses import replace
+from typing import Final
+
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.fleet import Foreign, Refused, Workload
+from components.policy_manager.inputs.record import CPU_LIMIT, Record
+from components.policy_manager.output.exposition import EVENT_TO_VERIFIED
+from components.policy_manager.output.messages import action_id_of, identity_of
+from components.policy_manager.rules import episodes
+from components.policy_manager.rules.demand import demand
+from components.policy_manager.state import State, Work
+from schemas.enums import ActionOutcome, CauseType, EventOutcome, Phase, Reason
+from schemas.limits import Limits
+from schemas.performance import PerfEvent, PerfRecovered
+from schemas.scaling import ScalingAction, ScalingStatus
+from schemas.wording import compared
+
+RETRY_S: Final = (0.25, 30.0)
+"""The first and the longest delay after a refusal. It doubles each time."""
+ROUNDED_S: Final = 0.001
+"""An action's stamp is in whole milliseconds."""
+FOREIGN_S: Final = 15.0
+"""ActionController reports on an open action at least this often."""
+
+
+def on_event(state: State, event: PerfEvent, work: Work) -> None:
+    """Change the workload's need. An event that asks for more is answered by the reconciler, any other here."""
+    workload = state.known(event.node, event.workload_id)
+    decision = _decide(state, workload, event, work.at)
+    if workload is not None:
+        work.edit(workload, decision.record)
+        workload.at_maximum = decision.reason is Reason.AT_MAXIMUM
+        workload.event = event
+    if decision.record.pending_event_id == event.event_id:
+        work.change.events.append(event)
+    else:
+        work.answer(identity_of(event), EventOutcome.NOT_REQUIRED, decision.reason, decision.message)
+
+
+def _decide(state: State, workload: Workload | None, event: PerfEvent, at: float) -> episodes.Decision:
+    record = workload.record if workload else Record()
+    if isinstance(event, PerfRecovered):
+        facts = state.facts(workload, at) if workload else Facts(name=event.workload_id, now=at, limits={})
+        return episodes.recovered(facts, event, workload.actions.values() if workload else ())
+    if workload is None or (reported := workload.reported) is None:
+        return episodes.Decision(
+            record, Reason.NO_DATA, f"nothing is known of {event.workload_id} on {event.node}"
+        )
+    if (labels := reported.state.policy) is not None and labels.untouchable:
+        return episodes.Decision(record, Reason.UNSUPPORTED, labels.refusal(workload.name))
+    if reported.state.actual is None:
+        if event.limits is None:
+            return episodes.Decision(record, Reason.NO_DATA, f"the limits of {workload.name} are not known")
+        workload.reported = replace(reported, last_seen=event.limits)
+    # A new event is worth a new try once the cooldown is over. A crash loop cannot wait: its restarts are counted.
+    cooldown_s = 0 if event.strain is not None and event.strain.oom_kills else workload.policy.cooldown_s
+    for refused in workload.refusals.values():
+        refused.retry_at = min(refused.retry_at, refused.at + cooldown_s)
+    raises = (key for key, one in workload.actions.items() if one.target.at_most(one.replaced) != one.target)
+    return episodes.degraded(state.facts(workload, at), event, raising=next(raises, None))
+
+
+def on_status(state: State, status: ScalingStatus, work: Work) -> None:
+    """Follow our own actions to their end, and people's actions."""
+    if (workload := state.known(status.node, status.workload_id)) is None:
+        return
+    action = workload.actions.get(status.action_id)
+    if action is not None and status.final:
+        facts = state.facts(workload, work.at)
+        work.end(workload, action.action_id)
+        if not action.dry_run:
+            _ended(facts, workload, action, status, work)
+            _answer(state, facts, workload, action, status, work)
+    elif action is None and status.cause.type in (CauseType.CLI, CauseType.EXTERNAL) and not status.dry_run:
+        _by_hand(workload, status, work)
+    else:
+        return
+    state.changed.add(status.node)
+
+
+def _ended(facts: Facts, workload: Workload, action: ScalingAction, status: ScalingStatus, work: Work) -> None:
+    """If an action failed, what still differs is tried again after a back-off."""
+    earlier = [workload.refusals.pop(name) for name in action.target.by_name.keys() & workload.refusals.keys()]
+    if status.outcome is ActionOutcome.COMPLETED:
+        work.edit(workload, episodes.applied(facts, action, status.generation or 0))
+        return
+    times = max((one.times for one in earlier), default=0)
+    wait_s = min(RETRY_S[0] * 2 ** min(times, 32), RETRY_S[1])
+    began_at = work.at - (work.now.epoch_ms - (action.ts or 0)) / 1000
+    # A newer event waits, or the action is from an earlier episode or container.
+    if facts.record.pending_event_id is not None or (
+        action.cause.event_id and facts.record.recovered_at >= began_at - ROUNDED_S
+    ):
+        wait_s = 0.0
+    elif status.reason is Reason.UNSUPPORTED and len(action.target.by_name) > 1:
+        wait_s = 0.0  # each limit goes alone now, and one of them may well be supported
+    elif status.outcome is not ActionOutcome.REJECTED and action.cause.type is CauseType.PERF:
+        wait_s = max(wait_s, facts.policy.cooldown_s)
+    refused = Refused(
+        times + 1, work.at, work.at + wait_s, action, status.reason, f"{status.reason}: {status.message}"
+    )
+    workload.refusals |= dict.fromkeys(action.target.by_name, refused)
+
+
+def _answer(
+    state: State, facts: Facts, workload: Workload, action: ScalingAction, status: ScalingStatus, work: Work
+) -> None:
+    """The end of an event's own action is its outcome. Later actions only name the event."""
+    event_id = action.cause.event_id or ""
+    decided = state.decided(event_id) if action.action_id.startswith(action_id_of(event_id)) else None
+    if decided is None or decided.outcome is not None:
+        return
+    identity = {"event_id": event_id, "wire": decided.wire, "diagnoses": workload.diagnoses}
+    identity |= action.model_dump(include={"node", "workload_id", "action_id"})
+    text = status.message
+    if action.cause.type is CauseType.PERF and status.outcome is ActionOutcome.COMPLETED:
+        wanted = Limits.model_validate(
+            {name: demand(facts, name).limit for name in action.replaced.numbers.keys() & facts.limits.keys()}
+        )
+        text = text if wanted.at_most(action.target) == wanted else compared(action.target, "of", wanted)
+        took_s = max(0, work.now.epoch_ms - (action.ts or 0)) / 1000
+        state.counts.durations.labels(EVENT_TO_VERIFIED).observe(took_s)
+    work.answer(identity, EventOutcome(status.outcome or ActionOutcome.FAILED), status.reason, text)
+
+
+def _by_hand(workload: Workload, status: ScalingStatus, work: Work) -> None:
+    """While a person's action is open, the workload is theirs. What it sets is the new baseline."""
+    known = workload.foreign.pop(status.action_id, Foreign(0.0, None))
+    if not status.final:
+        waits_for = status.target if status.phase is Phase.WAITING else known.waits_for
+        workload.foreign[status.action_id] = Foreign(work.at + FOREIGN_S, waits_for)
+    elif status.outcome is ActionOutcome.COMPLETED and (status.generation or 0) > workload.record.generation:
+        workload.refusals = {}
+        names, record = (status.target or Limits()).by_name, workload.record
+        work.edit(
+            workload, replace(record.without(names), headroom=None if CPU_LIMIT in names else record.headroom)
+        )

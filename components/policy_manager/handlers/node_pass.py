@@ -1,0 +1,194 @@
+"""Carries out a node's plan: opens its actions, answers the events that wait, and publishes it."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from components.common.component import Output
+from components.common.repeater import request_id
+from components.policy_manager.allocation import background
+from components.policy_manager.allocation.claims import is_idle_lender
+from components.policy_manager.allocation.plan import Plan
+from components.policy_manager.allocation.reconcile import PEAK_FRESH_S, next_moves, reconcile
+from components.policy_manager.handlers import dependencies
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.fleet import Node, Workload
+from components.policy_manager.output.diagnosis import Survey, diagnose
+from components.policy_manager.output.messages import action_of, demand_of, describe_dry_run, effects_of, loans_of
+from components.policy_manager.rules import control_law, episodes, memory_growth, spare, startup, verdict
+from components.policy_manager.state import State, Work
+from schemas.allocation import WorkloadDemand
+from schemas.codec import Cleared
+from schemas.enums import CauseType, EventOutcome, Reason
+from schemas.limits import ROOMS
+from schemas.node import StatusRequest
+from schemas.scaling import NodeLoans, ScalingAction
+
+SILENT_REPEATS: Final = 3
+"""An episode counts as over when this many of its regular events are missing."""
+ANSWER_S: Final = 1.0
+"""How long an event waits for the agent to say what lenders need."""
+ASK_AGAIN_S: Final = 5.0
+_RULES: Final = (
+    startup.end_if_due,
+    background.drop_need,
+    verdict.reconsider,
+    control_law.remember_peaks,
+    control_law.next_need,
+    memory_growth.end_trial,
+    memory_growth.forget_growth,
+    spare.release,
+    spare.step_back,
+)
+"""What samples and the passing of time do to a record, in this order."""
+
+
+def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan]:
+    """Plan a node, and open the actions that its plan calls for: falls first, then the most important."""
+    dependencies.propagate(state, node, work)
+    involved, weighted = {}, node.lowest_weighted()
+    for workload in node.workloads.values():
+        if workload.foreign:
+            workload.foreign = {key: one for key, one in workload.foreign.items() if one.until > work.at}
+        outranks = weighted and workload.has_threshold and workload.policy.priority > weighted.priority
+        if workload.involved or outranks:
+            facts = _update_record(state, workload, work)
+            involved[workload] = replace(facts, outweighed_by=weighted.name) if weighted and outranks else facts
+    if involved and informed:
+        node.calibrate(work.at)
+    node.use_of_others = background.use_of_others(node, involved, work.at)
+    plans = reconcile(node, involved, work.at) if involved else []
+    asking = _ask_lenders(node, plans, work)
+    for plan in sorted(plans, key=lambda one: (_rises(one), -one.facts.policy.priority)):
+        if not plan.workload.actions and not (asking and plan.lacks and plan.facts.record.pending_event_id):
+            _open_next_action(state, plan, work)
+    _record_reasons(node, plans, work)
+    return plans
+
+
+def _update_record(state: State, workload: Workload, work: Work) -> Facts:
+    """Bring a workload's record up to date, and publish the verdicts that are due."""
+    facts = state.facts(workload, work.at)
+    before = facts.record
+    if not facts.paused:
+        # A restart of MonitoringServer ends an episode without a recovery.
+        if work.at - facts.episode.last_event_at >= SILENT_REPEATS * state.settings.monitoring.repeat_s:
+            facts = replace(facts, record=episodes.end_episode(facts))
+        for rule in _RULES:
+            if (record := rule(facts)) is not facts.record:
+                facts = replace(facts, record=record)
+    while concluded := verdict.conclude(facts):
+        record, judged = concluded
+        work.change.effects += effects_of(workload.node, facts.name, facts.record.results[0], judged, work.stamp)
+        facts = replace(facts, record=record)
+    if facts.record != before:
+        work.edit(workload, facts.record)
+    return facts
+
+
+def _record_reasons(node: Node, plans: Sequence[Plan], work: Work) -> None:
+    """Note what holds each workload back, and add that to the outcomes of this commit."""
+    with_extra = {
+        (name, plan.facts.name)
+        for plan in plans
+        for name, account in plan.facts.record.accounts.items()
+        if account.given > account.baseline
+    }
+    found, survey = {}, Survey(node)
+    for plan in plans:
+        plan.workload.diagnoses = found[plan.facts.name] = diagnose(survey, plan)
+        plan.workload.waits_for_extra = bool(plan.lacks) and any(
+            name in plan.lacks and holder != plan.facts.name for name, holder in with_extra
+        )
+    work.change.outcomes = [
+        one.model_copy(update={"diagnoses": found.get(one.workload_id)}) for one in work.change.outcomes
+    ]
+
+
+def _rises(plan: Plan) -> bool:
+    return any(move.limit > plan.facts.limits[name] for name, move in next_moves(plan).items())
+
+
+def _ask_lenders(node: Node, plans: Sequence[Plan], work: Work) -> bool:
+    """If capacity is short, ask the agent what lenders need. Returns whether its answer is awaited."""
+    lenders = [plan for plan in plans if is_idle_lender(plan.facts)]
+    short = [plan for plan in plans if plan.lacks and plan not in lenders]
+    waits = any(one.waits_for for workload in node.workloads.values() for one in workload.foreign.values())
+    if not (short or waits) or all(work.at - plan.workload.peak_at < PEAK_FRESH_S for plan in lenders):
+        return False
+    if work.at - node.asked_at >= (
+        PEAK_FRESH_S if any(plan.facts.record.pending_event_id for plan in short) else ASK_AGAIN_S
+    ):
+        node.asked_at = work.at
+        work.out.append(StatusRequest(id=request_id("lend", work.now.epoch_ms), node=node.name))
+    return work.at - node.asked_at < ANSWER_S
+
+
+def _open_next_action(state: State, plan: Plan, work: Work) -> None:
+    """Open a workload's next action. An event that asks for more gets a raise, or the reason why there is none."""
+    facts, record, moves = plan.facts, plan.facts.record, next_moves(plan)
+    answers, observes = record.pending_event_id if _rises(plan) else None, facts.policy.observe
+    action = action_of(plan, moves, answers, work.stamp()) if moves else None
+    if observes:
+        proposed = action.target.numbers if action else record.proposed if record.episode else {}
+        action, record = action if proposed != record.proposed else None, replace(record, proposed=proposed)
+    if action is not None:
+        record = record.with_accounts(**{name: facts.account(name) for name in moves})
+        work.begin(plan.workload, action)
+        work.decisions.append(_decision(plan, action, answers))
+    if record.pending_event_id is not None and (answers or action is None):
+        if action is None or observes:
+            _refuse(state, plan, action, work)
+        record = replace(record, pending_event_id=None)
+    if record != facts.record:
+        work.edit(plan.workload, record)
+
+
+def _decision(plan: Plan, action: ScalingAction, answers: str | None) -> str:
+    """The label of an action in the counter of decisions."""
+    episode = plan.facts.record.episode
+    if action.cause.type is CauseType.PERF:
+        return ("PART" if plan.lacks else "SCALE") if answers else "REST"
+    undoes = action.cause.type is CauseType.RESTORE and episode is not None and episode.given_up
+    return "UNDO" if undoes and action.cause.for_workload is None else action.cause.type
+
+
+def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work) -> None:
+    """Answer an event that gets no raise now. Its need stays, and is met as soon as that is possible."""
+    workload, outcome, reason = plan.workload, EventOutcome.NOT_REQUIRED, Reason.COOLDOWN
+    if plan.facts.policy.observe:
+        why_not = "; ".join([f"{workload.name} is only observed", *plan.lacks.values()])
+        reason, text = Reason.PAUSED, describe_dry_run(dry_run) if dry_run else why_not
+    elif workload.labels is not None and workload.labels.held & plan.facts.record.accounts.keys():
+        reason, text = Reason.UNSUPPORTED, f"a label is unreadable: {workload.labels.unreadable}"
+    elif plan.lacks:
+        reason = next(kind.shortage or reason for name, kind in ROOMS.items() if name in plan.lacks)
+        outcome, text = EventOutcome.REJECTED, "; ".join(plan.lacks.values())
+    elif workload.refusals:
+        refused = max(workload.refusals.values(), key=lambda one: one.retry_at)
+        text = f"its last action is tried again in {max(0, refused.retry_at - work.at):.1f} s: {refused.text}"
+    else:
+        text = "somebody else's action has not ended yet" if workload.foreign else "it has what it asks for by now"
+    event_id = plan.facts.record.pending_event_id or ""
+    decided = state.decided(event_id)
+    wire = next((one.wire for one in work.change.events if one.event_id == event_id), decided and decided.wire)
+    identity = {"event_id": event_id, "node": workload.node, "workload_id": workload.name, "wire": wire}
+    work.answer(identity, outcome, reason, text)
+
+
+def retained(node: Node, plans: Sequence[Plan], now_ms: int) -> Iterator[Output]:
+    """Publish what has changed of a node's plan. Call it when the plan's actions are stored."""
+    demands = {
+        plan.facts.name: found
+        for plan in plans
+        if (found := demand_of(plan, plan.workload.unknown_dependencies, node.demands.get(plan.facts.name)))
+    }
+    yield from (one for name, one in demands.items() if one != node.demands.get(name))
+    for name in sorted(node.demands.keys() - demands.keys()):
+        yield Cleared(WorkloadDemand, {"node": node.name, "workload_id": name})
+    lent = loans_of(plans, node.loans.loans if node.loans else (), now_ms)
+    borrowers = tuple(sorted(plan.facts.name for plan in plans if plan.facts.yields and plan.facts.may_borrow))
+    loans = NodeLoans(node=node.name, loans=lent, background=borrowers or None) if lent or borrowers else None
+    if loans != node.loans:
+        yield loans or Cleared(NodeLoans, {"node": node.name})
+    node.demands, node.loans = demands, loans

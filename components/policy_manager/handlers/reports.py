@@ -1,0 +1,187 @@
+"""Handlers for what others report, and for what people switch. They only edit inputs."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from components.common.label_scope import without
+from components.common.pauses import after
+from components.common.pullpiri.labels import labels_of
+from components.common.signs import Signs, unseen_in
+from components.policy_manager.inputs.fleet import Reported, Workload
+from components.policy_manager.inputs.record import LONG_AGO, Record
+from components.policy_manager.measurement.usage import Usage
+from components.policy_manager.state import State, Work
+from components.policy_manager.storage.migrations import adopted
+from schemas.allocation import WorkloadDemand
+from schemas.codec import Cleared
+from schemas.limits import Limits
+from schemas.metrics import ContainerMetrics
+from schemas.node import ContainerReport, NodeSnapshot, StatusReply
+from schemas.resources import NodeCapacity, ResourceState
+from schemas.scaling import NodeLoans, ScalingControl, VehicleMode
+from schemas.sizing import Recommendation
+
+
+def on_state(state: State, reported: ResourceState, work: Work) -> None:
+    """Note a workload's limits."""
+    key = (reported.node, reported.workload_id)
+    if (workload := state.workload(*key)) is None:
+        return
+    node, before = state.mark_changed(workload), workload.reported
+    last_seen = before.state.actual or before.last_seen if before else Limits()
+    workload.reported, node.state_at = Reported(reported, work.at, last_seen), work.at
+    # A ResourceManager before 0.4.0 drops the class from the labels that the agent has reported.
+    known = workload.report and workload.labels and without(workload.labels, ["workload_class"]) == reported.policy
+    if not known and (before is None or before.state.policy != reported.policy):
+        state.resolve_policy(workload, reported.policy)
+    if reported.actual is not None and (before is None or before.state.actual is None):
+        node.newest, workload.refusals = workload.name, {}
+    if limits := workload.limits(work.at):
+        if key in state.earlier:
+            earlier = state.earlier[key].record(limits, work.now, work.at)
+            work.edit(workload, replace(earlier, accounts={**workload.record.accounts, **earlier.accounts}))
+            work.change.converted.append(key)
+        accounts = workload.valid_record(work.at).accounts
+        baseline = {name: accounts[name].baseline if name in accounts else limit for name, limit in limits.items()}
+        state.sizing.baseline(*key, Limits.model_validate(baseline))
+
+
+def on_capacity(state: State, capacity: NodeCapacity, _work: Work) -> None:
+    """Note a node's capacity."""
+    if node := state.node(capacity.node):
+        node.capacity, node.state_at = capacity, LONG_AGO
+        state.changed.add(node.name)
+
+
+def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
+    """Note what containers use. A saturation or a new estimate is acted on at once."""
+    known = (state.known(metrics.node, use.workload_id) for use in metrics.containers)
+    state.sizing.sample(metrics, state.settings.mode, work.now, {one.name for one in known if one and one.late})
+    for use in metrics.containers:
+        if workload := state.known(metrics.node, use.workload_id):
+            workload.sample = use
+            if (unseen := unseen_in(use)) is not None:
+                workload.unseen = unseen
+            # A service's queue begins to grow before its first event.
+            queues = use.cpu_throttled_percent and (workload.declared_service or workload.serves)
+            if workload.usage or queues or workload.involved:
+                workload.usage = usage = workload.usage or Usage()
+                late = workload.record.episode is not None
+                usage.add(use, work.at, Signs.of(workload.policy), workload.latency_ms, late=late)
+                if (usage.cpu.saturated or usage.cpu.measured) and workload.involved:
+                    state.mark_changed(workload)
+
+
+def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
+    """Note which containers there are, and boost those that start. Only their node's clock tells their age."""
+    work.out += state.sizing.identify(snapshot)
+    found = _store_reports(state, snapshot.node, snapshot.containers)
+    known = state.nodes[snapshot.node].workloads.values() if found else ()
+    by_container = {one.record.container: (one, one.record) for one in known if one.record.container}
+    peaks = {kept.program: kept for one in sorted(known, key=_last_helped) if (kept := one.record.headroom)}
+    for workload, report in found:
+        if report.running and not workload.record.container and workload.program and workload.program in peaks:
+            successor = replace(workload.record, container=report.runtime_id, headroom=peaks[workload.program])
+            work.edit(workload, successor)
+        named, record = by_container.get(report.runtime_id, (workload, workload.record))
+        if named is not workload:  # ResourceManager moves its limits to the new name, so its baseline must follow
+            work.edit(
+                workload,
+                replace(
+                    _with_open_actions(record, named, report), pending_event_id=workload.record.pending_event_id
+                ),
+            )
+            work.edit(
+                named, Record(pending_event_id=record.pending_event_id) if named.record is record else named.record
+            )
+        elif report.runtime_id and workload.record.container not in ("", report.runtime_id):
+            work.edit(workload, workload.record.for_new_container(report.runtime_id, work.at))
+        run, startup = f"start-{report.runtime_id[:12]}-{report.started_at}", workload.policy.startup
+        age_s = ((snapshot.ts or 0) - report.started_at) / 1000
+        if startup and report.running and 0 <= age_s < startup.for_s and run != workload.record.boosted_run:
+            record = workload.valid_record(work.at)
+            work.edit(workload, replace(record, boosted_run=run, boost_until=work.at + startup.for_s - age_s))
+
+
+def _last_helped(workload: Workload) -> float:
+    return workload.record.ended_at
+
+
+def _with_open_actions(record: Record, named: Workload, report: ContainerReport) -> Record:
+    """The record with what open actions have brought into force. Their end will be told under the old name."""
+    for action in named.actions.values():
+        for name, limit in action.target.numbers.items():
+            if name in record.accounts and report.actual is not None and report.actual.number(name) == limit:
+                given = replace(record.accounts[name], given=limit, cause=action.cause.type)
+                record = record.with_accounts(**{name: given})
+    return record
+
+
+def on_agent_reply(state: State, reply: StatusReply, work: Work) -> None:
+    """Note what lenders need."""
+    for workload, _ in _store_reports(state, reply.node, reply.containers if reply.success else ()):
+        workload.peak_at = work.at
+
+
+def _store_reports(
+    state: State, node: str, reports: Iterable[ContainerReport]
+) -> list[tuple[Workload, ContainerReport]]:
+    found = [(one, report) for report in reports if (one := state.workload(node, report.workload_id))]
+    for workload, report in found:
+        before, workload.report = workload.report, report
+        if before is not None and before.runtime_id != report.runtime_id:
+            workload.usage, workload.sample, workload.refusals = None, None, {}
+        if (labels := labels_of(state.settings, report)) != workload.labels:
+            state.resolve_policy(workload, labels)
+        state.mark_changed(workload)
+    return found
+
+
+def on_demand(state: State, retained: WorkloadDemand, work: Work) -> None:
+    """Note a retained plan, so that it is deleted if it is not ours any more. A new journal adopts it."""
+    workload = state.workload(retained.node, retained.workload_id)
+    if workload is not None and workload.name not in state.nodes[workload.node].demands:
+        state.mark_changed(workload).demands[workload.name] = retained
+        if work.now.monotonic < state.adopts_until and not workload.record.accounts:
+            work.edit(workload, adopted(retained, work.at))
+
+
+def on_loans(state: State, retained: NodeLoans, _work: Work) -> None:
+    """Note retained loans, so that they are deleted if they have ended."""
+    if (node := state.node(retained.node)) and not node.loans:
+        node.loans = NodeLoans(node=node.name, loans=retained.loans, background=retained.background)
+        state.changed.add(node.name)
+
+
+def on_control(state: State, control: ScalingControl, work: Work) -> None:
+    """Pause or resume automatic scaling."""
+    if (pauses := after(state.pauses, control)) != state.pauses:
+        work.change.pauses = pauses
+
+
+def on_mode(state: State, message: VehicleMode, work: Work) -> None:
+    """Use the policies of a mode of the vehicle."""
+    if message.mode != state.mode:
+        work.change.mode = message.mode
+
+
+def on_cleared(state: State, item: Cleared, work: Work) -> None:
+    """A retained message was deleted."""
+    node = state.nodes.get(item.values.get("node", ""))
+    if item.message is ResourceState and node and (workload := node.workloads.get(item.values["workload_id"])):
+        # Its record stays: ResourceManager remembers the limits of a container that is gone, too.
+        workload.reported = workload.sample = workload.usage = None
+        state.mark_changed(workload)
+    elif item.message is NodeCapacity and node is not None:
+        node.capacity = None
+        if not any(one.reported for one in node.workloads.values()):  # another machine may take its name
+            state.forget(node, work, after_s=0.0)
+            work.out += state.sizing.forget_node(node.name)
+    elif item.message is Recommendation:
+        work.out += state.sizing.reset(item.values["node"], item.values["workload_id"])
+    elif item.message is VehicleMode and state.mode is not None:
+        work.change.mode = ""
+        work.change.notices.append(f"mode {state.mode} ended: control/mode was deleted")
+    elif item.message is ScalingControl and state.pauses:
+        work.change.pauses = ()
+        work.change.notices.append("automatic scaling resumed: control/scaling was deleted")

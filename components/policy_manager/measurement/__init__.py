@@ -1,0 +1,4 @@
+"""Step 1: what the agent's samples say about one container, such as its CPU need and its busy threads.
+
+Everything here is pure, and knows nothing of policies or of other containers. `tuning` has the constants.
+"""

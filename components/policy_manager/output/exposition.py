@@ -1,0 +1,84 @@
+"""What Prometheus sees of PolicyManager."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
+
+from prometheus_client.core import GaugeMetricFamily, Metric
+
+from components.common.metrics import counter, durations, from_zero, gauges
+from components.common.pauses import Pause
+from components.policy_manager.inputs.fleet import Node, Workload
+from schemas.enums import Reason
+from schemas.limits import ROOMS
+from schemas.performance import PerfEffect
+
+DECISIONS: Final = ("SCALE", "NONE", "PART", "REST", "UNDO", "RESTORE", "LEND", "RETURN", "MODE", "STARTUP_BOOST")
+"""Kinds of decisions, besides the reasons why nothing is done."""
+EVENT_TO_VERIFIED: Final = "event_to_verified"
+"""The phase name for the total time from receiving a performance event to its completed action."""
+_WORKLOAD: Final = ("node", "workload")
+_PARTS: Final = {
+    "baseline": "A workload's own limit",
+    "extra": "What a workload has above its own limit",
+    "demand": "The limit that a workload would have on an empty node",
+}
+
+
+class Counts:
+    """What has happened since the start."""
+
+    def __init__(self) -> None:
+        self.refused = counter(
+            "piriscale_policy_states_refused", "Workloads that were dropped: there are too many"
+        )
+        self.durations = durations()
+        text = "Performance events by what was decided, and returns to the limits before"
+        self._decisions = counter("piriscale_policy_decisions", text, "decision")
+        text = "Scalings by whether what was degraded got better"
+        self._effects = counter("piriscale_scaling_effects", text, "helped")
+
+    def add(self, decisions: Iterable[str], effects: Iterable[PerfEffect]) -> None:
+        """Count what was stored."""
+        for kind in decisions:
+            self._decisions.labels(kind).inc()
+        for effect in effects:
+            self._effects.labels(str(effect.helped).lower()).inc()
+
+    def families(self) -> Iterator[Metric]:
+        """All counters."""
+        yield from from_zero(self._decisions, zip((*DECISIONS, *Reason)))
+        yield from from_zero(self._effects, [["true"], ["false"]])
+        yield from self.refused.collect()
+        yield from self.durations.collect()
+
+
+def present(nodes: Mapping[str, Node], pauses: Iterable[Pause]) -> Iterator[Metric]:
+    """Gauges of what is so now."""
+    workloads = [one for node in nodes.values() for one in node.workloads.values()]
+    running = [one for one in workloads if one.reported and one.reported.state.actual is not None]
+    text = "1 for a workload whose latest degradation found it at the maximum of its policy"
+    at_maximum = (((one.node, one.name), 1) for one in running if one.at_maximum and one.record.episode)
+    yield gauges("piriscale_workload_at_maximum", text, _WORKLOAD, at_maximum)
+    text = "1 for a workload with a likely leak, or a limit that is refused again and again"
+    troubled = (
+        ((node.name, name), 1) for node in nodes.values() for name, one in node.demands.items() if one.attention
+    )
+    yield gauges("piriscale_workload_needs_attention", text, _WORKLOAD, troubled)
+    paused = sum(pause.paused for pause in pauses)
+    yield GaugeMetricFamily("piriscale_policy_pauses", "Pauses of automatic scaling in force", paused)
+    text = "Actions of the policies that have not ended"
+    yield GaugeMetricFamily("piriscale_policy_open_actions", text, sum(len(one.actions) for one in workloads))
+    for name, gauge in ((name, kind.gauge) for name, kind in ROOMS.items() if kind.gauge):
+        parts = [((one.node, one.name), _parts(nodes[one.node], one, name)) for one in running]
+        for part, text in _PARTS.items():
+            values = ((key, found[part] / gauge.per_unit) for key, found in parts if found)
+            yield gauges(f"piriscale_{part}_{gauge.name}", f"{text}, {gauge.unit}", _WORKLOAD, values)
+
+
+def _parts(node: Node, workload: Workload, name: str) -> dict[str, int]:
+    limit = workload.reported.limits.get(name) if workload.reported else None
+    if limit is None:
+        return {}
+    plan = node.demands.get(workload.name)
+    baseline, wanted = (plan.baseline.number(name), plan.demand.number(name)) if plan else (None, None)
+    return {"baseline": baseline or limit, "extra": max(0, limit - (baseline or limit)), "demand": wanted or limit}

@@ -1,0 +1,258 @@
+"""The messages that PolicyManager publishes: actions, outcomes, effects, and its retained plans."""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Final, TypedDict
+
+from components.common.repeater import request_id
+from components.policy_manager.allocation.background import why_not_borrowing
+from components.policy_manager.allocation.plan import Move, Plan
+from components.policy_manager.inputs.effect import Result, worst_before
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
+from components.policy_manager.measurement import tuning
+from components.policy_manager.rules.control_law import phase_of
+from components.policy_manager.rules.demand import baseline_in_mode
+from schemas.allocation import WorkloadDemand
+from schemas.codec import TEXT_LENGTH_MAX, BadRequest
+from schemas.enums import CauseType, EventOutcome, OnShortage, Reason
+from schemas.limits import KINDS, ROOMS, Limits, amount_of
+from schemas.performance import NEEDLESS, PerfEffect, PerfEvent, PerfOutcome, RaiseVerdict
+from schemas.scaling import LOANS_MAX, PRIORITY_DEFAULT, Loan, ScalingAction
+
+FREED_WITHIN_S: Final = 3.0
+"""How long a raise waits for the falls that pay for it."""
+ATTENTION_AFTER: Final = 2
+"""A first refusal is mostly a race, such as with ResourceManager's news of a mode."""
+
+
+class Stamp(TypedDict):
+    """The id and timestamp of a message. They stay the same when it is repeated."""
+
+    id: str
+    ts: int
+
+
+def action_id_of(event_id: str) -> str:
+    """The id of the action that an event leads to: the same event, the same action."""
+    return request_id(f"act-{event_id}")
+
+
+def action_of(plan: Plan, moves: Mapping[str, Move], event_id: str | None, stamp: Stamp) -> ScalingAction:
+    """The action for some moves of a plan. With `event_id` it is the answer to that event."""
+    facts, episode, cause = plan.facts, plan.facts.record.episode, next(iter(moves.values())).cause
+    action_id = action_id_of(event_id or f"{cause.type.lower()}-{stamp['id']}")
+    whys = [move.cause.message or "" for move in moves.values()]
+    whys += [plan.lacks[name] for name in moves if name in plan.lacks and moves[name].limit > facts.limits[name]]
+    follows = episode.event_id if episode is not None and cause.for_workload in (None, episode.caller) else None
+    waits = any(move.waits for move in moves.values())
+    return ScalingAction(
+        id=action_id,
+        ts=stamp["ts"],
+        action_id=action_id,
+        node=plan.workload.node,
+        workload_id=facts.name,
+        current=Limits.model_validate(facts.limits),
+        target=Limits.model_validate({name: move.limit for name, move in moves.items()}),
+        base_generation=plan.workload.generation(facts.now),
+        dry_run=facts.policy.observe,
+        on_shortage=OnShortage.WAIT if waits else OnShortage.REJECT,
+        wait_s=FREED_WITHIN_S,
+        keeps_room=waits,
+        priority=facts.policy.priority if facts.policy.priority != PRIORITY_DEFAULT else None,
+        cause=cause.model_copy(update={"event_id": event_id or follows or None, "message": _joined(whys)}),
+    )
+
+
+def _joined(reasons: Iterable[str]) -> str:
+    """Reasons as one text. A clause that several of them have is said once."""
+    return "; ".join(dict.fromkeys(part for one in reasons for part in one.split("; ")))[:TEXT_LENGTH_MAX]
+
+
+def describe_dry_run(action: ScalingAction) -> str:
+    """What a dry run stands for: "would raise CPU 0.2 → 0.4, because …"."""
+    changes = (
+        f"{KINDS[name].noun} {KINDS[name].plain(before)} → {KINDS[name].plain(action.target.number(name))}"
+        for name, before in action.replaced.numbers.items()
+    )
+    return f"would raise {', '.join(changes)}, because {action.cause.message}"
+
+
+def identity_of(event: PerfEvent | BadRequest) -> dict[str, object]:
+    """The fields that identify an event and its workload, even if the event cannot be read."""
+    fields = event.identity if isinstance(event, BadRequest) else vars(event)
+    return {name: fields[name] for name in PerfEvent.identity} | {"wire": event.wire}
+
+
+def outcome_of(
+    identity: Mapping[str, object], outcome: EventOutcome, reason: Reason | None, text: str, stamp: Stamp
+) -> PerfOutcome:
+    """The outcome of an event."""
+    result = {"outcome": outcome, "reason": reason, "message": text[:TEXT_LENGTH_MAX]}
+    return PerfOutcome.model_validate({**identity, **stamp, **result})
+
+
+def effects_of(
+    node: str, workload: str, result: Result, verdict: RaiseVerdict, stamp: Callable[[], Stamp]
+) -> Iterator[PerfEffect]:
+    """The verdict of an episode, once for each of its raises."""
+    before = worst_before(result.steps)
+    for step in result.steps:
+        yield PerfEffect(
+            event_id=step.event_id,
+            episode_id=result.episode_id,
+            action_id=step.action_id,
+            node=node,
+            workload_id=workload,
+            metric=before.metric,
+            from_kernel=before.from_kernel or None,
+            before=before.value,
+            after=result.after.value,
+            threshold=result.after.threshold,
+            helped=verdict is RaiseVerdict.HELPED,
+            verdict=verdict,
+            doubt=result.doubt if verdict is RaiseVerdict.CANNOT_TELL else None,
+            message=str(result) + (NEEDLESS if verdict is RaiseVerdict.NEEDLESS else ""),
+            **stamp(),
+        )
+
+
+def demand_of(
+    plan: Plan, unknown_dependencies: Sequence[str], before: WorkloadDemand | None
+) -> WorkloadDemand | None:
+    """A workload's plan as people see it; None: it is in time with its own limits, and is not observed."""
+    facts, limits = plan.facts, plan.facts.limits
+    baseline = _baselines(facts)
+    wanted = {name: plan.demands[name].limit for name in baseline}
+    changed = [name for name in baseline if not baseline[name] == limits[name] == wanted[name]]
+    attention = _attention(plan, unknown_dependencies)
+    if not (changed or attention or _has_more_to_tell(plan)):
+        return None
+    extra = {name: max(0, limits[name] - baseline[name]) for name in baseline if name in ROOMS}
+    borrowed = extra.pop(CPU_LIMIT) if facts.borrows else 0
+    under_law = CPU_LIMIT in limits and not facts.borrows
+    headroom, reclaimable = _headroom_and_reclaimable(plan, before)
+    return WorkloadDemand(
+        node=plan.workload.node,
+        workload_id=facts.name,
+        priority=facts.policy.priority,
+        baseline=Limits.model_validate(baseline),
+        demand=Limits.model_validate(wanted),
+        given=Limits.model_validate({name: limits[name] for name in baseline}),
+        extra=amount_of(extra),
+        borrowed=borrowed if facts.yields else None,
+        not_borrowing=why_not_borrowing(plan.workload, facts),
+        observe=facts.policy.observe,
+        message=_explanation(plan, changed),
+        attention=attention[:TEXT_LENGTH_MAX] or None,
+        need=Limits(cpu_limit=min(facts.account(CPU_LIMIT).need, wanted[CPU_LIMIT]))
+        if under_law and CPU_LIMIT in changed
+        else None,
+        diagnoses=plan.workload.diagnoses,
+        phase=phase_of(facts) if under_law else None,
+        peak_need=facts.peak_need or None,
+        headroom=headroom,
+        reclaimable=reclaimable,
+    )
+
+
+def _baselines(facts: Facts) -> dict[str, int]:
+    """Those of the limits that take capacity, or that piriscale has touched."""
+    names = (name for name in facts.limits if name in ROOMS or name in facts.record.accounts)
+    return {name: facts.account(name).baseline for name in names}
+
+
+def _has_more_to_tell(plan: Plan) -> bool:
+    """Whether a plan is of interest although it leaves the workload at its own limits."""
+    policy = plan.facts.policy
+    return bool(plan.facts.limits and (plan.workload.diagnoses or policy.observe or policy.background))
+
+
+def _attention(plan: Plan, unknown_dependencies: Sequence[str]) -> str:
+    unknown = (f"it depends on {name!r}, but its node has no such workload" for name in unknown_dependencies)
+    return "; ".join((*_attention_texts(plan), *_not_borrowing_texts(plan), *unknown))
+
+
+def _explanation(plan: Plan, changed: Sequence[str]) -> str:
+    """Why the `changed` limits are not at their baseline, and what the workload lacks."""
+    account, demands = plan.facts.account, plan.demands
+    whys = (demands[name].why for name in changed if demands[name].limit != account(name).baseline)
+    lent = (f"it lends to {who}" for name in changed if (who := account(name).lent_to))
+    lacks = (text for name, text in plan.lacks.items() if not account(name).lent_to)
+    return _joined([*whys, *lent, *lacks, *filter(None, [plan.overbooked])])
+
+
+def _headroom_and_reclaimable(plan: Plan, before: WorkloadDemand | None) -> tuple[int | None, int | None]:
+    """Both are told anew when the limit changes, and the second also when the first does."""
+    before = before if before and before.given.cpu_limit == plan.facts.limits.get(CPU_LIMIT) else None
+    headroom = _steady(plan, _headroom(plan), before.headroom if before else None)
+    told = before.reclaimable if before and before.headroom == headroom else None
+    return headroom, _steady(plan, _reclaimable(plan), told)
+
+
+def _headroom(plan: Plan) -> int:
+    facts = plan.facts
+    known = facts.peak_need and facts.sampled and not plan.workload.stopped
+    return min(facts.peak_need, facts.limits.get(CPU_LIMIT, 0)) - round(facts.usage.cpu.use) if known else 0
+
+
+def _reclaimable(plan: Plan) -> int:
+    claim = plan.claims.get(CPU_LIMIT)
+    if claim is None or not claim.service or plan.facts.policy.observe:
+        return 0
+    return plan.facts.limits[CPU_LIMIT] - max(claim.floor, claim.idle, claim.kept, claim.use, claim.search)
+
+
+def _steady(plan: Plan, millicores: int, before: int | None) -> int | None:
+    """A figure that follows the use. Each change of it costs a retained message, so a small one is left out."""
+    if millicores <= 0:
+        return None
+    near = before is not None and abs(millicores - before) < tuning.DEADBAND * plan.facts.limits[CPU_LIMIT]
+    return before if near else millicores
+
+
+def _not_borrowing_texts(plan: Plan) -> Iterable[str]:
+    """While its weight is on its way, or a person holds it, nobody need act."""
+    facts, reported = plan.facts, plan.workload.reported
+    coming = facts.yields and reported and facts.now - reported.at < tuning.SETTLED_S
+    if not (coming or facts.paused or facts.policy.observe) and (why := why_not_borrowing(plan.workload, facts)):
+        yield f"it is background work, but borrows no CPU: {why}"
+
+
+def _attention_texts(plan: Plan) -> Iterable[str]:
+    growth, limits = plan.facts.record.growth, plan.facts.limits
+    if growth is not None and growth.leaks and MEMORY_LIMIT in limits:
+        rate = (growth.last_mib - growth.first_mib) / max(growth.last_at - growth.first_at, 0.1)
+        per = f"{rate:.0f} MiB/s" if rate >= 1 else f"{rate * 60:.1f} MiB/min"
+        yield (
+            f"likely a memory leak: it grew by {per}, from {growth.first_mib}Mi to {growth.last_mib}Mi, through "
+            f"{len(growth.limits) - 1} raises. Mend the application, or give it more memory of its own"
+        )
+    if plan.facts.episode.gave_up.spins:
+        yield "likely hung: it used all the CPU that it got, and was no better for it. Look at the application"
+    if plan.facts.policy.observe and any(limits[name] < baseline_in_mode(plan.facts, name) for name in limits):
+        yield "it has less than its own limits, and is only observed; scale it by hand"
+    mode, most, peak = plan.facts.policy.mode, plan.facts.policy.max.memory_limit, plan.facts.memory_peak
+    if mode and most and peak and MEMORY_LIMIT in limits and plan.demands[MEMORY_LIMIT].limit > most:
+        yield f"the maximum of {most}Mi in the mode {mode} is not applied: it has taken up to {peak}Mi"
+    for name, refused in plan.workload.refusals.items():
+        if refused.times >= ATTENTION_AFTER and refused.action.cause.type is not CauseType.PERF:
+            wanted = KINDS[name].words(refused.action.target.number(name))
+            yield f"{wanted} ({refused.action.cause.message}) was refused: {refused.text}"
+
+
+def loans_of(plans: Iterable[Plan], known: Iterable[Loan], now_ms: int) -> tuple[Loan, ...]:
+    """The loans of a node: what its lenders have less than their own limits."""
+    since, loans = {one.lender: one.since for one in known}, []
+    for facts in (plan.facts for plan in plans):
+        baseline = {name: baseline_in_mode(facts, name) for name in ROOMS if name in facts.limits}
+        lent = {name: baseline[name] - facts.limits[name] for name in baseline if facts.account(name).lent_to}
+        if lent := {name: amount for name, amount in lent.items() if amount > 0}:
+            loan = Loan(
+                lender=facts.name,
+                borrower=facts.account(next(iter(lent))).lent_to or facts.name,
+                lent=amount_of(lent),
+                had=amount_of(baseline),
+                since=since.get(facts.name, now_ms),
+            )
+            loans.append(loan)
+    return tuple(sorted(loans, key=lambda one: (one.since, one.lender))[:LOANS_MAX])

@@ -1,0 +1,5 @@
+"""Step 3: the limits that one workload should have if it were alone on its node. All rules are pure.
+
+`episodes` and `bottlenecks` interpret a performance event. `control_law` finds the CPU need, and `memory_growth`,
+`startup`, `spare` and `verdict` correct a need over time. `demand` turns the need into a limit within its bounds.
+"""

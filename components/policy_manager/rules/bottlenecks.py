@@ -1,0 +1,131 @@
+"""Which limits an event shows to be too low. Pure."""
+
+import math
+from typing import Final, NamedTuple
+
+from components.common.signs import cache_is_short
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
+from schemas.codec import TEXT_LENGTH_MAX
+from schemas.diagnosis import Bottleneck, Diagnosis
+from schemas.limits import CPU, MEMORY, ROOMS, Amount
+from schemas.metrics import Strain
+from schemas.performance import PerfEvent
+
+NODE_BUSY_PERCENT: Final = 90.0
+"""At this CPU usage a node is busy: containers compete by weight, unless their limits are backed by capacity."""
+NEIGHBOURS_NAMED: Final = 3
+BUSY_MILLICORES: Final = 50
+"""A neighbour that uses less is not named."""
+MEMORY_METRIC: Final = "memory_percent"
+
+
+class Finding(NamedTuple):
+    """Whether one limit is too low, and the evidence in words."""
+
+    short: bool
+    text: str
+    bottleneck: Bottleneck
+    workloads: tuple[str, ...] = ()
+
+    def diagnosis(self, limit: str) -> Diagnosis:
+        """The finding as it is published."""
+        evidence = self.text[:TEXT_LENGTH_MAX]
+        return Diagnosis(bottleneck=self.bottleneck, evidence=evidence, limit=limit, workloads=self.workloads)
+
+
+def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
+    """A finding for CPU and for memory, and one for the weight if that is short."""
+    strain, used = event.strain or Strain(), event.usage or Amount()
+    about_cpu = is_about_cpu(event)
+    cpu = facts.signs.cpu(used.cpu, facts.limits.get(CPU_LIMIT), strain)
+
+    _, text = _use(facts, event, CPU_LIMIT)
+    text += _sign("is throttled in {:.0f} % of its periods", strain.cpu_throttled_percent)
+    short = about_cpu and CPU_LIMIT in facts.limits and cpu.short
+    found = {CPU_LIMIT: Finding(short, text, Bottleneck.CPU_LIMIT)}
+
+    # A job that is merely busy gets no weight: it would cancel that of the application that waits behind it.
+    waits = cpu.waits and not cpu.throttled and somebody_waits(event)
+    by_weight = CPU_LIMIT not in facts.limits or (short and facts.overcommitted and somebody_waits(event))
+    crowded = by_weight and (event.node_cpu_percent or 0) >= NODE_BUSY_PERCENT
+    if about_cpu and WEIGHT in facts.limits and not facts.yields and (waits or crowded):
+        text = f"its node is {event.node_cpu_percent or 0:.0f} % busy"
+        if waits:
+            text = f"it waits for a processor {strain.cpu_pressure_percent:.0f} % of the time"
+        found[WEIGHT] = _behind_others(facts, event, text)
+
+    return {**found, MEMORY_LIMIT: _memory_finding(facts, event)}
+
+
+def _memory_finding(facts: Facts, event: PerfEvent) -> Finding:
+    """The finding for the memory limit. Only an application that is late gets memory for its page cache."""
+    policy, strain, metrics = facts.policy, event.strain or Strain(), _metrics(event)
+    percent, text = _use(facts, event, MEMORY_LIMIT)
+    text += _sign("waits for memory {:.0f} % of the time", strain.memory_pressure_percent)
+    text += _sign("was at its limit {} times", strain.memory_limit_hits)
+    text += _sign("had {} processes killed for lack of memory", strain.oom_kills)
+    # Memory that is high but steady is not short. MonitoringServer names it when it grows towards the limit.
+    high = percent >= policy.memory_percent and (facts.high_memory_is_short or not metrics)
+    short = MEMORY_LIMIT in facts.limits and (high or MEMORY_METRIC in metrics or memory_ran_out(facts, event))
+    bottleneck = Bottleneck.MEMORY_LIMIT
+    if not short and MEMORY_LIMIT in facts.limits and somebody_waits(event) and cache_is_short(strain):
+        short, bottleneck = True, Bottleneck.PAGE_CACHE
+        text += f", but its page cache fills the rest, and it read {strain.memory_refaults} pages from disk again"
+    then = event.limits.memory_limit if event.limits else None
+    if short and then is not None and MEMORY.exceeds(facts.limits[MEMORY_LIMIT], then):
+        short, text = False, f"{text}, but under {MEMORY.show(then)}, before its raise was in force"
+    return Finding(short, text, bottleneck)
+
+
+def _behind_others(facts: Facts, event: PerfEvent, text: str) -> Finding:
+    """The finding for the weight. It names the busiest neighbours, unless most of the load is not theirs."""
+    others, node_cpu = facts.neighbourhood()
+    in_others = sum(others.values())
+    outside = (event.node_cpu_percent or 0) * (node_cpu or 0) / 100 - in_others - (event.usage or Amount()).cpu
+    usable = facts.possible[CPU_LIMIT][0] if CPU_LIMIT in facts.possible else math.inf
+    if min(outside, usable - in_others) > in_others:  # within a cpuset, load on other processors is harmless
+        text += f", beside processes outside containers ({CPU.show(round(outside))} CPU)"
+        return Finding(True, text, Bottleneck.OUTSIDE_LOAD)
+    busy = sorted((name for name, cpu in others.items() if cpu >= BUSY_MILLICORES), key=lambda name: -others[name])
+    named = tuple(busy[:NEIGHBOURS_NAMED])
+    beside = ", ".join(f"{name} ({CPU.show(others[name])} CPU)" for name in named)
+    return Finding(True, text + (f", beside {beside}" if named else ""), Bottleneck.NEIGHBOURS, named)
+
+
+def _metrics(event: PerfEvent) -> set[str]:
+    return {one.metric for one in event.indicators if one.over} or {one.metric for one in event.indicators}
+
+
+def is_about_cpu(event: PerfEvent) -> bool:
+    """Whether CPU could cure what the event tells. An event about memory raises no CPU."""
+    return _metrics(event) != {MEMORY_METRIC}
+
+
+def somebody_waits(event: PerfEvent) -> bool:
+    """Whether a service is late, by its metric or the kernel. An event without metrics is taken at its word."""
+    return not event.indicators or any(one.tells_lateness and one.over for one in event.indicators)
+
+
+def memory_ran_out(facts: Facts, event: PerfEvent) -> bool:
+    """Whether the kernel has proved the memory limit too low for what cannot be reclaimed."""
+    strain = event.strain or Strain()
+    if strain.memory_refaults is not None and _use(facts, event, MEMORY_LIMIT)[0] < facts.policy.memory_percent:
+        # It waits for page cache then, as a recorder does too. The refaults tell whether more would help.
+        strain = strain.model_copy(update={"memory_pressure_percent": None})
+    return facts.signs.memory(strain) or bool(strain.oom_kills)
+
+
+def _use(facts: Facts, event: PerfEvent, name: str) -> tuple[float, str]:
+    kind, limit, used = ROOMS[name], facts.limits.get(name), event.usage or Amount()
+    text = f"it uses {kind.show(kind.room(used))}"
+    if limit is None:
+        return 0.0, f"{text} {kind.noun}, without a limit"
+    then = max(limit, (event.limits and event.limits.number(name)) or 0)
+    # A short sample can hold parts of two periods, and so more than the limit.
+    text = f"it uses {kind.show(min(kind.room(used), then))} of {kind.show(then)} {kind.noun}"
+    return 100 * kind.room(used) / limit, text
+
+
+def _sign(text: str, value: float | None) -> str:
+    return f" and {text.format(value)}" if value else ""

@@ -1,0 +1,223 @@
+"""How performance events begin, continue and end an episode. Pure: facts in, a new record out."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from components.policy_manager.inputs.effect import Step, reading_of, symptom_of
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.record import (
+    CPU_LIMIT,
+    MEMORY_LIMIT,
+    UNTIL_NEXT_RAISE,
+    WEIGHT,
+    Episode,
+    Record,
+)
+from components.policy_manager.rules import control_law, memory_growth, startup, verdict
+from components.policy_manager.rules.bottlenecks import (
+    Finding,
+    findings,
+    is_about_cpu,
+    memory_ran_out,
+    somebody_waits,
+)
+from components.policy_manager.rules.demand import BORROWS, baseline_in_mode, ceiling
+from schemas.diagnosis import Bottleneck
+from schemas.enums import CauseType, Reason
+from schemas.limits import KINDS
+from schemas.performance import PerfEvent
+from schemas.scaling import ScalingAction
+
+STEPS_MAX: Final = 64
+
+
+class Decision(NamedTuple):
+    """What an event leads to. If `record.pending_event_id` names the event, the reconciler answers it."""
+
+    record: Record
+    reason: Reason | None = None
+    message: str = ""
+
+
+def degraded(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> Decision:
+    """Decide what a degradation asks for. `raising` is the open action that raises a limit, if there is one.
+
+    The event is the workload's own, or that of a caller with this workload's use.
+    """
+    if facts.record.pending_event_id is not None or (
+        raising is not None and not _killed_at_requested_limit(facts, event)
+    ):
+        text = f"action {raising or 'for its last event'} has not ended yet"
+        return Decision(_record_event(facts, event), Reason.COOLDOWN, text)
+    lends = any(
+        facts.account(name).lent_to and limit < baseline_in_mode(facts, name)
+        for name, limit in facts.limits.items()
+    )
+    if lends and (facts.paused is not None or not memory_ran_out(facts, event)):
+        return Decision(replace(facts.record, needed_baseline_at=facts.now, pending_event_id=event.event_id))
+    if facts.paused is not None:  # its need is noted, so that it is met when the pause ends
+        noted, text = degraded(replace(facts, paused=None), event), f"automatic scaling is paused {facts.paused}"
+        return Decision(replace(noted.record, pending_event_id=None), Reason.PAUSED, text)
+    previous = facts.episode.reading
+    facts = replace(facts, record=_record_event(facts, event))
+    if event.usage is None:
+        return Decision(facts.record, Reason.NO_DATA, f"the use of {facts.name} on {event.node} is not known")
+    left_s = facts.record.ended_at + facts.policy.cooldown_s - facts.now
+    if left_s > 0 and not _measured_under(facts.limits, event) and not memory_ran_out(facts, event):
+        return Decision(facts.record, Reason.COOLDOWN, f"{left_s:.1f} s of {facts.policy.cooldown_s:g} s are left")
+    found = findings(facts, event)
+    short = frozenset(name for name, one in found.items() if one.short)
+    diagnoses = tuple(found[name].diagnosis(name) for name in sorted(short))
+    record = facts.record.with_episode(short=short, diagnoses=diagnoses)
+    wanting = short | {CPU_LIMIT} if facts.cpu_short else short  # an event may rest on a single sample
+    record = _cap_needs(record, {name: limit for name, limit in facts.limits.items() if name not in wanting})
+    if MEMORY_LIMIT in short and found[MEMORY_LIMIT].bottleneck is not Bottleneck.PAGE_CACHE:
+        record = memory_growth.record_growth(facts, record, event)
+    record = verdict.while_late(replace(facts, record=record), previous)
+    return _answer(replace(facts, record=record), event, found)
+
+
+def _answer(facts: Facts, event: PerfEvent, found: Mapping[str, Finding]) -> Decision:
+    """The first rule that applies wins."""
+    record, episode, seen = facts.record, facts.episode, "; ".join(one.text for one in found.values())
+    if not episode.short and not facts.limits.keys() & {CPU_LIMIT, MEMORY_LIMIT}:
+        return Decision(record, Reason.UNLIMITED, f"nothing to raise: {seen}")
+    proven = {MEMORY_LIMIT} if memory_ran_out(facts, event) else set()
+    short = episode.short - (episode.given_up - proven)
+    if not short and episode.given_up:
+        return Decision(record, Reason.NO_EFFECT, f"{episode.gave_up.why}; now {seen}")
+    if not short:
+        return Decision(record, Reason.NO_BOTTLENECK, f"neither is short: {seen}")
+    if facts.boosted and not (short := short - {CPU_LIMIT}):
+        return Decision(record, Reason.COOLDOWN, "it has just started, and has more for a while")
+    if facts.has_loan and not (short := short - {CPU_LIMIT}):
+        return Decision(record, Reason.AT_MAXIMUM, BORROWS)
+    below = [name for name in sorted(short) if facts.limits[name] < ceiling(facts, name).limit]
+    if not below:
+        text = "; ".join(f"{found[name].text}; {ceiling(facts, name).why}" for name in sorted(short))
+        return Decision(record, Reason.AT_MAXIMUM, text)
+    for name in below:
+        record = _raised(replace(facts, record=record), event, name, found[name].text)
+    return Decision(replace(record, pending_event_id=event.event_id))
+
+
+def _raised(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
+    """The record that asks for more of one limit. A weight follows the priority, so it needs no search."""
+    if name == WEIGHT:
+        return control_law.require(facts, name, ceiling(facts, name).limit, evidence)
+    if name == CPU_LIMIT:
+        return control_law.step(facts, name, evidence)
+    rolled_back_from = (event.limits and event.limits.memory_limit) or 0
+    return memory_growth.on_trial(facts, control_law.step(facts, name, evidence, rolled_back_from), event)
+
+
+def _record_event(facts: Facts, event: PerfEvent) -> Record:
+    """The record with the event's episode. Raises that have no verdict yet go on into it."""
+    record, episode = facts.record, facts.record.episode
+    if episode is None or episode.episode_id != event.episode_id:
+        episode = Episode(
+            episode_id=event.episode_id,
+            last_event_at=facts.now,
+            steps=episode.steps if episode else (),
+            peak_need=record.search.peak_need if record.search else facts.peak_need,
+        )
+    episode = replace(
+        episode,
+        event_id=event.event_id,
+        last_event_at=facts.now,
+        reading=reading_of(event, facts.now, facts.signs),
+        symptom=symptom_of(event, facts.name),
+        urgent=somebody_waits(event),
+        about_cpu=is_about_cpu(event),
+        caller=None if event.workload_id == facts.name else event.workload_id,
+    )
+    return startup.after_event(facts, replace(record, episode=episode, needed_baseline_at=facts.now), event)
+
+
+def _killed_at_requested_limit(facts: Facts, event: PerfEvent) -> bool:
+    """Whether the container was OOM-killed although it had its requested memory. No later event comes in time."""
+    account, then = facts.record.accounts.get(MEMORY_LIMIT), event.limits and event.limits.memory_limit
+    return bool(account and then and event.strain and event.strain.oom_kills and then >= account.need)
+
+
+def _measured_under(limits: Mapping[str, int], event: PerfEvent) -> bool:
+    """Whether the event shows at least these limits. Else it says nothing about them."""
+    sampled = event.limits.numbers if event.limits is not None else {}
+    both = sampled.keys() & limits.keys()
+    return bool(both) and not any(KINDS[name].exceeds(limits[name], sampled[name]) for name in both)
+
+
+def _cap_needs(record: Record, limits: Mapping[str, int]) -> Record:
+    """A record that asks for no more than these limits."""
+    accounts = {name: one for name, one in record.accounts.items() if name in limits}
+    return record.with_accounts(
+        **{
+            name: replace(one, need=min(one.need, max(limits[name], one.baseline)))
+            for name, one in accounts.items()
+        }
+    )
+
+
+def recovered(facts: Facts, event: PerfEvent, open_actions: Iterable[ScalingAction] = ()) -> Decision:
+    """End the episode."""
+    for action in open_actions:  # a raise can take effect before its status is here
+        if action.cause.type is CauseType.PERF and _measured_under(action.target.numbers, event):
+            facts = replace(facts, record=_with_step(facts.record, action, facts.now))
+    own_episode = facts.record.episode is not None and facts.record.episode.caller is None
+    record = end_episode(facts, event) if own_episode else facts.record
+    return Decision(startup.after_event(facts, record, event), None, "recovered, nothing to do")
+
+
+def end_episode(facts: Facts, recovery: PerfEvent | None = None) -> Record:
+    """The record after its episode. Without a recovery nobody knows how that ended, and there is no verdict."""
+    record = verdict.at_recovery(facts, recovery) if recovery else facts.record
+    return replace(_cap_needs(record, facts.limits), episode=None, recovered_at=facts.now, proposed={})
+
+
+def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
+    """The record after an action came into force."""
+    record, cause, before, target = facts.record, action.cause, action.replaced.numbers, action.target.numbers
+    for name in before:
+        account = replace(facts, limits=before).account(name)
+        lent_to = cause.for_workload if cause.type is CauseType.LEND else account.lent_to
+        lends = cause.type in (CauseType.LEND, CauseType.RETURN) and target[name] < account.baseline
+        with_spare = max(account.with_spare, target[name] if cause.type is CauseType.PERF else 0)
+        account = replace(
+            account,
+            given=target[name],
+            with_spare=with_spare,
+            cause=cause.type,
+            lent_to=lent_to if lends else None,
+        )
+        record = record.with_accounts(**{name: account})
+    shrinks = record.growth is not None and 0 < target.get(MEMORY_LIMIT, 0) < record.growth.limits[-1]
+    record = replace(record, ended_at=facts.now, generation=generation, growth=None if shrinks else record.growth)
+    if cause.type is CauseType.LEND and CPU_LIMIT in target and facts.borrows:
+        return replace(record, borrowed_at=facts.now)
+    if cause.type is not CauseType.PERF:
+        return record
+    if CPU_LIMIT in target and record.useless_until == UNTIL_NEXT_RAISE:
+        record = replace(record, useless_until=record.recovered_at)
+    if (episode := record.episode) is None or episode.reading is None:
+        return replace(record, held_since=facts.now)
+    if not episode.urgent and all(
+        target[name] <= replace(facts, limits=before).account(name).with_spare for name in before
+    ):
+        return record  # a job has only got back what it had
+    return _with_step(record, action, facts.now)
+
+
+def _with_step(record: Record, action: ScalingAction, now: float) -> Record:
+    """The record in which a raise waits for the verdict of the open episode."""
+    if (episode := record.episode) is None or episode.reading is None or action.dry_run:
+        return record
+    step = Step(
+        action_id=action.action_id,
+        event_id=action.cause.event_id or episode.event_id,
+        before=episode.reading,
+        came_from=action.replaced.numbers,
+        target=action.target.numbers,
+        at=now,
+    )
+    return record.with_episode(steps=(*episode.steps, step)[:STEPS_MAX])

@@ -1,0 +1,63 @@
+"""Memory that grows: a raise for growth alone is on trial, and growth without end is a likely leak. Pure."""
+
+import math
+from dataclasses import replace
+from typing import Final
+
+from components.common.signs import cache_is_short
+from components.policy_manager.inputs.effect import used_by
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.record import MEMORY_LIMIT, Growth, Record
+from components.policy_manager.measurement.usage import GROWS_BY
+from components.policy_manager.rules.bottlenecks import memory_ran_out
+from schemas.metrics import Strain
+from schemas.performance import PerfEvent
+
+NEEDLESS_S: Final = 5.0
+"""A memory raise was needless if the use stays steady and below the earlier limit for this long."""
+GROWTH_KEPT_S: Final = 600.0
+LIMITS_MAX: Final = 64
+
+
+def record_growth(facts: Facts, record: Record, event: PerfEvent) -> Record:
+    """The record after memory ran short under the present limit."""
+    used, limit, known = used_by(event).memory, facts.limits[MEMORY_LIMIT], record.growth
+    if known is None or limit < known.limits[-1]:
+        known = Growth(first_at=facts.now, first_mib=used, last_at=facts.now, last_mib=used, limits=(limit,))
+    elif limit > known.limits[-1] and used > known.last_mib:
+        known = replace(known, last_at=facts.now, last_mib=used, limits=(*known.limits[-LIMITS_MAX:], limit))
+    return replace(record, growth=known)
+
+
+def on_trial(facts: Facts, record: Record, event: PerfEvent) -> Record:
+    """The record with its memory raise on trial, unless something has proved the raise necessary."""
+    account = record.accounts[MEMORY_LIMIT]
+    grows = used_by(event).memory > GROWS_BY * (account.steady_usage_mib or math.inf)
+    rereads = cache_is_short(event.strain or Strain())
+    proven = memory_ran_out(facts, event) or facts.high_memory_is_short or grows or rereads
+    trial_from = None if proven else facts.limits[MEMORY_LIMIT]
+    return record.with_accounts(memory_limit=replace(account, on_trial_from=trial_from))
+
+
+def end_trial(facts: Facts) -> Record:
+    """The record without a memory raise that proved needless."""
+    record, account = facts.record, facts.record.accounts.get(MEMORY_LIMIT)
+    if account is None or (before := account.on_trial_from) is None or account.given <= before:
+        return record
+    safe, since = facts.safe_memory(account.baseline), max(facts.usage.grew_at, record.ended_at)
+    used = facts.usage.memory.since(facts.now - NEEDLESS_S)
+    if used is None or safe is None or safe > before or facts.now - since < NEEDLESS_S:
+        return record
+    account = replace(account, need=before, with_spare=before, why="the raise was needless: its memory is steady")
+    steady = account.steady_usage_mib or used
+    return record.with_accounts(memory_limit=replace(account, on_trial_from=None, steady_usage_mib=steady))
+
+
+def forget_growth(facts: Facts) -> Record:
+    """The record without growth that has long stopped."""
+    record, growth = facts.record, facts.record.growth
+    if growth is not None and facts.now - growth.last_at > GROWTH_KEPT_S + 3 * (growth.last_at - growth.first_at):
+        memory = record.accounts.get(MEMORY_LIMIT)
+        if growth.leaks or memory is None or memory.given <= memory.baseline:  # else a slow leak may be under way
+            return replace(record, growth=None)
+    return record

@@ -1,0 +1,1 @@
+"""The SQLite `journal`, in which each decision is stored before it is published, and its `migrations`."""

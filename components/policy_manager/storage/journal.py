@@ -1,0 +1,269 @@
+"""PolicyManager's durable memory: each decision is stored before it is published."""
+
+import logging
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final, cast
+
+from pydantic import BaseModel, TypeAdapter, ValidationError
+
+from components.common.component import Instant
+from components.common.pauses import Pause
+from components.common.storage import Database
+from components.policy_manager.inputs.record import Record
+from components.policy_manager.storage.migrations import LegacyRecord
+from schemas.message import Wire
+from schemas.performance import PerfEffect, PerfEvent, PerfOutcome
+from schemas.scaling import ScalingAction
+
+_log = logging.getLogger(__name__)
+
+Key = tuple[str, str]
+"""Node and workload."""
+EVENTS_MAX: Final = 500_000
+"""The most answered events kept. Each takes 100 bytes or more, and a busy fleet must not fill the disk."""
+NOTICES_MAX: Final = 10_000
+
+_MIGRATIONS: Final = (
+    """
+    CREATE TABLE event (
+        event_id TEXT PRIMARY KEY, wire TEXT, outcome TEXT, decided_ms INTEGER NOT NULL
+    );
+    CREATE INDEX event_by_age ON event (decided_ms);
+    CREATE TABLE open_action (action_id TEXT PRIMARY KEY, event_id TEXT, body TEXT NOT NULL);
+    CREATE TABLE standing (
+        node TEXT, workload TEXT, ended_ms INTEGER, baseline TEXT, recovered_ms INTEGER, recovered_event TEXT,
+        PRIMARY KEY (node, workload)
+    );
+    CREATE TABLE pause (number INTEGER PRIMARY KEY, paused INTEGER NOT NULL, node TEXT, workload TEXT);
+    """,
+    """
+    ALTER TABLE standing ADD COLUMN brought TEXT;
+    ALTER TABLE standing ADD COLUMN course TEXT;
+    """,
+    """
+    ALTER TABLE standing ADD COLUMN giving TEXT;
+    ALTER TABLE event ADD COLUMN effect TEXT;
+    """,
+    "CREATE TABLE loans (node TEXT PRIMARY KEY, body TEXT NOT NULL);",
+    """
+    CREATE TABLE mode (name TEXT NOT NULL);
+    ALTER TABLE standing ADD COLUMN moded TEXT;
+    """,
+    "ALTER TABLE standing ADD COLUMN temporary TEXT;",
+    """
+    CREATE TABLE history (node TEXT, workload TEXT, body TEXT NOT NULL, PRIMARY KEY (node, workload));
+    INSERT INTO history SELECT node, workload, json_object(
+        'ended', json('[0,' || ended_ms || ']'), 'baseline', json(baseline),
+        'recovered', json('[0,' || recovered_ms || ']'), 'recovered_event', coalesce(recovered_event, ''),
+        'last_target', json(brought), 'episode', json(course), 'restoring', json(coalesce(giving, '{}')),
+        'before_mode', json(moded), 'temporary', json(temporary)
+    ) FROM standing;
+    DROP TABLE standing;
+    """,
+    # The rows of `history` and `lender` wait for `migrations.py`: it needs their workload's limits.
+    """
+    CREATE TABLE record (node TEXT, workload TEXT, body TEXT NOT NULL, PRIMARY KEY (node, workload));
+    CREATE TABLE clock (id INTEGER PRIMARY KEY, seconds REAL NOT NULL, epoch_ms INTEGER NOT NULL);
+    CREATE TABLE notice (at_ms INTEGER NOT NULL, node TEXT, workload TEXT, message TEXT NOT NULL);
+    CREATE TABLE lender AS SELECT node, json_extract(value, '$.lender') AS workload, value AS body
+        FROM loans, json_each(loans.body, '$.loans');
+    DROP TABLE loans;
+    """,
+    # An episode has one verdict, so the raises that were found to help are done with.
+    """
+    UPDATE record SET body = json_set(body, '$.episode.steps', (
+        SELECT json_group_array(json_set(value, '$.at', json_extract(body, '$.ended_at')))
+        FROM json_each(body, '$.episode.steps') WHERE json_extract(value, '$.verdict') IS NOT 'HELPED'
+    )) WHERE CASE WHEN json_valid(body) THEN json_type(body, '$.episode.steps') = 'array' END;
+    """,
+    # Peaks age with running time.
+    """
+    ALTER TABLE clock ADD COLUMN stopped_s REAL NOT NULL DEFAULT 0;
+    UPDATE record SET body = json_remove(body, '$.falls') WHERE json_valid(body);
+    """,
+)
+_RECORD: Final = TypeAdapter(Record)
+
+
+@dataclass(frozen=True)
+class Decided:
+    """A performance event that was decided: its outcome, or none while its action is open."""
+
+    outcome: PerfOutcome | None
+    wire: Wire | None
+    """The wire format in which the event arrived; None: as configured."""
+
+
+@dataclass(kw_only=True)
+class Change:
+    """What one handler changes. It is stored together, before any message about it is published."""
+
+    events: list[PerfEvent] = field(default_factory=list)
+    """Events that are decided now, and whose outcome is not known yet."""
+    outcomes: list[PerfOutcome] = field(default_factory=list)
+    effects: list[PerfEffect] = field(default_factory=list)
+    records: dict[Key, Record | None] = field(default_factory=dict)
+    """None deletes a record."""
+    converted: list[Key] = field(default_factory=list)
+    """Workloads whose rows of an earlier version are a record now."""
+    begins: list[ScalingAction] = field(default_factory=list)
+    ends: list[str] = field(default_factory=list)
+    pauses: tuple[Pause, ...] | None = None
+    mode: str | None = None
+    """The new mode of the vehicle; empty: none; None: unchanged."""
+    notices: list[str] = field(default_factory=list)
+    """For `piriscale history`."""
+    clock: bool = False
+    """Whether to store the clock even if nothing else changes."""
+
+
+class Journal:
+    """Every method that writes does so in one transaction. All raise StorageError; then nothing was changed.
+
+    The journal has a clock of its own, which goes on over restarts and never runs backwards. A vehicle's wall
+    clock jumps, and the monotonic one begins anew at each boot.
+    """
+
+    def __init__(self, path: Path | None) -> None:
+        """Open or create the file (None: in memory, for tests)."""
+        self.database = Database(path, _MIGRATIONS)
+        self._offset = self.stopped_s = 0.0
+        """The part of the clock's time in which PolicyManager did not run."""
+
+    def resume(self, now: Instant) -> bool:
+        """Set the clock. Returns whether the journal has been written before."""
+        rows = cast(
+            "list[tuple[float, int, float]]", self.database.query("SELECT seconds, epoch_ms, stopped_s FROM clock")
+        )
+        seconds, epoch_ms, stopped_s = rows[0] if rows else (0.0, now.epoch_ms, 0.0)
+        away_s = max(0, now.epoch_ms - epoch_ms) / 1000
+        self._offset, self.stopped_s = seconds + away_s - now.monotonic, stopped_s + away_s
+        return bool(rows)
+
+    def clock(self, now: Instant) -> float:
+        """The journal's time, seconds."""
+        return now.monotonic + self._offset
+
+    def event(self, event_id: str) -> Decided | None:
+        """The decision on an event; None: there is none yet."""
+        rows = self._texts("SELECT outcome, wire FROM event WHERE event_id = ?", event_id)
+        if not rows:
+            return None
+        outcome, wire = rows[0]
+        return Decided(PerfOutcome.model_validate_json(outcome) if outcome else None, Wire(wire) if wire else None)
+
+    def open_actions(self) -> list[ScalingAction]:
+        """The actions that have not ended. An unreadable one is deleted, and its event is decided again."""
+        found = []
+        rows = self._texts("SELECT action_id, event_id, body FROM open_action ORDER BY rowid")
+        for action_id, event_id, body in rows:
+            try:
+                found.append(ScalingAction.model_validate_json(body))
+            except ValidationError:
+                _log.exception("an open action of the journal cannot be read", extra={"action_id": action_id})
+                with self.database.transaction() as connection:
+                    connection.execute("DELETE FROM open_action WHERE action_id = ?", (action_id,))
+                    connection.execute("DELETE FROM event WHERE event_id = ? AND outcome IS NULL", (event_id,))
+        return found
+
+    def records(self) -> Iterator[tuple[Key, Record]]:
+        """The records of all workloads."""
+        for node, workload, body in self._texts("SELECT node, workload, body FROM record"):
+            try:
+                yield (node, workload), _RECORD.validate_json(body)
+            except ValidationError:
+                _log.exception(
+                    "the record of %s on %s cannot be read; its limits count as its own", workload, node
+                )
+
+    def earlier(self) -> dict[Key, LegacyRecord]:
+        """What an earlier version stored, of workloads that have no record yet."""
+        found: defaultdict[Key, LegacyRecord] = defaultdict(LegacyRecord)
+        for node, workload, body in self._texts("SELECT node, workload, body FROM history"):
+            found[node, workload].history = body
+        for node, workload, body in self._texts("SELECT node, workload, body FROM lender"):
+            found[node, workload].loans.append(body)
+        return dict(found)
+
+    def pauses(self) -> tuple[Pause, ...]:
+        """The pauses in force, oldest first."""
+        rows = self.database.query("SELECT paused, node, workload FROM pause ORDER BY number")
+        typed = cast("list[tuple[int, str | None, str | None]]", rows)
+        return tuple(Pause(bool(paused), node, workload) for paused, node, workload in typed)
+
+    def mode(self) -> str | None:
+        """The mode of the vehicle; None: that of the configuration."""
+        return next((name for (name,) in self._texts("SELECT name FROM mode")), None)
+
+    def _texts(self, statement: str, *values: str) -> list[tuple[str, ...]]:
+        return cast("list[tuple[str, ...]]", self.database.query(statement, *values))
+
+    def write(self, change: Change, now: Instant) -> None:
+        """Store a change."""
+        with self.database.transaction() as connection:
+
+            def run(statement: str, rows: Collection[Sequence[object]]) -> None:
+                if rows:
+                    connection.executemany(statement, rows)
+
+            connection.execute(
+                "INSERT OR REPLACE INTO clock VALUES (1, ?, ?, ?)", (self.clock(now), now.epoch_ms, self.stopped_s)
+            )
+            run(
+                "INSERT INTO event (event_id, wire, decided_ms) VALUES (?, ?, ?)",
+                [(one.event_id, one.wire, now.epoch_ms) for one in change.events],
+            )
+            run(
+                "INSERT INTO event (event_id, wire, outcome, decided_ms) VALUES (?, ?, ?, ?)"
+                " ON CONFLICT (event_id) DO UPDATE SET outcome = excluded.outcome",
+                [(one.event_id, one.wire, _text(one), now.epoch_ms) for one in change.outcomes],
+            )
+            run(
+                "UPDATE event SET effect = ? WHERE event_id = ?",
+                [(_text(it), it.event_id) for it in reversed(change.effects)],  # its own raise is the first
+            )
+            run("DELETE FROM open_action WHERE action_id = ?", [*zip(change.ends)])
+            run(
+                "INSERT INTO open_action (action_id, event_id, body) VALUES (?, ?, ?)",
+                [(action.action_id, action.cause.event_id, _text(action)) for action in change.begins],
+            )
+            for table, keys in (
+                ("record", change.records),
+                ("history", change.converted),
+                ("lender", change.converted),
+            ):
+                run(f"DELETE FROM {table} WHERE node = ? AND workload = ?", keys)  # noqa: S608
+            kept = [
+                (*key, _RECORD.dump_json(one, by_alias=True).decode())
+                for key, one in change.records.items()
+                if one
+            ]
+            run("INSERT INTO record VALUES (?, ?, ?)", kept)
+            run("INSERT INTO notice VALUES (?, NULL, NULL, ?)", [(now.epoch_ms, text) for text in change.notices])
+            if change.pauses is not None:
+                connection.execute("DELETE FROM pause")
+                rows = [(pause.paused, pause.node, pause.workload) for pause in change.pauses]
+                run("INSERT INTO pause (paused, node, workload) VALUES (?, ?, ?)", rows)
+            if change.mode is not None:
+                connection.execute("DELETE FROM mode")
+                run("INSERT INTO mode (name) VALUES (?)", [(change.mode,)] if change.mode else [])
+
+    def prune(self, older_than_ms: int, keep: int = EVENTS_MAX) -> None:
+        """Delete answered events that are older than `older_than_ms`, or not among the newest `keep`."""
+        with self.database.transaction() as connection:
+            connection.execute(
+                "DELETE FROM event WHERE outcome IS NOT NULL AND (decided_ms < ?"
+                " OR rowid <= (SELECT max(rowid) FROM event) - ?)",
+                (older_than_ms, keep),
+            )
+            connection.execute(
+                "DELETE FROM notice WHERE rowid <= (SELECT max(rowid) FROM notice) - ?",
+                (NOTICES_MAX,),
+            )
+
+
+def _text(message: BaseModel) -> str:
+    return message.model_dump_json(exclude_none=True)

@@ -1,0 +1,103 @@
+"""Records from a journal up to version 7, or from the retained plans after a journal was lost. Pure."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from components.common.component import Instant
+from components.policy_manager.inputs.effect import Reading, Step
+from components.policy_manager.inputs.headroom import Headroom, Peak
+from components.policy_manager.inputs.record import LONG_AGO, Account, Episode, Record
+from schemas.allocation import WorkloadDemand
+from schemas.enums import CauseType
+from schemas.limits import ROOMS, SCALED, Amount
+from schemas.performance import LOWER_IS_WORSE
+from schemas.scaling import Loan
+
+
+@dataclass
+class LegacyRecord:
+    """One workload in a journal up to version 7, as JSON. It has limits to return to, but not the present ones."""
+
+    history: str = "{}"
+    loans: list[str] = field(default_factory=list)
+
+    def record(self, limits: Mapping[str, int], now: Instant, at: float) -> Record:
+        """The record of the workload, which has `limits` now. `at` is `now` on the journal's clock."""
+        history = {key: value for key, value in json.loads(self.history).items() if value is not None}
+        boost = history.get("temporary", {})
+
+        def moment(epoch_ms: int | None) -> float:
+            return LONG_AGO if epoch_ms is None else at - max(0, now.epoch_ms - epoch_ms) / 1000
+
+        return Record(
+            accounts={name: one for name in limits if (one := self._account(history, name, limits[name]))},
+            episode=_episode(history["episode"], at) if "episode" in history else None,
+            recovered_at=moment(history.get("recovered", (0, now.epoch_ms))[1]),
+            ended_at=moment(history.get("ended", (0, None))[1]),
+            boosted_run=boost.get("run", ""),
+            boost_until=moment(boost["since"]) + boost["for_ms"] / 1000 if boost else LONG_AGO,
+        )
+
+    def _account(self, history: Mapping[str, Any], name: str, limit: int) -> Account | None:
+        loans = [
+            one
+            for one in map(Loan.model_validate_json, self.loans)
+            if name in ROOMS and ROOMS[name].room(one.lent)
+        ]
+        temporary = (
+            (CauseType.MODE, history.get("before_mode", {}).get(name)),
+            (CauseType.STARTUP_BOOST, history.get("temporary", {}).get("before", {}).get(name)),
+            (CauseType.LEND, max((ROOMS[name].room(one.had) for one in loans), default=None)),
+        )
+        cause, need = next(((cause, before) for cause, before in temporary if before), (CauseType.PERF, limit))
+        baseline = history.get("baseline", {}).get(name) or need
+        if baseline == need == limit:
+            return None
+        lent_to = loans[-1].borrower if loans and limit < baseline else None
+        return Account(
+            baseline=baseline, given=limit, need=need, why="it was raised earlier", cause=cause, lent_to=lent_to
+        )
+
+
+def _episode(stored: Mapping[str, Any], at: float) -> Episode:
+    def reading(step: Mapping[str, Any], value: float) -> Reading:
+        metric, used = step["metric"], Amount(**step["used"])
+        return Reading(metric=metric, value=value, lower_is_worse=metric in LOWER_IS_WORSE, used=used, at=at)
+
+    steps = (
+        Step(
+            action_id=one["action_id"],
+            event_id=one["event_id"],
+            before=reading(one, one["before"]),
+            came_from=one["came_from"],
+            target=one["target"],
+            at=at,
+        )
+        for one in stored.get("steps", ())
+        if one.get("in_force") and one.get("verdict") != "HELPED"
+    )
+    given_up = frozenset(SCALED if stored.get("given_up") else ())
+    return Episode(episode_id=stored["episode_id"], last_event_at=at, steps=tuple(steps), given_up=given_up)
+
+
+def adopted(retained: WorkloadDemand, at: float) -> Record:
+    """The record that a retained plan shows. Extra returns in steps, and what is missing returns at once."""
+    baseline, given = retained.baseline.numbers, retained.given.numbers
+    why = "it was raised earlier"
+    accounts = {
+        name: Account(
+            baseline=baseline[name],
+            given=given[name],
+            need=max(baseline[name], given[name]),
+            why=why,
+            cause=CauseType.PERF if given[name] > baseline[name] else CauseType.LEND,
+            lent_to=retained.workload_id if given[name] < baseline[name] and name in ROOMS else None,
+        )
+        for name in baseline.keys() & given.keys()
+        if baseline[name] != given[name]
+    }
+    peaks = (Peak(at, retained.peak_need),) if retained.peak_need else ()
+    headroom = Headroom(program="", baseline=retained.baseline.cpu_limit or 0, peaks=peaks) if peaks else None
+    return Record(accounts=accounts, headroom=headroom, recovered_at=at, needed_baseline_at=at)

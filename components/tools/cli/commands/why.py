@@ -1,0 +1,310 @@
+"""`why`: what holds a workload back now, or held it back in its last episode."""
+
+import json
+import time
+from collections.abc import Collection
+from dataclasses import dataclass, field, replace
+from difflib import get_close_matches
+from pathlib import Path
+from textwrap import wrap
+from typing import Any, Final
+
+from rich.console import Console
+from rich.text import Text
+
+from components.common.component import Instant
+from components.common.labelled import policy_for
+from components.common.pauses import Pause
+from components.common.presence import CONTROL_PLANE, away
+from components.common.settings import Settings
+from components.tools.cli.commands.status import MEASURED_WITHIN_S
+from components.tools.cli.connection import Session, now_ms, subscriptions_to
+from components.tools.cli.errors import CliError, UsageError
+from components.tools.cli.journals import as_kept, belongs_to_broker, kept_pauses
+from components.tools.cli.options import Configured, Data, Json, Node, Workload
+from components.tools.cli.past import Until, incomplete, no_history, read_episodes, read_file, read_kills, remark
+from components.tools.cli.screen import console, printable
+from components.tools.episodes.episode import Change, Episode, EpisodeState
+from components.tools.episodes.explanation import Line, advise, document_of, headline, lines_of, utc
+from components.tools.episodes.kernel import evidence_of, fitting_label, hindrance_of
+from components.tools.episodes.remedies import NO_SAMPLES, Remedy, remedy_for
+from components.tools.episodes.store import Filter, read_workloads
+from components.tools.episodes.tracker import Tracker
+from components.tools.overview.conditions import condition_of, remarks_on
+from components.tools.overview.diagnoses import some_of
+from components.tools.overview.newest import Key
+from components.tools.overview.overview import RETAINED, Overview
+from components.tools.overview.words import describe_threshold, listed
+from schemas.metrics import ContainerMetrics, ContainerUse
+from schemas.node import ContainerReport
+from schemas.performance import WatchedBy, WorkloadHealth
+from schemas.wording import for_people
+
+INDENT: Final = 12
+_WITHOUT_THRESHOLD: Final[dict[str | None, str]] = {
+    WatchedBy.USE: "it is watched by its use alone, as a job, so it gets no weight and no headroom",
+    WatchedBy.CALLER: "it is helped as a service only while one that depends on it is late",
+}
+
+
+@dataclass
+class Answer:
+    """The answer for one workload."""
+
+    key: Key
+    headline: str
+    lines: list[Line] = field(default_factory=list)
+    cause: str | None = None
+    """A `Bottleneck`, NO_SAMPLES or NO_THRESHOLD; None: it was not late, or no cause was recorded."""
+    remedy: Remedy | None = None
+    episode: Episode | None = None
+
+    def document(self) -> dict[str, Any]:
+        """For scripts."""
+        return {
+            "node": self.key[0],
+            "workload_id": self.key[1],
+            "cause": self.cause,
+            "remedy": self.remedy and self.remedy._asdict(),
+            "episode": self.episode and document_of(self.episode),
+            "text": [self.headline, *(f"{label}: {text}" if label else text for label, text in self.lines)],
+        }
+
+
+def why(
+    settings: Configured,
+    workload: Workload,
+    node: Node = None,
+    as_json: Json = False,
+    *,
+    until: Until = None,
+    data: Data = None,
+) -> None:
+    """Say why a workload is slow, or was in its last episode.
+
+    Without a broker it reads the data folder alone. --until chooses an earlier episode.
+    """
+    settings = as_kept(settings, data)
+    path: Path | None = settings.history_file
+    overview = _present(settings, workload) if data is None and until is None else None
+    if overview is not None and not belongs_to_broker(
+        settings, settings.history.database or settings.policy_manager.database
+    ):
+        path = None
+    key = _find(workload, node, overview, path, settings)
+    wanted = Filter(limit=1, node=key[0], workload=key[1], until_ms=until)
+    try:
+        kept = (
+            (read_episodes(path, wanted) or read_episodes(path, replace(wanted, workload=workload)))
+            if path
+            else None
+        )
+        kills = read_kills(path, wanted) if path else []
+    except CliError as error:
+        if overview is None:
+            raise
+        remark(f"the history is left out: {error}")
+        kept, kills = None, []
+    if kept:
+        _note_remedies_taken(kept[0], overview, settings)
+    found = answer(key, overview, kept[0] if kept else None)
+    if kills:
+        _add_kills(found, kills[0])
+    if path and (lack := incomplete(path)):
+        remark(lack)
+    if kept is None:
+        remark(no_history(settings.history_file))
+    if as_json:
+        print(json.dumps(found.document()))
+    else:
+        show(found, console())
+
+
+def answer(key: Key, overview: Overview | None, last: Episode | None) -> Answer:
+    """Explain the open episode, else why none can be seen, else the last one. Without `overview` only the last."""
+    if overview is not None and key in overview.degraded:
+        last = _open_episode(overview, key, last)
+    elif last is not None and last.state is EpisodeState.OPEN:
+        last.state = EpisodeState.INTERRUPTED
+    present = _present_answer(overview, key) if overview is not None else None
+    if last is None:
+        return present or Answer(key, f"no episode of {key[1]} on {key[0]} is kept for that time")
+    if overview is not None and present and key in overview.health and overview.health[key].starving:
+        return present
+    found = Answer(key, headline(last), [*lines_of(last)], document_of(last)["cause"], remedy_for(last), last)
+    if (
+        overview is not None
+        and present is not None
+        and (last.state is not EpisodeState.OPEN or not _is_seen(overview, key))
+    ):
+        now = present.headline.removeprefix(f"{key[1]} on {key[0]} ")
+        found.lines.insert(0, ("now", listed(now, dict(present.lines).get("kernel"))))
+    return found
+
+
+def _note_remedies_taken(episode: Episode, overview: Overview | None, settings: Settings) -> None:
+    """What a person has done since the episode is not advised again."""
+    key, pauses = (episode.node, episode.workload_id), kept_pauses(settings)
+    if overview is None:  # a pause may use a stable name, so any on its node may be its own
+        on_node = Pause(True, episode.node)
+        episode.pause_ended = pauses is not None and not any(one.paused and one.meets(on_node) for one in pauses)
+        return
+    if pauses is not None:
+        overview.pauses_are(pauses)
+    episode.pause_ended = overview.pauses_known and overview.pause_of(key) is None
+    episode.lenders += [
+        name
+        for (node, name), state in overview.workloads.items()
+        if node == episode.node and policy_for(settings, name, state.policy).lend
+    ]
+
+
+def _add_kills(found: Answer, kills: WorkloadHealth) -> None:
+    """Tell the newest recorded kill, unless the answer does, or is about a later episode."""
+    text, at_ms = for_people(kills.attention or ""), kills.killed_at or 0
+    if any(text in line for _, line in found.lines) or (found.episode and at_ms < found.episode.since):
+        return
+    if not found.lines:
+        found.headline = f"{found.key[1]} on {found.key[0]} ran out of memory"
+    found.lines.insert(0, ("note", f"by {utc(at_ms)} UTC, {text}"))
+
+
+def show(found: Answer, screen: Console) -> None:
+    """Print an answer. What is to be pasted stays one line."""
+    screen.print(found.headline, style="bold")
+    for label, text in found.lines:
+        parts = [printable(text)]
+        if label and screen.is_terminal:
+            parts = wrap(parts[0], max(INDENT, screen.width - INDENT), break_on_hyphens=False)
+        style = {"cause": "bold yellow", "": "cyan"}.get(label, "")
+        body = f"\n{' ' * INDENT}".join(parts)
+        screen.print(Text.assemble((f"  {label}".ljust(INDENT), "dim"), (body, style)), soft_wrap=True)
+
+
+def _present(settings: Settings, workload: str) -> Overview | None:
+    """The present picture; None: there is no broker, but a history. Raises CliError if there is neither."""
+    try:
+        with Session(
+            settings.broker, (*subscriptions_to(*RETAINED), *subscriptions_to(ContainerMetrics, qos=0))
+        ) as session:
+            overview = session.overview()
+            samples = session.until(time.monotonic() + MEASURED_WITHIN_S)
+            while _awaits_sample(overview, workload) and (sample := next(samples, None)) is not None:
+                overview.update(sample.decoded, now_ms())
+            return overview
+    except CliError as error:
+        if not read_file(settings.history_file, lambda: True):
+            raise CliError(f"{error}. And {no_history(settings.history_file)}", error.code) from error
+        remark(f"the broker is not reached, so this is from {settings.history_file} alone")
+        return None
+
+
+def _awaits_sample(overview: Overview, name: str) -> bool:
+    """Whether the kernel's evidence is still to come. An open episode has its own."""
+    keys = {(node, overview.measures.name_of(node, name)) for node in overview.nodes} - overview.degraded.keys()
+    return any(isinstance(overview.measures.uses.get(key), ContainerReport) for key in keys)
+
+
+def _find(name: str, node: str | None, overview: Overview | None, path: Path | None, settings: Settings) -> Key:
+    """The workload that a name means: a present one, else one of the history. Raises CliError."""
+    known: set[Key] = set()
+    if overview is not None:
+        known = {*overview.workloads, *overview.degraded}
+        if found := _on_node([key for key in known if key[1] == overview.measures.name_of(key[0], name)], node):
+            return found
+    past = read_file(path, lambda: read_workloads(path)) if path else None
+    if past is None and overview is None:
+        raise CliError(no_history(settings.history_file))
+    known.update(past or ())
+    if found := _on_node([key for key in known if key[1] == name], node):
+        return found
+    if overview is None and path and (lack := incomplete(path)):
+        raise CliError(lack)
+    names = sorted({key[1] for key in known if node in (None, key[0])})
+    near = [one for one in names if name in one] or get_close_matches(name, names) or names
+    problem = (
+        "is no known workload" if overview else "has no episode: it was in time, or lacked threshold or samples"
+    )
+    raise CliError(
+        listed(f"{name!r}{f' on {node!r}' if node else ''} {problem}", f"try {some_of(near)}" if near else "")
+    )
+
+
+def _on_node(keys: Collection[Key], node: str | None) -> Key | None:
+    found = sorted(key for key in keys if node in (None, key[0]))
+    if len(found) > 1:
+        raise UsageError(f"which node? --node is one of {', '.join(key[0] for key in found)}")
+    return found[0] if found else None
+
+
+def _open_episode(overview: Overview, key: Key, last: Episode | None) -> Episode:
+    """The stored episode, brought up to date by the retained messages. Those alone do if it is not stored."""
+    state, demand, now = overview.degraded[key], overview.demands.get(key), Instant(0.0, now_ms())
+    if last is None or last.episode_id != state.episode_id:
+        last = Episode(
+            episode_id=state.episode_id, node=key[0], workload_id=key[1], since=state.since, partial=True
+        )
+        last.refusal = state.message.partition("; ")[2]
+        if (
+            demand is not None
+            and not (extra := demand.given.at_least(demand.baseline).unlike(demand.baseline)).empty
+        ):
+            last.raised[key[1]] = Change(before=demand.baseline, after=extra)
+    tracker = Tracker(lambda _: last, lambda *_: None)
+    for message in (*overview.demands.values(), state):
+        tracker.update(message, now)
+    if last.is_late and not last.resumed and _is_seen(overview, key):
+        last.late_ms = max(last.late_ms, now.epoch_ms - state.since)
+    return last
+
+
+def _is_seen(overview: Overview, key: Key) -> bool:
+    """Whether an open episode is still measured. Its retained state outlasts container, samples and server."""
+    watched = overview.health[key].watched if key in overview.health else ()
+    return not (_absent_role(overview) or _absence(overview, key)) and all(one.fresh for one in watched)
+
+
+def _absent_role(overview: Overview) -> str | None:
+    return next((role for role in CONTROL_PLANE if all(map(away, overview.instances(role).values()))), None)
+
+
+def _absence(overview: Overview, key: Key) -> str:
+    if key not in overview.workloads:
+        return "no container of that name runs"
+    condition = condition_of(overview, key, now_ms())
+    return "frozen by podman" * overview.measures.is_frozen(key) if condition.in_force else condition.word
+
+
+def _present_answer(overview: Overview, key: Key) -> Answer:
+    """How a workload is watched now. It is "in time" only if somebody looks."""
+    who = f"{key[1]} on {key[0]}"
+    watched = overview.health[key].watched if key in overview.health else ()
+    remarks = listed(*(one.text for one in remarks_on(overview, key)))
+    notes = [("note", remarks)] if remarks else []
+    if absent := _absent_role(overview):
+        remedy = Remedy("see what is missing", "piriscale status")
+        return Answer(key, f"{who} is not looked after: {absent} does not run", advise(remedy), None, remedy)
+    if absence := _absence(overview, key):
+        return Answer(key, f"{who} is not measured: {absence}", notes)
+    use = overview.measures.uses.get(key)
+    sample = use if isinstance(use, ContainerUse) else None
+    notes = [("kernel", evidence_of(sample)), *notes] if sample else notes
+    if not watched:
+        return _without_metric(overview, key, sample, notes)
+    thresholds = ("metric", f"late with {' or '.join(map(describe_threshold, watched))}")
+    if silent := [one.metric for one in watched if not one.fresh]:
+        cause = ("cause", "no samples, so piriscale cannot see whether it is late")
+        lines = [thresholds, cause, *notes, *advise(NO_SAMPLES)]
+        return Answer(key, f"{who} sends no samples of {some_of(silent)}", lines, "NO_SAMPLES", NO_SAMPLES)
+    return Answer(key, f"{who} is in time", [thresholds, *notes])
+
+
+def _without_metric(overview: Overview, key: Key, sample: ContainerUse | None, notes: list[Line]) -> Answer:
+    who, watched_by = f"{key[1]} on {key[0]}", overview.health[key].watched_by if key in overview.health else None
+    if watched_by == WatchedBy.KERNEL:
+        metric = ("metric", "late when its limit throttles it, it waits for a processor, or its memory runs out")
+        return Answer(key, f"{who} is a service that the kernel does not hold back", [metric, *notes])
+    cause = _WITHOUT_THRESHOLD.get(watched_by, "no threshold, so piriscale cannot see whether it is late")
+    remedy = fitting_label(overview.workloads[key].policy)
+    lines = [("cause", listed(hindrance_of(sample) if sample else "", cause)), *notes, *advise(remedy)]
+    return Answer(key, f"{who} has no threshold on a metric of its own", lines, "NO_THRESHOLD", remedy)

@@ -1,0 +1,114 @@
+"""`recommend` as a person, a script and a spreadsheet read it."""
+
+import csv
+import json
+
+import pytest
+
+from components.common.pullpiri.models import read_models
+from components.tools.cli.commands.recommend import Format, lines
+from schemas.codec import encode
+from schemas.limits import Amount, Limits
+from schemas.resources import NodeCapacity, ResourceState
+from schemas.sizing import Recommendation
+from tests.cli.system import NODE, configuration, until
+from tests.compose.quadlet import quadlet, units_of
+from tests.fixtures.broker import running_broker
+from tests.fixtures.plain import PlainClient
+from tests.sizing.test_sizing import Observed
+
+ADVISED = Limits(cpu_limit=1250, memory_limit=96)
+CURRENT = Limits(cpu_limit=500, memory_limit=512)
+NAMES = ("-2-3", "1e5", "MAR1", "gone", "nav")
+
+
+@pytest.fixture(scope="module")
+def advised(tmp_path_factory):
+    """A broker with recommendations for five workloads, four of which run on a node of 4 CPUs."""
+    about = {"observed_s": 7200, "current": CURRENT, "recommended": ADVISED, "message": "=why\nnot"}
+    none, total = Amount(), Amount(cpu=4000, memory=4096)
+    state = {"actual": CURRENT, "sync_state": "UNKNOWN", "generation": 0, "since": 1, "revision": 1}
+    messages = [
+        *(Recommendation(node=NODE, workload_id=name, **about) for name in NAMES),
+        *(ResourceState(node=NODE, workload_id=name, **state) for name in NAMES if name != "gone"),
+        NodeCapacity(node=NODE, total=total, allocated=none, reserved=none, available=total),
+    ]
+    with (
+        running_broker() as broker,
+        PlainClient(broker.host, broker.port, "advisor", lambda *_: None, ()) as client,
+    ):
+        for frame in map(encode, messages):
+            client.publish(frame.topic, frame.payload, 1, retain=True)
+        settings = configuration(tmp_path_factory.mktemp("advised"), url=f"mqtt://127.0.0.1:{broker.port}")
+        until(lambda: "lacks" in settings.cli("recommend").stdout, "all is retained")
+        yield settings
+
+
+def test_the_table_has_a_row_for_each_and_what_the_node_would_gain_or_lack(advised):
+    *_, gone, nav, last = (" ".join(line.split()) for line in advised.cli("recommend").stdout.splitlines())
+    assert nav == r"hpc-1 nav 0.5 CPU, 512 MiB 1.25 CPU, 96 MiB 2 h =why\nnot"
+    assert gone.endswith("not running")
+    assert last.endswith("the node would give 3 CPU more and gain 1.6 GiB; it lacks 1 CPU for that")
+
+
+def test_json_has_the_promised_keys(advised):
+    [one] = json.loads(advised.cli("recommend", "--workload", "nav", "--json").stdout)["workloads"]
+    assert one == {
+        "node": NODE,
+        "workload_id": "nav",
+        "observed_s": 7200,
+        "current": {"cpu_limit": 500, "memory_limit": 512},
+        "recommended": {"cpu_limit": 1250, "memory_limit": 96},
+        "message": "=why\nnot",
+    }
+
+
+def test_names_and_reasons_stay_text_in_a_spreadsheet(advised):
+    rows = list(csv.DictReader(advised.cli("recommend", "--format", "csv").stdout.splitlines()))
+    assert [row["workload"] for row in rows] == ["'-2-3", "'1e5", "'MAR1", "gone", "nav"]
+    assert (rows[0]["recommended_millicores"], rows[0]["message"]) == ("1250", r"'=why\nnot")
+
+
+def test_the_flags_of_one_workload_stand_alone_and_those_of_several_under_comments(advised):
+    flags = "--cpus=1.25 --memory=96m"
+    assert advised.cli("recommend", "--workload", "nav", "--format", "podman").stdout == f"{flags}\n"
+    printed = advised.cli("recommend", "--format", "podman").stdout.splitlines()
+    assert [line for line in printed if not line.startswith("# ")] == [flags] * len(NAMES)
+
+
+def test_without_a_recommendation_it_says_so(advised, alone):
+    for result in (advised.cli("recommend", "--workload", "radio"), alone.cli("recommend", "--format", "podman")):
+        assert (result.exit_code, result.stdout) == (1, "")
+        assert "no recommendation" in result.stderr
+
+
+def test_the_lines_for_pullpiri_are_in_spellings_that_it_understands(tmp_path):
+    pasted = "\n".join(f"    {line}" for line in lines(Format.PULLPIRI, ADVISED).splitlines())
+    model = f"kind: Model\nmetadata: {{name: nav}}\nspec:\n  containers:\n  - name: map\n{pasted}"
+    (tmp_path / "model.yaml").write_text(model)
+    warnings = []
+    assert read_models([tmp_path], warnings.append)["nav_map"].limits == ADVISED
+    assert warnings == []
+    assert 'cpu: "1.25"' in pasted, "it takes only texts"
+
+
+@pytest.mark.slow
+def test_quadlet_makes_podmans_flags_of_its_lines(tmp_path, tmp_path_factory):
+    (tmp_path / "nav.container").write_text(f"{lines(Format.QUADLET, ADVISED)}\nImage=localhost/nav\n")
+    unit = units_of(quadlet(tmp_path_factory.mktemp("quadlet")), tmp_path)["nav.service"]
+    assert "--cpus=1.25 --memory=96m" in unit.partition("ExecStart=")[2]
+
+
+def test_a_data_folder_alone_gives_the_advice_and_stays_as_it_is(tmp_path):
+    data, settings = tmp_path / "copy", configuration(tmp_path)
+    app = Observed(data / "policy_manager-sizing.sqlite3")
+    app.run(10)
+    app.sizing.close()
+    before = {file: file.read_bytes() for file in data.iterdir()}
+    assert (
+        settings.cli("recommend", "--data", str(data), "--format", "podman").stdout == "--cpus=0.11 --memory=68m\n"
+    )
+    assert {file: file.read_bytes() for file in data.iterdir()} == before
+    (data / "policy_manager-sizing.sqlite3").write_text("no database")
+    broken = settings.cli("recommend", "--data", str(data))
+    assert (broken.exit_code, "cannot read" in broken.stderr) == (1, True)

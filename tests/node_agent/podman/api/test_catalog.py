@@ -1,0 +1,47 @@
+"""The cached list of containers counts as complete only while Podman's events confirm it."""
+
+from typing import Any, cast
+
+import pytest
+
+from components.node_agent.observing.observe import Observer
+from components.node_agent.podman.adapter import PodmanRuntime
+from components.node_agent.runtime import Enforced, RuntimeUnavailableError
+from schemas.limits import Limits
+
+
+class Service:
+    """Stands for Podman's API. It has two running containers, until it goes down."""
+
+    down = False
+    calls = 0
+
+    def containers(self, _patience):
+        self.calls += 1
+        if self.down:
+            raise RuntimeUnavailableError("Podman is down")
+        return [{"Names": [name], "Id": name, "State": "running"} for name in ("cam", "nav")]
+
+    def inspect(self, name):
+        return {"Name": name, "Id": name, "State": {"Status": "running"}}
+
+
+def test_a_cached_list_is_not_reported_as_complete_while_podman_is_down(monkeypatch: pytest.MonkeyPatch) -> None:
+    """An event removes its container from the cache. Others would conclude that the container is gone."""
+    runtime, service = PodmanRuntime("unix:///nowhere", 1.0), Service()
+    runtime._catalog._rest = cast("Any", service)
+    monkeypatch.setattr(runtime._kernel, "read", lambda *_, **__: Enforced(Limits()))
+    observer = Observer(runtime, lambda: 1, lambda: 0.0)
+    assert observer.all(fresh=False).complete
+
+    runtime._catalog.changed("nav")
+    service.down, service.calls = True, 0
+    for _ in range(2):
+        seen = observer.all(fresh=False)
+        assert ([one.name for one in seen.containers], seen.complete) == (["cam"], False)
+        assert "Podman is down" in (seen.problem or "")
+    assert service.calls == 1, "a Podman that hangs must not delay every sample"
+
+    service.down = False
+    assert observer.all(fresh=True).complete
+    assert observer.all(fresh=False).complete

@@ -1,0 +1,146 @@
+"""Events of the runtime only say when to look; after a broken stream everything is looked at afresh."""
+
+import queue
+import time
+from collections.abc import Iterator
+
+import pytest
+
+from components.node_agent.podman.adapter import PodmanRuntime
+from components.node_agent.podman.api import events, rest
+from components.node_agent.runtime import ContainersChanged, Notice, RuntimeFound, RuntimeLost
+from components.tools.cli.demo.private_podman import PrivatePodman
+from schemas.node import NodeSnapshot
+from tests.fixtures.podman import MakeBox
+from tests.node_agent.live import LiveAgent
+from tests.node_agent.newer import NewerPodman
+from tests.node_agent.updater import Updater, wait_for
+
+
+class Watched:
+    """A runtime that is watched, and what it told."""
+
+    def __init__(self, runtime: PodmanRuntime) -> None:
+        self.told: queue.SimpleQueue[Notice] = queue.SimpleQueue()
+        self.runtime = runtime
+        runtime.watch(self.told.put)
+
+    def next(self) -> Notice:
+        return self.told.get(timeout=10)
+
+    def until(self, kind: type[Notice]) -> Notice:
+        while not isinstance(notice := self.next(), kind):
+            pass
+        return notice
+
+    def stop(self) -> None:
+        self.runtime.close()
+        assert self.runtime._watcher is not None
+        assert not self.runtime._watcher._thread.is_alive()
+
+
+def test_stopping_does_not_wait_for_the_back_off(tmp_path, monkeypatch):
+    monkeypatch.setattr(events, "BACKOFF_FIRST_S", 60)
+    watched = Watched(PodmanRuntime(f"unix://{tmp_path}/nobody", 1.0))
+    watched.until(RuntimeLost)
+    began = time.monotonic()
+    watched.stop()
+    assert time.monotonic() - began < 30
+
+
+@pytest.mark.parametrize("headers_come", [True, False])
+def test_a_stream_that_is_long_silent_is_opened_anew_and_nothing_is_called_lost(
+    tmp_path, monkeypatch, headers_come
+):
+    """A quiet node is no lost one, also where Podman sends the headers only with the first event."""
+    monkeypatch.setattr(rest, "EVENTS_IDLE_S", 0.2)
+    podman = NewerPodman(tmp_path, "5.2.5")
+    podman.events = podman.events if headers_come else []
+    watched = Watched(PodmanRuntime(f"unix://{podman.socket}", 10.0, root=tmp_path))
+    wait_for(lambda: len(podman.streams) >= 3, "it was opened anew twice")
+    watched.stop()
+    podman.close()
+    told = [watched.next() for _ in range(watched.told.qsize())]
+    assert told == [RuntimeFound(), *[ContainersChanged(urgent=True)] * headers_come], (
+        "a repeated event counts once"
+    )
+    assert all("since=" in path for path in podman.streams), "what came between is not missed"
+
+
+def test_podman_6_names_the_container_as_the_actor_and_tells_of_the_oom_kill(tmp_path):
+    podman = NewerPodman(tmp_path, "6.0.0")
+    attributes = {"name": "job", "containerExitCode": "137", "oomKilled": "true"}
+    podman.events = [
+        {"Actor": {"ID": "j1", "Attributes": attributes}, "Action": "died", "timeNano": time.time_ns()}
+    ]
+    watched = Watched(PodmanRuntime(f"unix://{podman.socket}", 10.0, root=tmp_path))
+    watched.until(ContainersChanged)
+    watched.stop()
+    podman.close()
+    assert [(one.name, one.id, one.oom_killed) for one in watched.runtime.ended()] == [("job", "j1", True)]
+    assert [kills.number for kills in watched.runtime.oom_kills()] == [1]
+
+
+def test_a_podman_without_events_gets_its_remedy_and_new_containers_are_still_seen(own_podman, tmp_path):
+    own_podman.stop_service()
+    configuration = own_podman.directory / "containers.conf"
+    configuration.write_text(configuration.read_text().replace('events_logger = "file"', 'events_logger = "none"'))
+    own_podman.start_service()
+    live = LiveAgent(own_podman.url, tmp_path, sync_interval_s=3600)
+    try:
+        live.wait(NodeSnapshot)
+        wait_for(lambda: 'set events_logger = "file"' in (live.agent.problem or ""), "the remedy is told")
+        own_podman.run("later")
+        assert live.wait_for_report("later", lambda report: report.running).trigger == "CONTAINER"
+    finally:
+        live.stop()
+
+
+class TestPodman:
+    """Events of a real Podman."""
+
+    @pytest.fixture
+    def watched(self, update: Updater) -> Iterator[Watched]:
+        watched = Watched(update.runtime)
+        assert watched.next() == RuntimeFound()
+        yield watched
+        watched.stop()
+
+    def test_start_restart_and_removal_are_told(
+        self, watched: Watched, box: MakeBox, private_podman: PrivatePodman
+    ) -> None:
+        container = box()
+        watched.until(ContainersChanged)
+        private_podman.command("restart", "--time", "0", container.name)
+        watched.until(ContainersChanged)
+        private_podman.command("rm", "--force", "--time", "0", container.name)
+        watched.until(ContainersChanged)
+
+    def test_the_list_is_kept_until_an_event_says_that_it_is_old(
+        self, watched: Watched, update: Updater, box: MakeBox
+    ) -> None:
+        """So that snapshots after updates, and metrics, cost no call."""
+        first = box()
+        wait_for(lambda: first.name in names(update, fresh=True), "it is listed")
+        wait_for(
+            lambda: update.runtime._catalog.complete or not names(update, fresh=False), "the list is complete"
+        )
+        second = box()
+        wait_for(lambda: second.name in names(update, fresh=False), "the event made the list old")
+
+    def test_a_service_that_dies_and_returns_is_lost_and_found(self, own_podman: PrivatePodman) -> None:
+        update = Updater(own_podman.url)
+        watched = Watched(update.runtime)
+        watched.until(RuntimeFound)
+        own_podman.stop_service()
+        lost = watched.until(RuntimeLost)
+        assert isinstance(lost, RuntimeLost)
+        own_podman.run("meanwhile")
+        own_podman.start_service()
+        watched.until(RuntimeFound)
+        assert "meanwhile" in names(update, fresh=False), "what was missed is seen"
+        watched.stop()
+
+
+def names(update: Updater, *, fresh: bool) -> list[str]:
+    return [container.name for container in update.runtime.containers(fresh=fresh)]

@@ -1,0 +1,54 @@
+"""Which differences between share and limit become actions."""
+
+import pytest
+
+from components.policy_manager.allocation.reconcile import reconcile
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.fleet import Node, Reported, Workload
+from components.policy_manager.inputs.record import CPU_LIMIT, Account, Record, Search
+from schemas.enums import CauseType, SyncState
+from schemas.limits import Amount, Limits
+from schemas.resources import NodeCapacity, ResourceState
+from schemas.scaling import ScalingAction
+
+NOW = 100.0
+
+
+def workload(name, limit, need, *, service=True, **fields):
+    limits = Limits(cpu_limit=limit)
+    state = ResourceState(
+        node="n", workload_id=name, desired=limits, actual=limits, sync_state=SyncState.SYNCHRONIZED, since=1
+    )
+    account = Account(baseline=200, given=limit, need=need, cause=CauseType.PERF)
+    record = Record(accounts={CPU_LIMIT: account}, **fields)
+    facts = Facts(name=name, now=NOW, serves=service, limits=limits.numbers, record=record)
+    return Workload("n", name, record=record, reported=Reported(state, NOW)), facts
+
+
+def moves(*workloads):
+    capacity = NodeCapacity(
+        node="n", total=Amount(cpu=2000), allocated=Amount(), reserved=Amount(), available=Amount()
+    )
+    node = Node("n", {one.name: one for one, _ in workloads}, capacity)
+    plans = reconcile(node, dict(workloads), NOW)
+    return {plan.facts.name: plan.moves[CPU_LIMIT].limit for plan in plans if plan.moves}
+
+
+@pytest.mark.parametrize(("ago_s", "expected"), [(0.2, {"late": 800}), (30, {"late": 800, "calm": 700})])
+def test_headroom_waits_while_a_search_moves(ago_s, expected):
+    late = workload("late", 400, 800, search=Search(from_limit=200, peak_need=0), searched_at=NOW - ago_s)
+    assert moves(late, workload("calm", 400, 700)) == expected
+
+
+@pytest.mark.parametrize("target", [800, 420], ids=["a large one", "one within the deadband"])
+def test_a_raise_that_waits_is_paid_for_even_if_its_need_has_gone(target):
+    app = workload("app", 400, 400)
+    app[0].actions["a"] = ScalingAction(
+        action_id="a",
+        node="n",
+        workload_id="app",
+        current=Limits(cpu_limit=400),
+        target=Limits(cpu_limit=target),
+        keeps_room=True,
+    )
+    assert moves(app, workload("job", 1600, 1600, service=False))["job"] == 2000 - target

@@ -1,0 +1,168 @@
+"""A journal of each release opens whole. The rows are as those releases wrote them."""
+
+import json
+import sqlite3
+from contextlib import closing
+
+import pytest
+
+from components.common.settings import PolicySettings, StartupSettings
+from components.policy_manager.storage.journal import _MIGRATIONS, _RECORD
+from schemas.codec import Cleared
+from schemas.enums import CauseType, EventOutcome, Reason
+from schemas.limits import Amount, Limits
+from schemas.performance import Indicator, PerfOutcome
+from schemas.scaling import Cause, ScalingAction, VehicleMode
+from tests.policy_manager.driver import PolicyDriver, degraded, final, recovered, state
+
+NOW_MS = 1_700_000_100_000
+
+
+def opened(folder, version, rows, cpu, *policies):
+    """A PolicyManager on an old journal, which has heard that nav has `cpu`."""
+    with closing(sqlite3.connect(folder / "policy_manager.sqlite3")) as connection:
+        connection.executescript(";".join((*_MIGRATIONS[:version], f"PRAGMA user_version = {version}")))
+        for table, values in rows.items():
+            texts = [json.dumps(one) if isinstance(one, dict) else one for one in values]
+            connection.execute(f"INSERT INTO {table} VALUES ({', '.join('?' * len(texts))})", texts)  # noqa: S608
+        connection.commit()
+    driver = PolicyDriver(folder, *policies, connect=False)
+    driver.restart()  # before any state has come
+    if cpu:
+        driver.deliver(state(actual=Limits(cpu_limit=cpu, memory_limit=512)))
+    return driver
+
+
+def history(**body):
+    return {"history": ("hpc-1", "nav", body)}
+
+
+def next_action(driver, within_s):
+    return next(one for one in driver.wait(within_s) if isinstance(one, ScalingAction))
+
+
+@pytest.mark.parametrize(
+    ("version", "rows"),
+    [
+        (1, {"standing": ("hpc-1", "nav", NOW_MS - 9000, {"cpu_limit": 500, "memory_limit": 512}, None, None)}),
+        (
+            7,
+            history(
+                ended=[3.5, NOW_MS - 9000], baseline={"cpu_limit": 500, "memory_limit": 512}, recovered_event=""
+            ),
+        ),
+    ],
+)
+def test_what_was_raised_returns_to_its_baseline(tmp_path, version, rows):
+    driver = opened(tmp_path, version, rows, 1000)
+    assert driver.wait(55) == []
+    assert driver.retained["scaling/demand/hpc-1/nav"].extra == Amount(cpu=500)
+    driver.restart()
+    driver.deliver(state(actual=Limits(cpu_limit=1000, memory_limit=512)))
+    assert next_action(driver, 10).target == Limits(cpu_limit=500)
+
+
+def test_a_mode_lasts_and_ends(tmp_path):
+    rows = history(before_mode={"cpu_limit": 1000}, by_mode={"cpu_limit": 300}) | {"mode": ("parking",)}
+    driver = opened(tmp_path, 7, rows, 300, PolicySettings(mode="parking", max=Limits(cpu_limit=300)))
+    assert driver.wait(10) == []
+    driver.deliver(Cleared(VehicleMode, {}))
+    action = next_action(driver, 1)
+    assert (action.target, action.cause.type) == (Limits(cpu_limit=1000), CauseType.MODE)
+
+
+def test_a_boost_lasts_for_the_rest_of_its_time(tmp_path):
+    boost = {
+        "before": {"cpu_limit": 500},
+        "given": {"cpu_limit": 2000},
+        "run": "start-a-1",
+        "since": NOW_MS - 10_000,
+        "for_ms": 30_000,
+    }
+    driver = opened(tmp_path, 7, history(temporary=boost), 2000, PolicySettings(startup=StartupSettings(cpu=2000)))
+    assert driver.wait(19) == []
+    action = next_action(driver, 3)
+    assert (action.target, action.cause.type) == (Limits(cpu_limit=500), CauseType.STARTUP_BOOST)
+
+
+def test_a_lender_gets_its_own_back(tmp_path):
+    loan = {
+        "lender": "nav",
+        "borrower": "radio",
+        "lent": {"cpu": 600, "memory": 0},
+        "had": {"cpu": 800, "memory": 512},
+        "since": NOW_MS,
+    }
+    rows = {"loans": ("hpc-1", {"v": 1, "id": "", "node": "hpc-1", "loans": [loan]})}
+    action = next_action(opened(tmp_path, 7, rows, 200, PolicySettings(lend=True)), 1)
+    assert (action.target, action.cause.type) == (Limits(cpu_limit=800), CauseType.RETURN)
+
+
+def test_an_episode_goes_on_with_the_patience_that_is_left(tmp_path):
+    step = {"action_id": "act-e-0", "event_id": "e-0", "metric": "latency_ms", "before": 450.0, "in_force": True}
+    step |= {"used": {"cpu": 250, "memory": 100}, "came_from": {"cpu_limit": 250}, "target": {"cpu_limit": 500}}
+    second = step | {"came_from": {"cpu_limit": 500}, "target": {"cpu_limit": 1000}}
+    episode = {"episode_id": "episode", "steps": [step | {"after": 450.0, "verdict": "DID_NOT"}, second]}
+    driver = opened(
+        tmp_path, 7, history(baseline={"cpu_limit": 250}, episode=episode), 1000, PolicySettings(patience=2)
+    )
+    driver.wait(1)
+    *_, outcome, undo = driver.deliver(
+        degraded("e", indicators=[Indicator(metric="latency_ms", value=450, threshold=300)])
+    )
+    assert (outcome.reason, undo.target) == (Reason.NO_EFFECT, Limits(cpu_limit=250))
+
+
+def test_an_open_action_ends_as_the_outcome_of_its_event_and_sets_the_baseline(tmp_path):
+    limits = {"current": Limits(cpu_limit=1000), "target": Limits(cpu_limit=1500)}
+    cause = Cause(type=CauseType.PERF, event_id="e")
+    action = ScalingAction(
+        id="act-e:part", action_id="act-e:part", node="hpc-1", workload_id="nav", cause=cause, **limits
+    )
+    rows = {"event": ("e", None, None, NOW_MS, None), "open_action": ("act-e:part", "e", action.model_dump_json())}
+    driver = opened(tmp_path, 7, rows, 1500)
+    assert [one.outcome for one in driver.deliver(final(action)) if isinstance(one, PerfOutcome)] == [
+        EventOutcome.COMPLETED
+    ]
+    assert driver.wait(50) == []
+    assert next_action(driver, 20).target == Limits(cpu_limit=1000)
+
+
+def test_the_baseline_survives_a_final_status_that_comes_before_the_state(tmp_path):
+    limits = {"current": Limits(cpu_limit=1000), "target": Limits(cpu_limit=2000)}
+    action = ScalingAction(
+        id="a", action_id="a", node="hpc-1", workload_id="nav", cause=Cause(type=CauseType.PERF), **limits
+    )
+    rows = history(baseline={"cpu_limit": 500}) | {"open_action": ("a", None, action.model_dump_json())}
+    driver = opened(tmp_path, 7, rows, None)
+    driver.deliver(final(action))
+    driver.deliver(state(actual=Limits(cpu_limit=2000)))
+    driver.wait(3)
+    assert driver.retained["scaling/demand/hpc-1/nav"].baseline == Limits(cpu_limit=500)
+
+
+def test_an_episode_of_version_8_gets_a_verdict_for_its_open_raises_and_returns_to_its_baseline(tmp_path):
+    before = {"metric": "latency_ms", "value": 450.0, "used": {"cpu": 250, "memory": 100}, "at": 0.0}
+    steps = [
+        {"action_id": name, "event_id": name, "before": before, "after": None, "verdict": verdict}
+        | {"came_from": {"cpu_limit": limit}, "target": {"cpu_limit": 2 * limit}}
+        for name, limit, verdict in (("judged", 250, "HELPED"), ("open", 500, None))
+    ]
+    account = {"own": 250, "given": 1000, "need": 1000, "urgent": True, "cure": 500, "cause": "PERF"}
+    record = {"accounts": {"cpu_limit": account}, "doublings": 1, "burstiness": 0.0, "ended_at": 0.0}
+    record["episode"] = {"episode_id": "episode", "heard_at": 0.0, "steps": steps, "given_up": []}
+    driver = opened(tmp_path, 8, {"record": ("hpc-1", "nav", record)}, 1000, {"restore_after_s": 60})
+    well = {"indicators": (Indicator(metric="latency_ms", value=50, threshold=300),), "usage": Amount(cpu=700)}
+    effect, _ = driver.deliver(recovered("e").model_copy(update=well))
+    assert (effect.action_id, effect.helped) == ("open", True)
+    assert next_action(driver, 65).target == Limits(cpu_limit=500)
+    assert driver.retained["scaling/demand/hpc-1/nav"].baseline.cpu_limit == 250
+
+
+def test_renamed_fields_are_read_and_written_under_their_stored_keys():
+    account = {"own": 250, "given": 500, "need": 400, "keeps": 500, "seemed_steady_at": 30}
+    moments = {"asks": "event", "calm_at": 1.0, "needed_own_at": 2.0}
+    stored = {"accounts": {"cpu_limit": account}, "episode": {"episode_id": "e", "heard_at": 3.0}, **moments}
+    record = _RECORD.validate_json(json.dumps(stored))
+    assert (record.pending_event_id, record.accounts["cpu_limit"].steady_usage_mib) == ("event", 30)
+    assert json.loads(_RECORD.dump_json(record, by_alias=True, exclude_defaults=True)) == stored
