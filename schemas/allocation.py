@@ -37,3 +37,10 @@ class WorkloadDemand(Message):
         None, description="its CPU limit that is not allocated, millicores; absent: it asks for no loan"
     )
     not_borrowing: Text | None = Field(None, description="why a background job is treated as an ordinary one")
+    preallocated: Amount | None = Field(
+        None, description="the part of its limits that is only preallocated, and yields to anybody; not in `extra`"
+    )
+    preallocation_target: Limits | None = Field(
+        None, description="the limits that preallocation aims at; absent: preallocation is off for it"
+    )
+    not_preallocated: Text | None = Field(None, description="why its limits stay below that target")

@@ -264,6 +264,8 @@ def _type(field: Mapping[str, Any]) -> str:
         return f"[{name}](#{name.lower()})"
     if "allOf" in field:
         return _type(field["allOf"][0]) + suffix
+    if "anyOf" in field:
+        return " or ".join(map(_type, field["anyOf"]))
     if "const" in field:
         return f"`{field['const']}`"
     if field["type"] == "array":

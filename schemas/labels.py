@@ -1,12 +1,15 @@
 """The scaling settings in a container's labels."""
 
-from typing import Annotated
+from typing import Annotated, Literal
 
 from pydantic import Field
 
 from schemas.enums import WorkloadClass
 from schemas.limits import SETTINGS
 from schemas.message import Count, Frozen, Text
+
+Preallocate = bool | Literal["cpu", "memory"]
+"""The resources that are raised before they are needed: both, none, or the named one."""
 
 
 class OwnPolicy(Frozen):
@@ -45,6 +48,9 @@ class OwnPolicy(Frozen):
     depends_on: tuple[Text, ...] | None = Field(None, description="the workloads that it calls, or patterns")
     scale_unit: bool | None = Field(None, description="true: the limits of its systemd unit are scaled too")
     workload_class: WorkloadClass | None = Field(None, description="the label piriscale.class")
+    preallocate: Preallocate | None = Field(
+        None, description="true, cpu or memory: these limits are raised before they are needed"
+    )
     from_model: bool | None = Field(None, description="true: the labels of its Pullpiri model are included")
     unreadable: dict[str, Text] | None = Field(None, description="labels that cannot be read, and why")
     warnings: dict[str, Text] | None = Field(

@@ -68,7 +68,10 @@ class ValidateReply(Reply):
     generation: Count = 0
     verdict: Verdict | None = Field(None, description="how the action ended; absent: it has not")
     fits_in_headroom: bool | None = Field(
-        None, description="true: only CPU that services do not use stands in the way, and they would give it up"
+        None, description="true: only capacity that others do not use stands in the way, and they would give it up"
+    )
+    takes_preallocated: bool | None = Field(
+        None, description="true: it fits once others have given back capacity that is only preallocated to them"
     )
 
 

@@ -31,6 +31,10 @@ class Cause(Frozen):
     event_id: Id | None = None
     for_workload: Name | None = Field(None, description="the workload that gets what this action frees")
     message: Text | None = Field(None, description="why, in words")
+    preallocation: bool | None = Field(
+        None,
+        description="true: the action only hands out or takes back preallocated capacity; its type is RESTORE",
+    )
 
 
 class ScalingAction(Order):

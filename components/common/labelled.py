@@ -4,6 +4,7 @@ from typing import Final
 
 from components.common.settings import PolicySettings, Settings, StartupSettings, ThresholdSettings
 from components.common.settings_lookup import first_match
+from schemas.enums import WorkloadClass
 from schemas.labels import OwnPolicy
 from schemas.limits import SETTINGS, Limits
 from schemas.performance import USE_METRICS
@@ -17,6 +18,7 @@ _POLICY_LABELS: Final = {
     "depends_on",
     "scale_unit",
     "workload_class",
+    "preallocate",
 }
 _OF_BACKGROUND: Final = {"priority": 0, "scale_unit": True}
 """What the class implies, unless it is set. Under its unit's CPU limit a job could borrow nothing."""
@@ -34,6 +36,12 @@ def policy_for(settings: Settings, workload: str, own: OwnPolicy | None) -> Poli
     if policy.background:
         unset = _OF_BACKGROUND.keys() - policy.model_fields_set
         return policy.model_copy(update={key: _OF_BACKGROUND[key] for key in unset})
+    if policy.preallocate and policy.workload_class is None:
+        # The label alone makes a service. The key of a policy does so only for a workload that is not watched yet,
+        # because a policy for "*" also matches the jobs.
+        by_label = own is not None and bool(own.preallocate)
+        if by_label or settings.thresholds_of(workload, stable_name(own)) is None:
+            return policy.model_copy(update={"workload_class": WorkloadClass.SERVICE})
     return policy
 
 
@@ -57,13 +65,13 @@ def thresholds_for(settings: Settings, workload: str, own: OwnPolicy | None) -> 
     """The thresholds of a workload with the labels `own`; None: it is not watched.
 
     A threshold in a label works like one in the configuration: the use of CPU and memory is watched, too.
-    A class alone has the use watched.
+    A class alone, or its own `preallocate`, has the usage watched.
     """
     found = settings.thresholds_of(workload, stable_name(own))
     labels = own.model_dump(include={"latency_ms", "fps_min", "throughput_min"}, exclude_none=True) if own else {}
     gaps = {name: value for name, value in labels.items() if getattr(found, name, None) is None}
     policy = settings.policy_of(workload, stable_name(own))
-    if not (gaps or policy.workload_class or (own and own.workload_class)):
+    if not (gaps or policy_for(settings, workload, own).workload_class):
         return found
     watched = found or ThresholdSettings(
         workload=workload, cpu_percent=policy.cpu_percent, memory_percent=policy.memory_percent

@@ -12,7 +12,7 @@ from typing import Final
 from components.common.quantities import minutes_warning
 from components.common.source_settings import DEFAULT_PORTS
 from schemas.enums import WorkloadClass
-from schemas.labels import OwnPolicy
+from schemas.labels import OwnPolicy, Preallocate
 from schemas.limits import CPU, KINDS, SETTINGS
 from schemas.message import NAME_LENGTH_MAX, is_name, letters, nearest
 from schemas.units import parse_duration, read_cpu
@@ -30,7 +30,7 @@ _SWITCHES: Final = {
     **dict.fromkeys(("true", "yes", "y", "on", "1"), True),
     **dict.fromkeys(("false", "no", "n", "off", "0"), False),
 }
-_CAUTIOUS: Final = {"enabled": False, "observe": True, "reclaim": False, "scale-unit": False}
+_CAUTIOUS: Final = {"enabled": False, "observe": True, "reclaim": False, "scale-unit": False, "preallocate": False}
 """What an unreadable switch counts as: the value that changes least. For a bound, see `OwnPolicy.held`."""
 _BOUNDS: Final = {
     f"{setting.key}-{end}": name
@@ -113,6 +113,13 @@ def _switch(text: str) -> bool:
     return _SWITCHES[text.lower()]
 
 
+def _preallocate(text: str) -> Preallocate:
+    values: dict[str, Preallocate] = {**_SWITCHES, "cpu": "cpu", "memory": "memory"}
+    if text.lower() not in values:
+        raise ValueError(f'{text!r} counts as off; write "true", "false", "cpu" or "memory"')
+    return values[text.lower()]
+
+
 def _workload_class(text: str) -> WorkloadClass:
     if text.lower() not in tuple(WorkloadClass):
         raise ValueError(f'{text!r} is neither "service" nor "background"')
@@ -187,6 +194,7 @@ _READ: Final[Mapping[str, Callable[[str], object]]] = {
     "depends-on": _patterns,
     "scale-unit": _switch,
     "class": _workload_class,
+    "preallocate": _preallocate,
 }
 """Each label without its prefix, with the function that reads its value."""
 _FIELDS: Final = {name: name.replace("-", "_") for name in _READ} | {"class": "workload_class"}

@@ -8,6 +8,7 @@ from components.common.broker_settings import Section
 from components.common.quantities import Cpu, Mode, Pattern, Percent, Seconds, Share, WrittenLimits
 from schemas.enums import WorkloadClass
 from schemas.kinds import Kind
+from schemas.labels import Preallocate
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, SETTINGS, Limits
 from schemas.scaling import PRIORITY_DEFAULT
 
@@ -15,6 +16,17 @@ from schemas.scaling import PRIORITY_DEFAULT
 def _none_for(word: str) -> BeforeValidator:
     """TOML has no null, so a word stands for it."""
     return BeforeValidator(lambda value: None if isinstance(value, str) and value.lower() == word else value)
+
+
+def _checked_preallocate(value: object) -> object:
+    """One error for a wrong value. Pydantic would report each member of the union."""
+    value = value.lower() if isinstance(value, str) else value
+    if not isinstance(value, bool) and value not in ("cpu", "memory"):
+        raise ValueError('must be true, false, "cpu" or "memory"')
+    return value
+
+
+WrittenPreallocate = Annotated[Preallocate, BeforeValidator(_checked_preallocate)]
 
 
 class StartupSettings(Section):
@@ -69,6 +81,8 @@ class PolicySettings(Section):
     """Whether the limits of its systemd unit are its own, and are scaled. Otherwise they are a ceiling."""
     workload_class: Annotated[WorkloadClass | None, Field(alias="class")] = None
     """Whether somebody waits for it, or it borrows idle CPU at the lowest weight; None: its thresholds tell."""
+    preallocate: WrittenPreallocate = False
+    """The limits that are raised from the node's free capacity before they are needed."""
 
     @property
     def background(self) -> bool:

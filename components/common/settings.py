@@ -16,6 +16,7 @@ from components.common.monitoring_settings import MonitoringSettings as Monitori
 from components.common.monitoring_settings import ThresholdSettings as ThresholdSettings
 from components.common.policy_settings import PolicySettings as PolicySettings
 from components.common.policy_settings import StartupSettings as StartupSettings
+from components.common.policy_settings import WrittenPreallocate
 from components.common.quantities import Measure as Measure
 from components.common.quantities import Mode as Mode
 from components.common.quantities import Pattern as Pattern
@@ -79,6 +80,8 @@ class PolicyManagerSettings(Section):
     database: Path | None = None
     observe: bool = False
     """Whether every workload is only observed, as with `piriscale up --observe`."""
+    preallocate: WrittenPreallocate = False
+    """The value for each watched workload that has none of its own, as with `piriscale up --preallocate`."""
 
 
 class OvercommitSettings(Section):

@@ -228,7 +228,7 @@ def _message(
 
 def _of_idle_labels(labels: OwnPolicy) -> list[str]:
     idle = " and ".join(LABEL_OF[name] for name in _NO_EFFECT_ALONE if getattr(labels, name) is not None)
-    if not idle or labels.untouchable or labels.workload_class:
+    if not idle or labels.untouchable or labels.workload_class or labels.preallocate:
         return []
     return [
         f"its CPU limit keeps it throttled, and with only {idle} nothing watches it: add piriscale.class=service"

@@ -63,10 +63,16 @@ def up(
     observe: Annotated[
         bool, typer.Option("--observe", help="Show what would be scaled, but scale nothing automatically.")
     ] = False,
+    *,
+    preallocate: Annotated[
+        bool, typer.Option("--preallocate", help="Raise limits from free capacity before they are needed.")
+    ] = False,
 ) -> int:
     """Run all components, and a broker if none is configured."""
     if observe:  # `reload` keeps the flag: it runs the same command line again
         settings = _with(settings, "policy_manager", observe=True)
+    if preallocate:
+        settings = _with(settings, "policy_manager", preallocate=True)
     if temporary and settings.broker.url is not None:
         raise UsageError(f"--temporary: the broker {settings.broker.url} would remember; leave broker.url out")
     _start_logging(log_level, log_json)
