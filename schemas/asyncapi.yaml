@@ -3568,6 +3568,9 @@ components:
           maxLength: 4096
           type: string
           description: why, in words
+        preallocation:
+          type: boolean
+          description: 'true: the action only hands out or takes back preallocated capacity; its type is RESTORE'
       type: object
     CauseType:
       description: Who or what asked for a scaling action.
@@ -4758,6 +4761,14 @@ components:
           description: the label piriscale.class
           allOf:
           - $ref: '#/components/schemas/WorkloadClass'
+        preallocate:
+          description: 'true, cpu or memory: these limits are raised before they are needed'
+          anyOf:
+          - type: boolean
+          - enum:
+            - cpu
+            - memory
+            type: string
         from_model:
           type: boolean
           description: 'true: the labels of its Pullpiri model are included'
@@ -5585,6 +5596,7 @@ components:
             event_id: null
             for_workload: null
             message: null
+            preallocation: null
           description: who or what asked for it
           allOf:
           - $ref: '#/components/schemas/Cause'
@@ -5713,6 +5725,7 @@ components:
             event_id: null
             for_workload: null
             message: null
+            preallocation: null
           description: who or what asked for it
           allOf:
           - $ref: '#/components/schemas/Cause'
@@ -5812,6 +5825,7 @@ components:
             event_id: null
             for_workload: null
             message: null
+            preallocation: null
           description: who or what asked for it
           allOf:
           - $ref: '#/components/schemas/Cause'
@@ -6425,7 +6439,10 @@ components:
           - $ref: '#/components/schemas/Verdict'
         fits_in_headroom:
           type: boolean
-          description: 'true: only CPU that services do not use stands in the way, and they would give it up'
+          description: 'true: only capacity that others do not use stands in the way, and they would give it up'
+        takes_preallocated:
+          type: boolean
+          description: 'true: it fits once others have given back capacity that is only preallocated to them'
       type: object
       required:
       - in_reply_to
@@ -6684,6 +6701,18 @@ components:
           maxLength: 4096
           type: string
           description: why a background job is treated as an ordinary one
+        preallocated:
+          description: the part of its limits that is only preallocated, and yields to anybody; not in `extra`
+          allOf:
+          - $ref: '#/components/schemas/Amount'
+        preallocation_target:
+          description: 'the limits that preallocation aims at; absent: preallocation is off for it'
+          allOf:
+          - $ref: '#/components/schemas/Limits'
+        not_preallocated:
+          maxLength: 4096
+          type: string
+          description: why its limits stay below that target
       type: object
       required:
       - priority
