@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.releases.release import FIRST, FOURTH, SECOND, THIRD, install
+from tests.releases.release import FIFTH, FIRST, FOURTH, SECOND, THIRD, install
 
 
 @pytest.fixture(scope="session")
@@ -25,12 +25,17 @@ def fourth(tmp_path_factory):
     return install(FOURTH, tmp_path_factory.mktemp(FOURTH))
 
 
-@pytest.fixture(scope="session", params=["second", "third", "fourth"])
+@pytest.fixture(scope="session")
+def fifth(tmp_path_factory):
+    return install(FIFTH, tmp_path_factory.mktemp(FIFTH))
+
+
+@pytest.fixture(scope="session", params=["second", "third", "fourth", "fifth"])
 def mixable(request):
     """A release whose components work beside ours in any mix."""
     return request.getfixturevalue(request.param)
 
 
-@pytest.fixture(scope="session", params=["first", "second", "third", "fourth"])
+@pytest.fixture(scope="session", params=["first", "second", "third", "fourth", "fifth"])
 def release(request):
     return request.getfixturevalue(request.param)

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.releases.release import FOURTH, OURS, ROOT, SECOND, THIRD
+from tests.releases.release import FIFTH, FIRST, FOURTH, OURS, ROOT, SECOND, THIRD
 
 pytestmark = pytest.mark.slow
 
@@ -31,6 +31,13 @@ LABELS_OF_THIRD = {
     "metric": "request_seconds",
 }
 LABELS_OF_FOURTH = {"name": "nav", "container": "router", "depends-on": "tiles,db-*", "scale-unit": "true"}
+LABELS_OF_FIFTH = {"class": "background", "probe": "grpc://:50051", "prometheus": "https://:9100/metrics"}
+KNOWN_LABELS = {
+    SECOND: LABELS,
+    THIRD: LABELS | LABELS_OF_THIRD,
+    FOURTH: LABELS | LABELS_OF_THIRD | LABELS_OF_FOURTH,
+    FIFTH: LABELS | LABELS_OF_THIRD | LABELS_OF_FOURTH | LABELS_OF_FIFTH,
+}
 
 
 def differences(before, now, path=""):
@@ -57,13 +64,12 @@ def test_each_changed_default_is_on_the_upgrade_page(release, tmp_path):
     before = release.probe("settings", [str(file)])
     changed = differences(before, OURS.probe("settings", [str(file), before]))
     page = (ROOT / "components/docs/upgrading.md").read_text()
-    assert release.name in (THIRD, FOURTH) or ".policy.restore_after_s" in changed
+    assert release.name not in (FIRST, SECOND) or ".policy.restore_after_s" in changed
     assert [key for key in changed if f"{key.rpartition('.')[2]} = " not in page] == []
 
 
 def test_labels_mean_the_same(mixable):
-    known = LABELS | {SECOND: {}, THIRD: LABELS_OF_THIRD, FOURTH: LABELS_OF_THIRD | LABELS_OF_FOURTH}[mixable.name]
-    labels = {f"piriscale.{name}": value for name, value in known.items()}
+    labels = {f"piriscale.{name}": value for name, value in KNOWN_LABELS[mixable.name].items()}
     before = mixable.probe("labels", labels)
     before.pop("warnings", None)
     assert len(before) == len(labels)

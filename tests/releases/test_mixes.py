@@ -14,7 +14,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
     [
         *((release, ledger) for release in ("second", "third") for ledger in ("first", "last")),
         ("fourth", "last"),
-        pytest.param("fourth", "first", marks=pytest.mark.extended),
+        ("fifth", "last"),
+        *(pytest.param(release, "first", marks=pytest.mark.extended) for release in ("fourth", "fifth")),
     ],
     indirect=["mixable"],
 )

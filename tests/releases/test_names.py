@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.releases.release import FIRST, FOURTH, OURS, SECOND, THIRD
+from tests.releases.release import FIFTH, FIRST, FOURTH, OURS, SECOND, THIRD
 
 pytestmark = pytest.mark.slow
 
@@ -30,6 +30,7 @@ PROMISED = {
     SECOND: (MODULES, ["components.tools.cli.main:main"]),
     THIRD: ([*MODULES, "components.metrics_adapter"], ["components.tools.cli.main:main"]),
     FOURTH: ([*MODULES, "components.metrics_adapter"], ["components.tools.cli.main:main"]),
+    FIFTH: ([*MODULES, "components.metrics_adapter"], ["components.tools.cli.main:main"]),
 }
 """Of each release: whole modules, and single names."""
 NOT_PROMISED = re.compile(rf"components.({'|'.join(PACKAGES)}|metrics_adapter):\w+[.]\w+")
