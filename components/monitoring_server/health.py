@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from components.common.component import Instant, Output
-from components.common.labels import LABEL_OF
 from components.monitoring_server.episodes import TAKE_OVER_S, Key
 from components.monitoring_server.fleet import WORKLOADS_MAX, Fleet
 from components.monitoring_server.lasting import GREEDY_S
@@ -14,7 +13,6 @@ from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER
 from components.monitoring_server.window import Window
 from components.monitoring_server.workload import Workload
 from schemas.codec import Cleared
-from schemas.labels import OwnPolicy
 from schemas.metrics import ContainerUse, OomCause
 from schemas.performance import Watched, WatchedBy, WorkloadHealth
 
@@ -31,11 +29,6 @@ MESSAGES_PER_STEP: Final = 50
 PACE_CHANGE: Final = 1.5
 PACE_KEPT_S: Final = 30.0
 """Another interval is published if it differs by `PACE_CHANGE`, and at most once in this time."""
-_NO_EFFECT_ALONE: Final = (
-    *("priority", "factor", "reclaim", "depends_on", "scale_unit", "probe", "prometheus", "metric"),
-    *("cpu_min", "cpu_max", "memory_min", "memory_max"),
-)
-"""Whoever sets one of these labels expects scaling, but none of them has the container watched."""
 _TAKES_ALL: Final = (
     f"it has taken all the CPU that it can get for {GREEDY_S / 60:g} minutes, so it may hang or be overloaded: "
     "give it a metric of its own, or piriscale.class=background if nobody waits for it"
@@ -165,8 +158,7 @@ class Health:
         if last is not None and last.facts == facts and not _pace_changed(last, intervals, now):
             return []
         self._published[key] = _Published(facts, intervals, now)
-        labels = self._fleet.nodes[key[0]].policies.get(key[1]) if workload else None
-        return [_message(key, workload, labels, app_windows, facts, now)]
+        return [_message(key, workload, app_windows, facts, now)]
 
     def _watched_by(self, workload: Workload) -> WatchedBy | None:
         if workload.rules.service:
@@ -201,17 +193,11 @@ def _pace_changed(last: _Published, intervals: tuple[float, ...], now: float) ->
 
 
 def _message(
-    key: Key,
-    workload: Workload | None,
-    labels: OwnPolicy | None,
-    app_windows: tuple[Window, ...],
-    facts: _Facts,
-    now: float,
+    key: Key, workload: Workload | None, app_windows: tuple[Window, ...], facts: _Facts, now: float
 ) -> WorkloadHealth:
     kills = facts.kills
     needs = [_of_kills(kills, workload)] if kills else []
     needs += [_of_silence(workload, facts.silent)] if workload and facts.silent else []
-    needs += _of_idle_labels(labels) if labels and facts.starving else []
     needs += [_TAKES_ALL] if facts.takes_all else []
     return WorkloadHealth(
         node=key[0],
@@ -224,15 +210,6 @@ def _message(
         starving=facts.starving or None,
         takes_all=facts.takes_all or None,
     )
-
-
-def _of_idle_labels(labels: OwnPolicy) -> list[str]:
-    idle = " and ".join(LABEL_OF[name] for name in _NO_EFFECT_ALONE if getattr(labels, name) is not None)
-    if not idle or labels.untouchable or labels.workload_class or labels.preallocate:
-        return []
-    return [
-        f"its CPU limit keeps it throttled, and with only {idle} nothing watches it: add piriscale.class=service"
-    ]
 
 
 def _watched(window: Window, now: float) -> Watched:

@@ -133,15 +133,12 @@ def test_no_other_workload_is_judged_before_its_first_sample(labels, age_ms):
     assert run(labelled(**labels), 20, 300, 100, age_ms=age_ms) == []
 
 
-@pytest.mark.parametrize(
-    ("labels", "attention"),
-    [({}, False), ({"name": "cam"}, False), ({"priority": 0}, True), ({"priority": 9, "enabled": False}, False)],
-)
-def test_a_container_that_starves_unwatched_is_told_but_not_scaled(labels, attention):
+@pytest.mark.parametrize("labels", [{}, {"priority": 10}, {"cpu_max": 500}, {"priority": 9, "enabled": False}])
+def test_a_container_that_starves_unwatched_is_told_but_not_scaled(labels):
     monitor = labelled(**labels)
     assert run(monitor, 4, 300, 99) == [] and monitor.health is None
     assert run(monitor, 60, 300, 99) == [] and monitor.health.starving and len(monitor.health_messages) == 1
-    assert ("only piriscale.priority" in (monitor.health.attention or "")) == attention
+    assert monitor.health.attention is None, "its limit may be meant"
     run(monitor, 7, 10)
     assert monitor.health is None
 

@@ -41,9 +41,18 @@ def test_a_starving_container_is_a_note_and_all_is_not_called_well():
     assert attention(overview, NOW_MS) == []
 
 
-def test_with_a_label_that_does_nothing_it_needs_attention_and_is_told_once():
-    lines = printed(seen(starving=True, attention="add the class"))
-    assert lines[0] == "✗ 1 thing needs attention" and "add the class" in lines[1] and "note" not in lines[2]
+def test_the_note_advises_a_policy_and_reload_before_a_new_container():
+    note = printed(seen(starving=True))[1]
+    assert note.index('workload = "cam" and class = "service"') < note.index("reload") < note.index("create it")
+
+
+@pytest.mark.parametrize("of_an_older_server", [None, "add the class"])
+@pytest.mark.parametrize(("labels", "named"), [({"cpu_max": 500}, "cpu-max"), ({"priority": 10}, "priority")])
+def test_a_job_that_is_capped_on_purpose_gets_a_note_and_needs_no_attention(labels, named, of_an_older_server):
+    verdict, note, *_ = printed(overview := seen(labels, starving=True, attention=of_an_older_server))
+    assert verdict == "✓ nothing needs attention, but 1 container is throttled"
+    assert f"with only piriscale.{named} nothing watches it" in note
+    assert attention(overview, NOW_MS) == []
 
 
 @pytest.mark.parametrize(

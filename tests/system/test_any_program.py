@@ -158,12 +158,12 @@ def test_status_and_why_tell_of_an_ffmpeg_that_starves(system, podman):
         films(podman, "plain", cpus=0.05),
         films(podman, "ranked", cpus=0.05, labels={"piriscale.priority": 100}),
     ]
-    for box, code in zip(boxes, (0, 1), strict=True):
+    for box in boxes:
         await_its(system, f"perf/health/{NODE}/{box.name}", box.name, lambda body: body["starving"])
         status = cli(system, "status", "--workload", box.name)
         why = json.loads(cli(system, "why", box.name, "--json").stdout)
         print(status.stdout, *why["text"], sep="\n")
-        assert status.exit_code == code and "all is well" not in status.stdout and "unwatched" in status.stdout
+        assert status.exit_code == 0 and "all is well" not in status.stdout and "unwatched" in status.stdout
         assert "throttled in" in " ".join(why["text"]) and why["remedy"]["paste"].endswith("class=service")
         assert box.quota_and_period[0] == 5000, "no released label begins to scale"
 

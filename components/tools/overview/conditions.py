@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
+from components.common.labels import LABEL_OF
 from components.common.presence import away
 from components.tools.overview.actions import OpenAction
 from components.tools.overview.decisions import proposal_of, would_meet
@@ -36,6 +37,11 @@ BY_SIGNAL: Final = 128
 """Exit codes above this tell of a signal."""
 _SILENT_ON_USE: Final = ("0.1.", "0.2.", "0.3.")
 """A MonitoringServer of these releases does not tell whom it watches by use alone."""
+_NO_EFFECT_ALONE: Final = (
+    *("priority", "factor", "reclaim", "depends_on", "scale_unit", "probe", "prometheus", "metric"),
+    *("cpu_min", "cpu_max", "memory_min", "memory_max"),
+)
+"""These labels may look as if they switched scaling on, but none of them has the container watched."""
 
 
 @dataclass(frozen=True)
@@ -112,13 +118,19 @@ def _care_of(overview: Overview, key: Key) -> str:
 
 
 def note_on(overview: Overview, key: Key) -> str:
-    """Why all is not well with a workload that needs no attention: a limit may be meant to throttle."""
+    """The note on a throttled container that nothing watches. It needs no attention: the limit may be meant."""
     state, health = overview.workloads.get(key), overview.health.get(key)
-    if state is None or health is None or not health.starving or (health.attention and not health.oom_kills):
+    if state is None or health is None or not health.starving:
         return ""
-    if state.policy is not None and state.policy.untouchable:
+    own = state.policy or OwnPolicy()
+    if own.untouchable:
         return "its CPU limit keeps it throttled, and it is protected"
-    return "its CPU limit keeps it throttled, and nothing watches it: piriscale.class=service would"
+    idle = " and ".join(LABEL_OF[name] for name in _NO_EFFECT_ALONE if getattr(own, name) is not None)
+    return (
+        f"its CPU limit keeps it throttled, and {f'with only {idle} ' if idle else ''}nothing watches it. "
+        f'To have it scaled, add a [[policy]] with workload = "{own.name or key[1]}" and class = "service", '
+        "and run `piriscale reload`. Or create it again with the label piriscale.class=service"
+    )
 
 
 def remarks_on(overview: Overview, key: Key) -> Iterator[Remark]:
@@ -129,9 +141,10 @@ def remarks_on(overview: Overview, key: Key) -> Iterator[Remark]:
     if health is not None and health.oom_kills:
         kills = f"{health.oom_kills} OOM kill{'s' * (health.oom_kills > 1)}: raise its memory limit"
         yield Remark("kills", for_people(health.attention or kills), "OOM kills")
-    elif health is not None and health.attention and (health.starving or health.takes_all):
-        yield Remark("cpu", health.attention, "throttled and unwatched" if health.starving else "takes all CPU")
-    elif health is not None and health.attention and not broken:  # the source's error has the better remedy
+    elif health is not None and health.attention and health.takes_all:
+        yield Remark("cpu", health.attention, "takes all CPU")
+    elif health is not None and health.attention and not (broken or health.starving):
+        # A broken source has the better remedy. Throttling is a note, though an older server asks for attention.
         yield Remark("samples", for_people(health.attention), "a threshold without samples")
     if _crashed(overview, key) and not overview.measures.absence_of(key):
         code = overview.measures.exit_code_of(key)
