@@ -9,7 +9,7 @@ from schemas.diagnosis import Diagnoses
 from schemas.enums import EventOutcome, PerfStatus, Reason
 from schemas.limits import Amount, Limits
 from schemas.message import Count, Frozen, Id, Message, Name, Text
-from schemas.metrics import Measure, Strain
+from schemas.metrics import Measure, OomCause, Strain
 
 LOWER_IS_WORSE: Final = frozenset({"throughput"})
 """For all other metrics, higher is worse, unless an indicator says `below`."""
@@ -221,6 +221,10 @@ class WorkloadHealth(Message):
     watched: Annotated[tuple[Watched, ...], Field(max_length=64)] = ()
     oom_kills: Count = Field(0, description="processes that were lately killed for lack of memory")
     killed_at: Count | None = Field(None, description="when the last one was killed, UTC epoch ms")
+    oom_cause: OomCause | None = Field(None, description="whose limit caused the last kill; absent: not known")
+    oom_limit: Count | None = Field(
+        None, description="the memory limit at the last kill, MiB; the parent's, if that was the cause"
+    )
     attention: Text | None = Field(None, description="what a person should do about it; absent: nothing")
     watched_by: Name | None = Field(
         None, description="what judges it without a metric: kernel (a service), use, or caller; absent: nothing"
