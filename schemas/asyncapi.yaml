@@ -6767,6 +6767,15 @@ components:
           minimum: 0
           type: integer
           description: when the last one was killed, UTC epoch ms
+        oom_cause:
+          description: 'whose limit caused the last kill; absent: not known'
+          allOf:
+          - $ref: '#/components/schemas/OomCause'
+        oom_limit:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the memory limit at the last kill, MiB; the parent's, if that was the cause
         attention:
           maxLength: 4096
           type: string
