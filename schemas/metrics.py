@@ -14,6 +14,11 @@ MEASURES: Final = (*NAMED, "values")
 """The fields that hold an application's own measurements."""
 UNREAD_MAX: Final = 8
 """The most unknown fields, and the most dropped ones, that are told of one message."""
+FULL_DEFAULT_SHM_MIB: Final = range(60, 67)
+"""Podman's default /dev/shm holds 62.5 MiB, and Docker's 64. A container may have a little shared memory besides.
+
+The agent has no capabilities, so it cannot look at the file system itself. It only sees what the cgroup counts.
+"""
 _OF_PULLPIRI: Final = frozenset(("process_name", "pid", "core_masking", "core_count", "latency", "cpu_loads"))
 
 Measure = Annotated[float, Field(allow_inf_nan=False, ge=0)]
@@ -72,6 +77,9 @@ class ContainerUse(Strain):
     memory_working_set: Count | None = Field(
         None, description="usage.memory plus the page cache that it reads again, if that is more, MiB"
     )
+    memory_shared: Count | None = Field(
+        None, description="the part of usage.memory that is shared memory, such as files in /dev/shm, MiB"
+    )
     oom_cause: OomCause | None = Field(None, description="whose limit caused oom_kills; absent: not known")
     oom_parent_limit: Count | None = Field(None, description="the parent's limit that caused them, MiB")
     age_ms: Count | None = Field(None, description="time since its start, ms")
@@ -82,6 +90,11 @@ class ContainerUse(Strain):
         """Whether its OOM kills are known to come from another limit than `limits.memory_limit`."""
         by_parent = self.oom_cause is OomCause.PARENT and self.oom_parent_limit != self.limits.memory_limit
         return by_parent or self.oom_cause is OomCause.NODE
+
+    @property
+    def fills_default_shm(self) -> bool:
+        """Whether it holds as much shared memory as fits into a /dev/shm of Podman's default size."""
+        return self.memory_shared in FULL_DEFAULT_SHM_MIB
 
 
 class ContainerMetrics(Message):

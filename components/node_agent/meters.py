@@ -86,6 +86,8 @@ class MemoryUse:
     """Cache that was read twice, plus cache that is mapped. A page may count as both."""
     refaults: int | None = None
     """Pages that were read from disk again since the cgroup was made; None: not reported."""
+    shared: int = 0
+    """The part of `used` that is shared memory, which includes the files in /dev/shm."""
 
 
 class WorkingSet:

@@ -153,6 +153,8 @@ class Enforced:
     """That unit's limits of CPU and memory, unless they are scaled. They are part of `parents`."""
     working_set_bytes: int = 0
     """`memory_bytes` plus the page cache that is read again; 0: not known."""
+    shared_bytes: int = 0
+    """The part of `memory_bytes` that is shared memory, which includes the files in /dev/shm."""
     cpu_place: CpuPlace | None = None
     """Where its CPU weight counts; None: not known."""
 

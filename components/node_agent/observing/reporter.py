@@ -155,6 +155,7 @@ class Reporter:
             cpu_peak=cpu_peak or None,
             memory_peak=needed if needed > usage.memory * PEAK_ABOVE + 1 else None,
             memory_working_set=working_set if working_set > usage.memory else None,
+            memory_shared=reading.shared_bytes // BYTES_PER_MIB or None,
             age_ms=max(0, epoch_ms - container.started_at) if container.started_at else None,
             cpu_time_ms=reading.cpu_time_us // 1000,
             **vars(strain),

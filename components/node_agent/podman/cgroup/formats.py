@@ -196,7 +196,8 @@ def _with_cache(use: MemoryUse, stat: Mapping[str, int], prefix: str, mapped_key
     """Add what `memory.stat` says of the page cache. Mapped files include shared memory, which is no cache."""
     active, inactive, mapped, shared = (stat.get(prefix + key, 0) for key in (*_FILE_CACHE, mapped_key, "shmem"))
     refaults = stat.get(f"{prefix}workingset_refault_file", stat.get("workingset_refault"))  # before Linux 5.9
-    return replace(use, cache=active + inactive, reused=active + max(0, mapped - shared), refaults=refaults)
+    reused = active + max(0, mapped - shared)
+    return replace(use, cache=active + inactive, reused=reused, refaults=refaults, shared=shared)
 
 
 def _text(path: str) -> str | None:

@@ -137,6 +137,7 @@ class RunReader:
         return replace(
             seen,
             memory_bytes=use.used,
+            shared_bytes=use.shared,
             cpu_time_us=form.cpu_time_us(self._last_counter) if self._last_counter else 0,
             working_set_bytes=self._working_set.measure(use, now),
             peak_bytes=self._peaks.seen(use, now),
