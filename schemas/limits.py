@@ -46,7 +46,7 @@ PIDS_MAX: Final = 2**22
 BURST_PER_MILLICORE_US: Final = 100
 """The CPU time that one millicore allows in a period of 100 ms. A burst cannot save up more than that."""
 KERNEL_CPU_SHARES: Final = 1024
-"""The default shares of a container."""
+"""The default shares under cgroup v1. For those of a given container see `ContainerUse.default_shares`."""
 SHARES_PER_WEIGHT: Final = 32
 """A step of cgroup v2's weight, in shares, rounded up."""
 

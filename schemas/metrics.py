@@ -5,7 +5,7 @@ from typing import Annotated, Any, Final, Self
 
 from pydantic import Field, model_validator
 
-from schemas.limits import Amount, Limits, RepeatedLimits
+from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, RepeatedLimits, Shares
 from schemas.message import Count, Frozen, Message, Name
 
 VALUES_MAX: Final = 64
@@ -84,6 +84,18 @@ class ContainerUse(Strain):
     oom_parent_limit: Count | None = Field(None, description="the parent's limit that caused them, MiB")
     age_ms: Count | None = Field(None, description="time since its start, ms")
     cpu_time_ms: Count | None = Field(None, description="CPU time since its start, ms")
+    cpu_shares_default: Shares | None = Field(
+        None, description="the cpu_shares of a container on this node whose weight nobody has set; absent: 1024"
+    )
+
+    @property
+    def default_shares(self) -> int:
+        """The CPU shares that stand for the kernel's default weight. A weight is high or low relative to these.
+
+        Under cgroup v2 the default weight is 100. crun before 1.23 and runc before 1.3.2 write that weight for
+        2598 shares, and only 39 for 1024 shares. Everywhere else the default is 1024 shares.
+        """
+        return self.cpu_shares_default or KERNEL_CPU_SHARES
 
     @property
     def killed_by_other_limit(self) -> bool:

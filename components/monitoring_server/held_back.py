@@ -7,7 +7,7 @@ from typing import Final
 from components.monitoring_server.confirmation import AFTER_S
 from components.monitoring_server.rules import Rules
 from components.monitoring_server.window import Window
-from schemas.limits import CPU_SHARES, KERNEL_CPU_SHARES
+from schemas.limits import CPU_SHARES
 from schemas.metrics import ContainerUse, NodeMetrics
 
 STARVED_PERCENT: Final = 50.0
@@ -34,7 +34,7 @@ def rivals_of(use: ContainerUse, containers: Iterable[ContainerUse], node: NodeM
 
 
 def _weight(use: ContainerUse) -> int:
-    return use.limits.cpu_shares or KERNEL_CPU_SHARES
+    return use.limits.cpu_shares or use.default_shares
 
 
 class HeldBack:
@@ -76,7 +76,7 @@ class HeldBack:
             return 0.0
         # Its own threads also wait for each other, but it cannot wait for others longer than those run.
         waits = min(use.cpu_pressure_percent or 0.0, self._rivals(use) / 10)
-        raised = CPU_SHARES.exceeds(_weight(use), KERNEL_CPU_SHARES)
+        raised = CPU_SHARES.exceeds(_weight(use), use.default_shares)
         return (
             round(waits, 2) if waits >= max(self._rules.signs.pressure_percent, raised * STARVED_PERCENT) else 0.0
         )

@@ -12,7 +12,7 @@ from typing import ClassVar, Final, NamedTuple, Protocol
 from components.common.component import Refusal
 from schemas.enums import Reason
 from schemas.labels import OwnPolicy
-from schemas.limits import Amount, Limits, ranges, rooms
+from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, ranges, rooms
 from schemas.message import is_name
 from schemas.metrics import OomCause
 from schemas.node import CpuPlace, Parent, UnitReport
@@ -157,6 +157,8 @@ class Enforced:
     """The part of `memory_bytes` that is shared memory, which includes the files in /dev/shm."""
     cpu_place: CpuPlace | None = None
     """Where its CPU weight counts; None: not known."""
+    default_shares: int = KERNEL_CPU_SHARES
+    """What `limits.cpu_shares` would be if nobody had set a weight."""
 
     @property
     def memory_needed(self) -> int:

@@ -23,7 +23,7 @@ from components.node_agent.runtime import (
     UnknownContainerError,
     workload_name,
 )
-from schemas.limits import Amount, Limits, amount_of, rooms
+from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, amount_of, rooms
 from schemas.metrics import NodeMetrics
 from schemas.node import CpuPlace
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
@@ -59,6 +59,7 @@ class SimulatedRuntime(ContainerRuntime):
         epoch_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000,
     ) -> None:
         self.total = total
+        self.default_shares = KERNEL_CPU_SHARES
         self._clock = clock
         self._epoch_ms = epoch_ms
         self._members: dict[str, Simulated] = {}
@@ -124,10 +125,11 @@ class SimulatedRuntime(ContainerRuntime):
             one = self._counted(container)
             every_cpu = f"0-{max(self.host().cpus)}"  # in short, as kernels write it
             return Enforced(
-                limits=Limits(cpu_shares=1024, cpuset_cpus=every_cpu).merged(one.limits),
+                limits=Limits(cpu_shares=self.default_shares, cpuset_cpus=every_cpu).merged(one.limits),
                 memory_bytes=one.usage.memory * BYTES_PER_MIB,
                 cpu_time_us=round(one.cpu_time_us),
                 cpu_place=one.cpu_place,
+                default_shares=self.default_shares,
                 counters=Counters(cpu_periods=round(one.periods), cpu_throttled=round(one.throttled)),
             )
 

@@ -70,6 +70,16 @@ def test_a_service_that_waits_for_a_processor(waits, shares, neighbour, host, la
     assert bool(run(monitor, 5, 200, limit=None, shares=shares, cpu_pressure_percent=waits)) == late
 
 
+@pytest.mark.parametrize(("shares", "late"), [(2598, True), (5587, False)])
+def test_a_weight_is_raised_only_if_it_is_above_the_default_of_its_node(shares, late):
+    """With crun 1.21 an untouched container has 2598 shares. Waiting a third of the time must be noticed."""
+    monitor = labelled(**SERVICE)
+    monitor.hear(NodeMetrics(node="hpc-1", cpu_usage=85, cpu_count=2, used_memory=1, total_memory=2))
+    beside(monitor, "job", 1500, 2598)
+    events = run(monitor, 5, 200, limit=None, shares=shares, cpu_pressure_percent=33, cpu_shares_default=2598)
+    assert bool(events) == late
+
+
 def test_a_service_is_late_when_its_memory_runs_out():
     (event,) = labelled(**SERVICE).use(10, 1000, oom_kills=1)
     assert event.strain.oom_kills == 1

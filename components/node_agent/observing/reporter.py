@@ -10,7 +10,7 @@ from components.node_agent.observing.endings import Endings
 from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.runtime import Container, ContainerState, Enforced, OomKills
 from schemas.codec import MESSAGE_BYTES_MAX, pack
-from schemas.limits import Amount
+from schemas.limits import KERNEL_CPU_SHARES, Amount
 from schemas.message import Wire
 from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.node import ContainerReport
@@ -158,6 +158,7 @@ class Reporter:
             memory_shared=reading.shared_bytes // BYTES_PER_MIB or None,
             age_ms=max(0, epoch_ms - container.started_at) if container.started_at else None,
             cpu_time_ms=reading.cpu_time_us // 1000,
+            cpu_shares_default=None if reading.default_shares == KERNEL_CPU_SHARES else reading.default_shares,
             **vars(strain),
         )
 

@@ -12,7 +12,7 @@ from components.node_agent.meters import MemoryUse
 from components.node_agent.podman.cgroup.paths import read_text
 from components.node_agent.podman.cgroup.weights import Weights
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Counters
-from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN
+from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, KERNEL_CPU_SHARES
 
 UNLIMITED_BYTES: Final = 2**60
 """cgroup v1 writes "unlimited" as the largest page count, 9223372036854771712 with pages of 4 KiB."""
@@ -31,6 +31,8 @@ class V1:
     tasks_file = "tasks"
     no_limit = "-1"
     """What is written to a file of CPU or memory to lift its limit."""
+    default_shares = KERNEL_CPU_SHARES
+    """What `shares` returns for a cgroup whose weight nobody has set."""
 
     def quota(self, directory: str) -> tuple[int | None, int]:
         """CFS quota and period."""
@@ -109,6 +111,11 @@ class V2:
 
     def __init__(self, weights: Weights) -> None:
         self.weights = weights
+
+    @property
+    def default_shares(self) -> int:
+        """What `shares` returns for a cgroup whose weight nobody has set. It depends on the OCI runtime."""
+        return self.weights.default_shares
 
     def quota(self, directory: str) -> tuple[int | None, int]:
         """CFS quota and period."""

@@ -193,6 +193,7 @@ def _limits(form: Format, placement: Placement, around: Surroundings) -> Enforce
         unchangeable=_unchangeable(placement),
         groups=_groups(shared),
         cpu_place=_cpu_place(form, placement.levels["cpu"].above[1 if unit else 0 :], Limits(**parents)),
+        default_shares=form.default_shares,
         unit=unit.name if unit else None,
         unit_ceiling=Limits(**ceiling),
     )

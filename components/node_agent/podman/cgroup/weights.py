@@ -3,6 +3,7 @@
 import math
 import threading
 from bisect import bisect_left
+from collections.abc import Callable
 from typing import Final
 
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, KERNEL_CPU_SHARES
@@ -41,13 +42,20 @@ class Weights:
 
     def __init__(self) -> None:
         self._requested: dict[str, int] = {}
-        self._formula = linear_weight
         self._lock = threading.Lock()
+        self._use(linear_weight)
 
     def runtime_is(self, name: str, version: tuple[int, ...]) -> None:
         """Learn which formula the OCI runtime uses."""
         first = _FIRST_LOGARITHMIC.get(name)
-        self._formula = linear_weight if first is None or version < first else logarithmic_weight
+        self._use(linear_weight if first is None or version < first else logarithmic_weight)
+
+    def _use(self, formula: Callable[[int], int]) -> None:
+        self._formula = formula
+        self.default_shares = (
+            KERNEL_CPU_SHARES if formula is logarithmic_weight else self._least_shares(WEIGHT_DEFAULT)
+        )
+        """The shares that stand for the weight of a cgroup that nobody has touched."""
 
     def weight(self, shares: int) -> int:
         """The weight that the OCI runtime would write for these shares."""
@@ -64,8 +72,13 @@ class Weights:
     def shares(self, directory: str, weight: int) -> int:
         """The shares that a weight stands for."""
         requested = self._requested.get(directory)
+        # A container may use another runtime than Podman's default, so either formula confirms a request. But the
+        # default weight is also what a restart leaves behind, and must not pass for the other formula's result.
+        formulas = (self._formula,) if weight == WEIGHT_DEFAULT else (linear_weight, logarithmic_weight)
         # Implementations round differently, by one.
-        formulas = (linear_weight, logarithmic_weight)
         if requested and any(abs(weight - formula(requested)) <= 1 for formula in formulas):
             return requested
+        return self.default_shares if weight == WEIGHT_DEFAULT else self._least_shares(weight)
+
+    def _least_shares(self, weight: int) -> int:
         return bisect_left(range(CPU_SHARES_MAX), weight, lo=CPU_SHARES_MIN, key=self._formula)

@@ -1,6 +1,7 @@
 """What is said to Podman is complete and safe, with every version."""
 
-from hypothesis import given
+import pytest
+from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from components.node_agent.podman.api.rest import before, full_set, resources_for
@@ -123,7 +124,20 @@ class TestWeights:
         assert callable(formula)
         weights = Weights()
         weights.remember("id", shares)
+        assume(formula is linear_weight or formula(shares) != 100)  # the default weight is the next test's
         assert weights.shares("id", formula(shares)) == shares
+
+    @pytest.mark.parametrize(("crun", "default", "asked"), [((1, 21), 2598, 1024), ((1, 23), 1024, 2598)])
+    def test_the_default_weight_reads_as_the_default_shares_whatever_was_asked_for(self, crun, default, asked):
+        """Else a weight that a restart has reset would not be seen as drift."""
+        weights = Weights()
+        weights.runtime_is("crun", crun)
+        weights.remember("id", asked)
+        assert (weights.shares("id", 100), weights.default_shares, weights.weight(default)) == (
+            default,
+            default,
+            100,
+        )
 
     @given(st.integers(64, CPU_SHARES_MAX), st.sampled_from(["crun", "runc"]), st.booleans())
     def test_after_a_restart_of_the_agent_the_runtime_tells_the_formula(

@@ -70,6 +70,13 @@ def test_a_quadlets_weight_counts_in_its_slice_and_a_members_in_its_pod(
     assert (found.path, len(found.shares), found.quota) == place
 
 
+def test_a_reading_tells_which_shares_are_the_default(tmp_path):
+    kernel = quadlet(tmp_path, {"cpu__weight": "100"})
+    kernel.weights.runtime_is("crun", (1, 21))
+    reading = kernel.read(CONTAINER)
+    assert (reading.limits.cpu_shares, reading.default_shares) == (2598, 2598)
+
+
 def test_an_idle_unit_gets_no_weight(tmp_path):
     assert "CPUWeight=idle" in quadlet(tmp_path, {"cpu__idle": "1"}).refuse_weight(CONTAINER, list).message
 
