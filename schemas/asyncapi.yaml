@@ -3886,6 +3886,11 @@ components:
           minimum: 0
           type: integer
           description: usage.memory plus the page cache that it reads again, if that is more, MiB
+        memory_shared:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the part of usage.memory that is shared memory, such as files in /dev/shm, MiB
         oom_cause:
           description: 'whose limit caused oom_kills; absent: not known'
           allOf:
@@ -3905,6 +3910,11 @@ components:
           minimum: 0
           type: integer
           description: CPU time since its start, ms
+        cpu_shares_default:
+          maximum: 262144
+          minimum: 2
+          type: integer
+          description: 'the cpu_shares of a container on this node whose weight nobody has set; absent: 1024'
       required:
       - workload_id
       - usage
