@@ -2,7 +2,7 @@
 
 import time
 from http import HTTPStatus
-from typing import Final
+from typing import Any, Final
 from urllib.parse import urlsplit
 
 from components.metrics_adapter.source import Answer, NoAnswerError, OtherProtocolError, SourceError, refused
@@ -11,6 +11,8 @@ _METHOD: Final = "/grpc.health.v1.Health/Check"
 _SERVICE_FIELD: Final = b"\x0a"
 _SERVING: Final = b"\x08\x01"
 """Both messages have one field, which is not worth loading protobuf."""
+_READY: Final = 2
+"""The state of a channel that has a connection."""
 _OPTIONS: Final = (
     ("grpc.enable_http_proxy", 0),
     ("grpc.enable_retries", 0),
@@ -22,6 +24,7 @@ _OPTIONS: Final = (
 _FAULTS: Final = {
     "UNIMPLEMENTED": "the server has no health service; add grpc.health.v1.Health, or use piriscale.class=service",
     "NOT_FOUND": "its health service does not know this service; correct the name, or leave it out",
+    "UNAVAILABLE": "the server answers UNAVAILABLE, or has closed the connection; see the server's log",
 }
 
 
@@ -43,11 +46,20 @@ def check(url: str, timeout_s: float) -> Answer:
             code, details = error.code().name, error.details() or ""
             if code == "DEADLINE_EXCEEDED":
                 raise NoAnswerError(f"no answer within {timeout_s:g} s") from error
-            if code == "UNAVAILABLE" and ("failed to connect" in details or "resol" in details):
+            if code == "UNAVAILABLE" and _never_connected(channel, details):
                 raise _not_connected(parts.netloc, details) from error
             fault = _FAULTS.get(code, f"the health check ended with {code}; see the server's log")
         status = HTTPStatus.SERVICE_UNAVAILABLE if fault else HTTPStatus.OK
         return Answer(status, b"", time.monotonic() - began, fault=fault)
+
+
+def _never_connected(channel: Any, details: str) -> bool:
+    """Whether an UNAVAILABLE comes from the library. A server or a proxy may send the very same words.
+
+    The public way to the channel's state starts a thread, which raises if the channel is closed meanwhile.
+    """
+    is_ready = channel._channel.check_connectivity_state(False) == _READY  # noqa: SLF001
+    return not is_ready and ("failed to connect" in details or "resol" in details)
 
 
 def _not_connected(address: str, details: str) -> SourceError:

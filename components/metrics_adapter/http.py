@@ -1,36 +1,35 @@
 """One GET request, bounded in time and size. No redirect is followed, and no proxy is used."""
 
-import http.client
-import io
 import socket
 import ssl
 import threading
 import time
-from contextlib import closing
+from contextlib import ExitStack, suppress
 from functools import lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
-from urllib.parse import urlsplit
+from typing import Final
+from urllib.parse import SplitResult, urlsplit
 
+from components.common.source_settings import DEFAULT_PORTS
+from components.metrics_adapter.exchange import Exchange
 from components.metrics_adapter.source import (
-    ANSWER_MAX,
-    TOO_LARGE,
     Answer,
+    HangUpError,
     NoAnswerError,
-    NoHandshakeError,
     OtherProtocolError,
     SourceError,
+    UnfinishedError,
     refused,
 )
 
-if TYPE_CHECKING:
-    from _typeshed import WriteableBuffer
-
 _MAKING_CONTEXT: Final = threading.Lock()
-_HEADERS: Final = {"User-Agent": "piriscale", "Accept": "*/*", "Connection": "close"}
-_FIRST_BYTES: Final = b"HTTP/"
-_OTHER_PROTOCOLS: Final = {"\x00\x00": "/1, but perhaps gRPC (grpc://)", "\x15\x03": ", but TLS (https://)"}
-"""By their first bytes: a short frame of HTTP/2, and an alert of TLS."""
+_READ_BYTES: Final = 65_536
+_HANG_UPS: Final = (ConnectionResetError, BrokenPipeError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
+_NAME_THE_HOST: Final = "write a [[source]] whose URL has a host name that the server knows"
+_NO_CERTIFICATE: Final = "piriscale sends none, so use a port or a path that needs none"
+_WHAT_TLS_SERVERS_WANT: Final = (
+    f"If it wants a server name (SNI), {_NAME_THE_HOST}. If it wants a client certificate, {_NO_CERTIFICATE}"
+)
 
 
 def get(url: str, timeout_s: float, ca_file: Path | None = None, *, verify: bool = True) -> Answer:
@@ -39,57 +38,93 @@ def get(url: str, timeout_s: float, ca_file: Path | None = None, *, verify: bool
     A kept connection would block a server that has one thread, and hide the wait of a new client.
     """
     parts = urlsplit(url)
-    path = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
+    context = _context_for(ca_file, verify) if parts.scheme == "https" else None
+    exchange, began = Exchange(parts), time.monotonic()
+    deadline = began + timeout_s
     try:
-        with closing(_connection(parts.scheme, parts.netloc, timeout_s, ca_file, verify)) as connection:
-            began = time.monotonic()
-            connection.request("GET", path, headers=_HEADERS)
-            timed: Any = _Timed(connection.sock, began + timeout_s)
-            with http.client.HTTPResponse(timed, method="GET") as response:
-                first = response.fp.peek().lstrip()[: len(_FIRST_BYTES)]
-                if not _FIRST_BYTES.startswith(first):  # a binary protocol may never end its "line"
-                    raise http.client.BadStatusLine(first.decode("latin-1"))
-                response.begin()
-                encoding = response.getheader("Content-Encoding", "").strip().lower()
-                location = response.getheader("Location", "").strip()
-                return Answer(response.status, _body(response), time.monotonic() - began, encoding, location)
-    except (OSError, UnicodeError, http.client.HTTPException) as error:
-        raise _in_words(error, parts.netloc, timeout_s) from error
+        with ExitStack() as opened:
+            address = (parts.hostname, parts.port or DEFAULT_PORTS[parts.scheme])
+            connection = opened.enter_context(socket.create_connection(address, timeout_s))
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if context:
+                connection = opened.enter_context(_shake_hands(_until(deadline, connection), context, parts))
+            _converse(connection, exchange, deadline)
+            return exchange.answer(time.monotonic() - began)
+    except TimeoutError as error:
+        kind = UnfinishedError if exchange.is_open_ended else NoAnswerError
+        raise kind(f"no whole answer within {timeout_s:g} s") from error
+    except (HangUpError, *_HANG_UPS) as error:
+        raise _hung_up(over_tls=context is not None) from error
+    except (OSError, UnicodeError) as error:
+        raise _in_words(error, parts.netloc) from error
 
 
-def _in_words(error: Exception, address: str, timeout_s: float) -> SourceError:
+def _until(deadline: float, connection: socket.socket) -> socket.socket:
+    """Allow only the time that is left. A time-out for each read never ends an answer that trickles."""
+    left_s = deadline - time.monotonic()
+    if left_s <= 0:
+        raise TimeoutError
+    connection.settimeout(left_s)
+    return connection
+
+
+def _shake_hands(connection: socket.socket, context: ssl.SSLContext, parts: SplitResult) -> ssl.SSLSocket:
+    try:
+        return context.wrap_socket(connection, server_hostname=parts.hostname)
+    except _HANG_UPS as error:
+        raise OtherProtocolError(
+            "the port hangs up during the TLS handshake. It may speak another protocol, or it is a TLS server "
+            f"that refuses this client. {_WHAT_TLS_SERVERS_WANT}"
+        ) from error
+
+
+def _converse(connection: socket.socket, exchange: Exchange, deadline: float) -> None:
+    with suppress(*_HANG_UPS):  # the server may have sent its reason before it hung up, so that is read first
+        _until(deadline, connection).sendall(exchange.request)
+    while not exchange.receive(_until(deadline, connection).recv(_READ_BYTES)):
+        pass
+
+
+def _hung_up(*, over_tls: bool) -> SourceError:
+    if over_tls:
+        return OtherProtocolError(
+            "the port speaks TLS, but hangs up without an answer. It may speak another protocol than HTTP. "
+            f"If it wants a client certificate, {_NO_CERTIFICATE}"
+        )
+    return OtherProtocolError("the port hangs up without an answer, as one that does not speak HTTP does")
+
+
+def _in_words(error: Exception, address: str) -> SourceError:
     match error:
-        case TimeoutError():
-            kind = NoHandshakeError if "handshake" in str(error) else NoAnswerError
-            return kind(f"no whole answer within {timeout_s:g} s")
         case ConnectionRefusedError():
             return refused(address)
         case ssl.SSLCertVerificationError():
             remedy = "name its CA with ca_file, and a host that the certificate names; or set verify = false"
             return SourceError(f"the certificate is refused: {error.verify_message.rstrip('.')}; {remedy}")
-        case ssl.SSLError() if "ALERT" not in str(error):
-            return OtherProtocolError("the port does not speak HTTPS")
-        case ConnectionResetError() | BrokenPipeError():
-            return OtherProtocolError("the port hangs up without an answer, as one that does not speak HTTP does")
-        case http.client.BadStatusLine() | http.client.UnknownProtocol():
-            known = (hint for start, hint in _OTHER_PROTOCOLS.items() if error.args[0].startswith(start))
-            return OtherProtocolError(f"the port does not speak HTTP{next(known, '')}")
-        case http.client.HTTPException():
-            return SourceError("the answer is no whole HTTP: it is cut short or damaged; see the server's log")
+        case ssl.SSLError():
+            return _of_tls(error.reason or "")
     return SourceError(f"{address} cannot be read: {error}")
 
 
-def _connection(
-    scheme: str, host: str, timeout_s: float, ca_file: Path | None, verify: bool
-) -> http.client.HTTPConnection:
-    if scheme != "https":
-        return http.client.HTTPConnection(host, timeout=timeout_s)
+def _of_tls(reason: str) -> SourceError:
+    """OpenSSL's name of a server's alert begins with a protocol version, as TLSV1_UNRECOGNIZED_NAME does."""
+    if not reason.startswith(("TLSV1", "SSLV3")):
+        if reason in ("UNSUPPORTED_PROTOCOL", "UNSAFE_LEGACY_RENEGOTIATION_DISABLED", "DH_KEY_TOO_SMALL"):
+            return SourceError(f"the server's TLS is too old ({reason}); update it, or use a port without TLS")
+        return OtherProtocolError("the port does not speak HTTPS")
+    if reason.endswith("UNRECOGNIZED_NAME"):
+        return SourceError(f"the TLS server wants another server name (SNI); {_NAME_THE_HOST}")
+    if "CERTIFICATE" in reason:
+        return SourceError(f"the TLS server wants a client certificate; {_NO_CERTIFICATE}")
+    return SourceError(f"the TLS server refuses the handshake with {reason}. {_WHAT_TLS_SERVERS_WANT}")
+
+
+def _context_for(ca_file: Path | None, verify: bool) -> ssl.SSLContext:
     try:
         with _MAKING_CONTEXT:
-            context = _tls_context(ca_file, ca_file.stat().st_ctime_ns if ca_file else 0, verify)
+            return _tls_context(ca_file, ca_file.stat().st_ctime_ns if ca_file else 0, verify)
     except (OSError, ValueError) as error:
         raise SourceError(f"ca_file {ca_file} cannot be read: {error}; name a file of PEM certificates") from error
-    return http.client.HTTPSConnection(host, timeout=timeout_s, context=context)
 
 
 @lru_cache(maxsize=256)
@@ -100,32 +135,3 @@ def _tls_context(ca_file: Path | None, _changed_ns: int, verify: bool) -> ssl.SS
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     return context
-
-
-def _body(response: http.client.HTTPResponse) -> bytes:
-    too_large = (response.length or 0) > ANSWER_MAX
-    body = b"" if too_large else response.read(None if response.length is not None else ANSWER_MAX + 1)
-    if too_large or len(body) > ANSWER_MAX:
-        raise SourceError(TOO_LARGE)
-    return body
-
-
-class _Timed(io.RawIOBase):
-    """A socket with one deadline for all reads. A time-out for each read never ends an answer that trickles."""
-
-    def __init__(self, connected: socket.socket, deadline: float) -> None:
-        self._socket = connected
-        self._deadline = deadline
-
-    def makefile(self, _mode: str) -> io.BufferedReader:
-        return io.BufferedReader(self)
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: "WriteableBuffer", /) -> int:
-        left_s = self._deadline - time.monotonic()
-        if left_s <= 0:
-            raise TimeoutError
-        self._socket.settimeout(left_s)
-        return self._socket.recv_into(buffer)

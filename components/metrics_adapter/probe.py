@@ -8,18 +8,17 @@ hurries while the agent samples a throttled or slow container fast.
 import math
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from components.common.component import Instant
 from components.common.monitoring_settings import MonitoringSettings
 from components.common.signs import DEFAULT_SIGNS
-from components.metrics_adapter.redirects import follow
+from components.metrics_adapter.redirects import Followed, Target, follow
 from components.metrics_adapter.source import (
     TIMEOUT_S,
-    Answer,
     Get,
     NoAnswerError,
-    NoHandshakeError,
     OtherProtocolError,
     Reading,
     Source,
@@ -53,6 +52,10 @@ _REMEDIES: Final = {
     400: "if the port speaks TLS, begin with https://",
     **{code: f"probe a path without a login, or set accept = [{code}] in a [[source]]" for code in (401, 403)},
 }
+_REMEDIES_OVER_TLS: Final = {
+    400: "if the server wants a client certificate, probe a port that needs none, or set accept = [400]",
+    421: "the server wants its host name; write a [[source]] whose URL has that name",
+}
 
 
 class Probe(Source):
@@ -83,8 +86,9 @@ class Probe(Source):
         self._has_answered = False
         """Until then a request that takes long may still turn out to have reached another protocol."""
         self._rest_s, self._rests_until = 0.0, -math.inf
+        self._target: Target | None = None
 
-    def request(self, get: Get, now: Instant) -> Callable[[], Answer] | None:
+    def request(self, get: Get, now: Instant) -> Callable[[], Followed] | None:
         """The request that is due now. Its result goes to `take`."""
         began = now.monotonic
         if began < self._rests_until or (self._rest_s and self._open):
@@ -102,7 +106,7 @@ class Probe(Source):
             return None
         self._asked_at, self._open[began] = began, False
         self._hurried_left = max(0, self._hurried_left - 1)
-        return lambda: follow(get, self.settings.address, self._timeout_s, self.settings.accept)
+        return partial(follow, get, self.settings.address, self._timeout_s, self.settings.accept, self._target)
 
     def next_sample(self, now: Instant) -> Reading | None:
         """The oldest unpublished time. A request that is already too slow counts with its time so far.
@@ -120,13 +124,11 @@ class Probe(Source):
         self._sampled_at = now.monotonic
         return self.reading(self._times_s.popleft() * self._factor, now)
 
-    def take(self, began: float, outcome: Answer | SourceError, now: Instant) -> Reading | None:
+    def take(self, began: float, outcome: Followed | SourceError, now: Instant) -> Reading | None:
         """The sample of a request that ended. A time-out is a bad sample; a failed connection is none."""
         sampled = self._open.pop(began)
-        if isinstance(outcome, Answer):
-            self._has_answered, self._rest_s, self._rests_until = True, 0.0, -math.inf
-            took_s, counts = outcome.took_s, outcome.status < 400 or outcome.status in self.settings.accept
-            self.error = outcome.fault or (None if counts else _of_status(outcome.status))
+        if isinstance(outcome, Followed):
+            took_s, counts = outcome.answer.took_s, self._note_answer(outcome)
         elif not self._has_answered and (other := self._other_protocol(outcome)):
             self._rest_s = min(2 * self._rest_s or REST_FIRST_S, REST_MAX_S)
             self._rests_until = now.monotonic + self._rest_s
@@ -137,7 +139,7 @@ class Probe(Source):
         else:
             raise outcome
         bad = took_s > self._bad_s
-        if not bad and counts and isinstance(outcome, Answer):
+        if not bad and counts and isinstance(outcome, Followed):
             self._fastest_s = min(took_s, self._fastest_s or took_s)
         if bad != self._bad:
             self._bad = bad
@@ -147,12 +149,21 @@ class Probe(Source):
             self._note(took_s)
         return self.next_sample(now)
 
+    def _note_answer(self, followed: Followed) -> bool:
+        """Note what an answer tells about the endpoint. Returns whether its time may be a good sample."""
+        answer, self.note, target = followed.answer, followed.note or None, followed.target
+        self._has_answered, self._rest_s, self._rests_until = True, 0.0, -math.inf
+        if target and target.unusable and target != self._target:
+            self._open = dict.fromkeys(self._open, True)  # these wait for the same target, so they are not late
+        self._target = target or self._target
+        counts = answer.status < 400 or answer.status in self.settings.accept
+        self.error = answer.fault or (None if counts else _of_status(answer.status, self.settings.address))
+        return counts
+
     def _other_protocol(self, error: SourceError) -> str | None:
         """Why a port that has never answered is taken for one of another protocol; None: it is not."""
         if isinstance(error, OtherProtocolError):
             return f"{error}; {_OTHER_PORT}"
-        if isinstance(error, NoHandshakeError):
-            return f"the port stays silent, and may not speak HTTPS; {_OTHER_PORT}"
         return self.error if self._rest_s and isinstance(error, NoAnswerError) else None
 
     def _note(self, took_s: float) -> None:
@@ -179,5 +190,6 @@ class Probe(Source):
         self._hurried_left = max(self._hurried_left, requests or self._window + 1)
 
 
-def _of_status(status: int) -> str:
-    return f"HTTP {status}: a quick error is no good sample; {_REMEDIES.get(status, 'probe a path that works')}"
+def _of_status(status: int, url: str) -> str:
+    remedies = _REMEDIES | (_REMEDIES_OVER_TLS if url.lower().startswith("https:") else {})
+    return f"HTTP {status}: a quick error is no good sample; {remedies.get(status, 'probe a path that works')}"

@@ -69,8 +69,8 @@ class Prometheus(Polled):
             self.note = self.note or ("nothing new since the last scrape" if parsed.values else "no series yet")
         if parsed.is_guess:
             self.add_note(f"a guess; confirm or correct it with {self.spec.metric_key}")
-        if doubt:
-            self.add_note(doubt)
+        for note in filter(None, (doubt, parsed.note)):
+            self.add_note(note)
         if parsed.left_out:
             self.add_note(f"without {some(parsed.left_out, 3)}")
         return None if value is None else self.reading(value * self.factor(), now)

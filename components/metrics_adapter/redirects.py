@@ -2,52 +2,105 @@
 
 from collections.abc import Collection
 from string import punctuation
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.parse import quote, urljoin, urlsplit
 
 from components.common.source_settings import DEFAULT_PORTS
-from components.metrics_adapter.source import Answer, Get, NoAnswerError
+from components.metrics_adapter.source import (
+    Answer,
+    Get,
+    NoAnswerError,
+    SourceError,
+    TooLargeError,
+    UnfinishedError,
+)
 
 REDIRECTS_MAX: Final = 5
 _REDIRECTS: Final = frozenset({301, 302, 303, 307, 308})
+_LOGINS: Final = frozenset({401, 403})
 _REMEDY: Final = "only the redirect is timed, so probe a path that does the work"
 
 
-def follow(get: Get, url: str, timeout_s: float, accept: Collection[int]) -> Answer:
-    """The last answer, with the time of all. A redirect that leads to no page is the answer, with a `fault`."""
-    answer = get(url, timeout_s)
-    for left in reversed(range(REDIRECTS_MAX + 1)):
-        if answer.status not in _REDIRECTS or answer.status in accept or not answer.location:
+class Target(NamedTuple):
+    """What a probe has learnt about the path behind its redirects."""
+
+    path: str
+    unusable: str = ""
+    """Why the path is not asked again. Empty: it has answered with a whole page."""
+
+
+class Followed(NamedTuple):
+    """The answer that a probe times."""
+
+    answer: Answer
+    note: str = ""
+    """Why only a redirect is timed."""
+    target: Target | None = None
+
+
+def follow(get: Get, url: str, timeout_s: float, accept: Collection[int], known: Target | None = None) -> Followed:
+    """The last answer, with the time of all. A redirect that leads to no page is timed itself, with a note."""
+    first = answer = get(url, timeout_s)
+    for _ in range(REDIRECTS_MAX):
+        if not _is_redirect(answer, accept):
             break
-        location = quote(answer.location, safe=punctuation, encoding="latin-1")
-        leads = f"HTTP {answer.status} leads to {location.partition('?')[0].rpartition('@')[2][:120]}"
-        if (target := _at_same_place(url, location)) is None:
-            return answer._replace(fault=f"{leads}, and another address or port is never asked; {_REMEDY}")
-        if not left:
-            return answer._replace(fault=f"more than {REDIRECTS_MAX} redirects; {_REMEDY}")
-        url, following = target, _ask_again(get, target, timeout_s, answer.took_s)
-        if 400 <= following.status < 500 and following.status not in accept:  # such as a login
-            fault = f"{leads}, which answers {following.status}; {_REMEDY}"
-            return following._replace(status=answer.status, fault=fault)
+        if (target := _at_same_place(url, answer.location)) is None:
+            return _only_redirect(answer, "and another address, port or protocol is never asked")
+        url, path = target, urlsplit(target).path
+        if known and known.path == path and known.unusable:
+            return _only_redirect(answer, known.unusable, known)
+        try:
+            following = _ask_again(get, url, timeout_s, answer.took_s)
+        except SourceError as error:
+            return _without_page(answer, path, error, was_page=known == Target(path))
+        if 400 <= following.status < 500 and following.status not in accept:
+            why = f"which answers {following.status}"
+            return _only_redirect(answer, why, Target(path, why) if following.status in _LOGINS else None)
         answer = following
-    return answer
+    if _is_redirect(answer, accept):
+        return Followed(first, f"more than {REDIRECTS_MAX} redirects; {_REMEDY}")
+    return Followed(answer, target=None if answer is first else Target(urlsplit(url).path))
+
+
+def _is_redirect(answer: Answer, accept: Collection[int]) -> bool:
+    return answer.status in _REDIRECTS and answer.status not in accept and bool(answer.location)
+
+
+def _without_page(redirect: Answer, path: str, error: SourceError, *, was_page: bool) -> Followed:
+    """Raises NoAnswerError if the server is slow. A body that has never been seen to end is taken for a stream."""
+    if isinstance(error, TooLargeError) or (isinstance(error, UnfinishedError) and not was_page):
+        why = "whose answer is too large" if isinstance(error, TooLargeError) else "whose answer does not end"
+        return _only_redirect(redirect, why, Target(path, why))
+    if isinstance(error, NoAnswerError):
+        raise error
+    return _only_redirect(redirect, f"which cannot be read ({error})")
+
+
+def _only_redirect(redirect: Answer, why: str, target: Target | None = None) -> Followed:
+    """The note omits the query and the user of the location, because either may hold a secret."""
+    shown = _quoted(redirect.location).partition("?")[0].rpartition("@")[2][:120]
+    return Followed(redirect, f"HTTP {redirect.status} leads to {shown}, {why}; {_REMEDY}", target)
 
 
 def _ask_again(get: Get, url: str, timeout_s: float, spent_s: float) -> Answer:
-    late = NoAnswerError(f"no whole answer behind its redirect within {timeout_s:g} s")
+    late = f"no whole answer behind its redirect within {timeout_s:g} s"
     if spent_s >= timeout_s:
-        raise late
+        raise NoAnswerError(late)
     try:
         answer = get(url, timeout_s - spent_s)
     except NoAnswerError as error:
-        raise late from error
+        raise type(error)(late) from error
     return answer._replace(took_s=spent_s + answer.took_s)
+
+
+def _quoted(location: str) -> str:
+    return quote(location, safe=punctuation, encoding="latin-1")
 
 
 def _at_same_place(url: str, location: str) -> str | None:
     """The URL that `location` means; None: its scheme, host or port is not that of `url`."""
     try:
-        here, there = urlsplit(url), urlsplit(urljoin(url, location))
+        here, there = urlsplit(url), urlsplit(urljoin(url, _quoted(location)))
         places = {(one.scheme, one.hostname, one.port or DEFAULT_PORTS.get(one.scheme)) for one in (here, there)}
     except ValueError:
         return None

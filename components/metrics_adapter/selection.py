@@ -16,7 +16,7 @@ from components.metrics_adapter.catalog import (
     own_first,
     well_known,
 )
-from components.metrics_adapter.exclusion import Label, excluded
+from components.metrics_adapter.exclusion import Exclusion, Label
 from components.metrics_adapter.scrape import Labels, Scrape, Series, lines_about
 from components.metrics_adapter.source import LATENCY, SourceError, Spec, some, unit_named
 
@@ -38,6 +38,7 @@ class Scraped(NamedTuple):
     buckets: Series
     left_out: list[str]
     """The labels by which series were left out."""
+    note: str | None = None
     is_guess: bool = False
 
 
@@ -87,22 +88,25 @@ def select(body: bytes, name: str, settings: SourceSettings, *, as_latency: bool
     if labels and not (values or buckets) and (others := scrape.series(summed, {})):
         there = some(sorted({f"{key}={value}" for series in others for key, value in series}))
         raise SourceError(f"no series of {name} has these labels; there are {there or 'no labels'}")
-    if unwanted := _unwanted([*(values or buckets), *counts], name, kind, settings):
+    unwanted = _unasked([*(values or buckets), *counts], name, kind, settings)
+    exclusion = Exclusion(settings.exclude)
+    unwanted |= exclusion.excluded(filter(unwanted.isdisjoint, values or buckets), others=counts)
+    if unwanted:
         values, counts, buckets = (
             {key: value for key, value in part.items() if unwanted.isdisjoint(key)}
             for part in (values, counts, buckets)
         )
     left_out = sorted(f"{key}={value}" for key, value in unwanted)
-    return Scraped(name, kind, unit_of(name, scrape), values, counts, buckets, left_out)
+    return Scraped(name, kind, unit_of(name, scrape), values, counts, buckets, left_out, exclusion.note)
 
 
-def _unwanted(series: list[Labels], name: str, kind: str, settings: SourceSettings) -> set[Label]:
-    """The labels by which series are left out. Unasked, that is never all of a gauge or of a streaming service."""
+def _unasked(series: list[Labels], name: str, kind: str, settings: SourceSettings) -> set[Label]:
+    """The labels by which series are left out without `exclude`. That is never all of a gauge or of a stream."""
     every = {label for labels in series for label in labels}
     unasked = set(_of_no_request(every, name, settings))
     if not any(map(unasked.isdisjoint, series)):
         unasked = set() if kind == "gauge" else unasked - ONE_WAY_STREAMS
-    return unasked | excluded(every, settings.exclude)
+    return unasked
 
 
 def _of_no_request(every: set[Label], name: str, settings: SourceSettings) -> Iterator[Label]:

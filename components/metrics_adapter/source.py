@@ -48,8 +48,16 @@ class NoAnswerError(SourceError):
     """An endpoint did not answer in time."""
 
 
-class NoHandshakeError(NoAnswerError):
-    """A port did not answer the beginning of TLS in time. It is slow, or waits for another protocol."""
+class UnfinishedError(NoAnswerError):
+    """An answer of no stated length began, and did not end in time. It is slow, or an endless stream."""
+
+
+class TooLargeError(SourceError):
+    """An answer is larger than what is read."""
+
+
+class HangUpError(SourceError):
+    """A port took the connection, and closed it without sending a byte."""
 
 
 class OtherProtocolError(SourceError):

@@ -6,7 +6,7 @@ from typing import Final
 
 from broker.bus import Delivery
 from components.common.component import Instant
-from components.metrics_adapter.exclusion import excluded
+from components.metrics_adapter.exclusion import Exclusion
 from components.metrics_adapter.payloads import PayloadRecord, plain_paths, records_in
 from components.metrics_adapter.source import Reading, Source, SourceError, Spec, some, unit_in
 from components.metrics_adapter.worst import SILENCE_S, WorstSeries
@@ -24,6 +24,7 @@ class Topic(Source):
         self.name_after(name, unit_in(name))
         self.statistic = "value"
         self._worst: dict[str, WorstSeries] = {}
+        self._exclusion = Exclusion(self.settings.exclude)
         self.note = "no message yet"
         self._found_at = -math.inf
         self._silent_from: float | None = None
@@ -44,7 +45,7 @@ class Topic(Source):
             self.note = self.note if self.has_value else "exclude has left out every line so far"
             return None
         self._found_at = self._silent_from = now.monotonic
-        self.error = self.note = None
+        self.error, self.note = None, self._exclusion.note
         self.name_after(name, unit_in(name))
         worst = self._worst.pop(self.metric, None) or WorstSeries(lower_is_worse=self.lower_is_worse)
         self._worst[self.metric] = worst
@@ -75,7 +76,7 @@ class Topic(Source):
             raise SourceError(f"no line has these labels; there are {there or 'no tags'}")
         if exclude := self.settings.exclude:
             tags = [{(key, str(one.tags[key])) for key in exclude if key in one.tags} for one in chosen]
-            unwanted = excluded(set().union(*tags), exclude)
+            unwanted = self._exclusion.excluded(tags)
             chosen = [one for one, own in zip(chosen, tags, strict=True) if unwanted.isdisjoint(own)]
         if not chosen:
             return "", {}

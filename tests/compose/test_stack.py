@@ -31,7 +31,7 @@ NODE = "node-1"
 OWN = "http://127.0.0.1:9464"
 MIB = 1024 * 1024
 CONNACK = 0x20
-IMAGE_MIB_MAX = 260
+IMAGE_MIB_MAX = 280
 """Base, Python and all libraries; without compilers, documents and caches."""
 SERVICES: dict[str, Any] = yaml.safe_load((COMPOSE / "compose.yaml").read_text(encoding="utf-8"))["services"]
 
@@ -97,6 +97,16 @@ def test_an_image_holds_no_installer_and_no_compiler(stack: Stack) -> None:
     told = stack.podman.command("exec", stack.container("debug-tap"), "bash", "-c", f"{look} || true")
     assert [line for line in told.splitlines() if line.startswith("/")] == []
     assert "No module named 'pip'" in told
+
+
+def test_the_image_can_make_a_grpc_probe(stack: Stack) -> None:
+    program = (
+        "import concurrent.futures as threads, grpc; from components.metrics_adapter.grpc_health import check; "
+        "server = grpc.server(threads.ThreadPoolExecutor(1)); port = server.add_insecure_port('127.0.0.1:0'); "
+        "server.start(); print(check(f'grpc://127.0.0.1:{port}', 30).fault); server.stop(0).wait()"
+    )
+    told = stack.podman.command("exec", stack.container("debug-tap"), "python", "-c", program)
+    assert "the server has no health service" in told
 
 
 def test_the_image_is_the_command(stack: Stack) -> None:

@@ -2,12 +2,14 @@
 
 import itertools
 import socket
+import subprocess
+import sys
 import time
 
 import pytest
 
-from components.metrics_adapter.http import ANSWER_MAX, get
-from components.metrics_adapter.source import NoAnswerError, SourceError
+from components.metrics_adapter.http import get
+from components.metrics_adapter.source import ANSWER_MAX, NoAnswerError, SourceError
 from tests.metrics_adapter.endpoint import ok, serving
 
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -19,6 +21,70 @@ def test_an_answer_is_read_whole_and_past_any_proxy(answer, monkeypatch):
         monkeypatch.setenv("http_proxy", proxy)
         assert get(f"{url}/a?b=c", 30)[:2] == (200, b"hi")
     assert requests == ["GET /a?b=c HTTP/1.1"]
+
+
+@pytest.mark.parametrize(
+    ("answer", "body"),
+    [
+        (b"HTTP/1.1 200 OK\n\nhi", b"hi"),
+        (b"HTTP/1.1 200 OK\n", b""),
+        (b"HTTP/1.1  200\r\nMy Header : 1\r\nno header\r\nContent-Length: 2\r\n\r\nhi!", b"hi"),
+        (b"HTTP/1.1 200 OK\r\nContent-Length: many\r\nTransfer-Encoding: identity\r\n\r\nhi", b"hi"),
+        (b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nno header\r\n\r\nhi", b"hi"),
+        (CHUNKED + b"2\r\nhi\r\n0\r\n", b"hi"),
+    ],
+)
+def test_the_sloppy_answer_of_a_hand_written_server_is_read(answer, body):
+    with serving(answer) as (url, _):
+        assert get(url, 30)[:2] == (200, body)
+
+
+def test_interim_answers_are_skipped_and_the_wait_for_the_final_one_counts():
+    def hinting():
+        yield b"HTTP/1.1 103 Early Hints\r\nLink: </a.css>\r\n\r\nHTTP/1.1 102 Processing\r\n\r\n"
+        time.sleep(0.1)
+        yield ok(b"hi")
+
+    with serving(hinting) as (url, _):
+        answer = get(url, 30)
+    assert answer[:2] == (200, b"hi") and answer.took_s >= 0.1
+
+
+CAPPED = """
+import resource, sys
+from components.metrics_adapter.http import SourceError, get
+mapped = int(open("/proc/self/statm").read().split()[0]) * resource.getpagesize()
+resource.setrlimit(resource.RLIMIT_AS, (mapped + 24 * 2**20,) * 2)
+resource.setrlimit(resource.RLIMIT_CPU, (10, 10))
+for url in sys.argv[1:]:
+    try:
+        get(url, 60)
+    except SourceError as error:
+        print(error)
+"""
+FLOODS = [
+    (CHUNKED + b"-1\r\n", b"x", "damaged"),
+    (CHUNKED, b"2\r\nxx\r\n", "more than 65536 chunks"),
+    (CHUNKED, b"1;" + b"e" * 9000 + b"\r\nx\r\n", "limit of 2 MiB"),
+    (CHUNKED, b"1", "damaged"),
+    (CHUNKED + b"0\r\n", b"Trailer: x\r\n", "damaged"),
+    (b"HTTP/1.1 200 OK\r\n", b"Header: x\r\n", "damaged"),
+    (b"HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\n", b"x", "limit of 2 MiB"),
+    (b"", b"HTTP/1.1 103 Early Hints\r\n\r\n", "only interim answers"),
+]
+
+
+def test_an_endless_answer_is_refused_within_a_cap_on_memory_and_cpu_time():
+    def flood():
+        head, piece, _ = FLOODS[len(requests) - 1]
+        return itertools.chain([head], itertools.repeat(piece * (65_536 // len(piece))))
+
+    with serving(flood) as (url, requests):
+        command = [sys.executable, "-c", CAPPED, *[url] * len(FLOODS)]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    for (*_, cause), said in zip(FLOODS, done.stdout.splitlines(), strict=True):
+        assert cause in said
 
 
 def test_the_time_includes_the_body():
@@ -67,7 +133,7 @@ def test_a_larger_answer_than_the_limit_is_refused(head):
         get(url, 30)
 
 
-@pytest.mark.parametrize("answer", [b"SSH-2.0\r\n", ok(b"depth 1234")[:-2], b""])
+@pytest.mark.parametrize("answer", [b"SSH-2.0\r\n", ok(b"depth 1234")[:-2], CHUNKED + b"2\r\nhi\r\n", b"HTT", b""])
 def test_a_cut_or_foreign_answer_is_an_error(answer):
     with serving(answer) as (url, _), pytest.raises(SourceError):
         get(url, 30)

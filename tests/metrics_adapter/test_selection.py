@@ -128,6 +128,26 @@ def test_a_route_that_has_a_star_itself_is_no_pattern():
     assert first_sample(adapter, body) == [{"latency_ms": 1000}]
 
 
+@pytest.mark.parametrize("also", [[], ["/health"], ["/health*"]])
+def test_a_pattern_that_would_exclude_everything_counts_literally(also):
+    adapter = AdapterDriver(prometheus=URL, metric="a_seconds", exclude={"path": ["/api/*", *also]})
+    others = [('path="/metrics"', 9), *([('path="/health"', 1)] if also else [])]
+    body = summary("a_seconds", ('path="/api/route"', 1), *others)
+    assert first_sample(adapter, body) == [{"latency_ms": 1000}]
+    assert "exclude takes path=/api/*" in adapter.status.note and adapter.status.error is None
+
+
+def test_a_topic_remembers_between_messages_what_is_a_pattern():
+    adapter = AdapterDriver(topic="t", exclude={"route": "/api/*"})
+
+    def read(route):
+        adapter.clock.sleep(200)
+        return bool(adapter.receive("t", f"m,route={route} queue=2"))
+
+    assert read("/api/a") and "route=/api/* literally" in adapter.status.note
+    assert [read(route) for route in ("/", "/api/a", "/api/*", "/api/a")] == [True, False, False, True]
+
+
 def test_a_pattern_leaves_out_lines_of_a_topic():
     adapter = AdapterDriver(topic="t", exclude={"route": ["/health*", "N*"]})
     assert adapter.receive("t", "m,route=/healthz queue=9\nm queue=2") == [{"queue": 2}]
