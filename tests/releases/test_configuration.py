@@ -38,6 +38,48 @@ KNOWN_LABELS = {
     FOURTH: LABELS | LABELS_OF_THIRD | LABELS_OF_FOURTH,
     FIFTH: LABELS | LABELS_OF_THIRD | LABELS_OF_FOURTH | LABELS_OF_FIFTH,
 }
+ENTRIES_OF_FIFTH = """
+[[monitoring.thresholds]]
+workload = "nav"
+latency_ms = 300
+throughput_min = 20
+fps_min = 25
+above = { lag_us = 5 }
+below = { hits = 5 }
+
+[[policy]]
+workload = "nav"
+class = "service"
+observe = true
+cpu_percent = 70
+memory_percent = 75
+throttled_percent = 20
+pressure_percent = 25
+factor = 1.5
+min = { cpu = "100m" }
+max = { cpu = "4", memory = "4Gi" }
+baseline = { cpu = "500m" }
+max_memory_factor = "off"
+max_shares = 4096
+restore_after_s = 60
+cooldown_s = 5
+patience = 2
+undo = false
+priority = 80
+reclaim = false
+lend = true
+depends_on = ["tiles"]
+scale_unit = true
+startup = { cpu = "2", for_s = 30 }
+
+[[source]]
+workload = "nav"
+probe = "https://127.0.0.1:8443/health"
+verify = false
+accept = [302]
+interval_s = 2
+"""
+"""The example of 0.4.0 has no entries. Its page lists their keys in a table."""
 
 
 def differences(before, now, path=""):
@@ -52,6 +94,7 @@ def differences(before, now, path=""):
 def test_the_example_with_every_key_means_the_same(mixable, tmp_path):
     (page,) = mixable.folder.rglob("configuration.md")
     example = page.read_text().split("```toml")[1].split("```")[0]
+    example += ENTRIES_OF_FIFTH if mixable.name == FIFTH else ""
     optional = r"(?m)^# (?=(mode|data_dir|podman_url|state_dir|node|database|restore_after_s|max_factor|names) = )"
     (file := tmp_path / "piriscale.toml").write_text(re.sub(optional, "", example))
     before = mixable.probe("settings", [str(file)])

@@ -2,7 +2,7 @@
 # ruff: noqa: PLC0414 - `import x as x` keeps released names at their place
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
@@ -13,11 +13,11 @@ from components.common.label_scope import combine, scope_to_member
 from components.common.labels import own_policy
 from components.common.pullpiri.misplaced import Misplaced, misplaced_in, models_of_package
 from components.common.pullpiri.places import FILE_BYTES_MAX as FILE_BYTES_MAX
-from components.common.pullpiri.places import MERGE, to_log
 from components.common.pullpiri.places import ModelError as ModelError
 from components.common.pullpiri.places import Place as Place
 from components.common.pullpiri.places import Tell as Tell
 from components.common.pullpiri.places import documents as documents
+from components.common.pullpiri.places import to_log
 from schemas.kinds import Setting
 from schemas.labels import OwnPolicy
 from schemas.limits import SETTINGS, Limits
@@ -71,11 +71,12 @@ def read_models(paths: Iterable[Path], tell: Tell = to_log) -> dict[str, Describ
                     raise ModelError(f"{one.place}: {one.workload} is described differently at {before.place}")
             for model, protection in (_misplaced_in_model if is_model else _misplaced_elsewhere)(document):
                 misplaced.setdefault(model, []).append(protection)
-    return {name: _protected(one, misplaced.get(one.model, [])) for name, one in found.items()}
+    protections = {model: _by_member(map(_with_its_scope, each)) for model, each in misplaced.items()}
+    return {name: _protected(one, protections.get(one.model, {})) for name, one in found.items()}
 
 
 def _misplaced_in_model(model: Place) -> Iterator[tuple[str, Misplaced]]:
-    metadata = replace(model, tell=lambda _told_before: None).need("metadata")
+    metadata = model.need("metadata")
     parts = filter(None, map(metadata.find, ("labels", "annotations")))
     read = {node for part in parts if isinstance(part.node, yaml.MappingNode) for node in part.value_nodes()}
     return ((metadata.need("name").text, one) for one in misplaced_in(model, read, protects=True))
@@ -83,19 +84,29 @@ def _misplaced_in_model(model: Place) -> Iterator[tuple[str, Misplaced]]:
 
 def _misplaced_elsewhere(document: Place) -> Iterator[tuple[str, Misplaced]]:
     models = models_of_package(document)
-    for labels, model in misplaced_in(document, (), protects=bool(models)):
-        yield from ((name, Misplaced(labels, None)) for name in models if model in (None, name))
+    found = _by_member(misplaced_in(document, (), protects=bool(models)))
+    for name in models:
+        yield from ((name, Misplaced(found[model], None)) for model in (None, name) if model in found)
 
 
-def _protected(one: Described, misplaced: list[Misplaced]) -> Described:
-    """A switch protects the whole model. A bound under another container would not fit this one."""
+def _with_its_scope(one: Misplaced) -> Misplaced:
+    """A switch protects the whole model. A bound stays with its container, because it would not fit the others."""
+    is_bound = one.labels.held or one.labels.cpu_max is not None or one.labels.memory_max is not None
+    return one if is_bound else Misplaced(one.labels, None)
+
+
+def _by_member(misplaced: Iterable[Misplaced]) -> dict[str | None, OwnPolicy]:
+    """The combined protections of each member. The key None has those that hold for all members."""
+    found: dict[str | None, list[OwnPolicy]] = {}
+    for labels, member in misplaced:
+        found.setdefault(member, []).append(labels)
+    return {member: combine(*labels) or labels[0] for member, labels in found.items()}
+
+
+def _protected(one: Described, protections: Mapping[str | None, OwnPolicy]) -> Described:
     own = (None, one.workload.removeprefix(f"{one.model}_"))
-    added = [labels if member in own else _without_bounds(labels) for labels, member in misplaced]
+    added = [protections[member] for member in own if member in protections]
     return replace(one, labels=combine(one.labels, *added) or one.labels, placed=one.labels) if added else one
-
-
-def _without_bounds(labels: OwnPolicy) -> OwnPolicy | None:
-    return None if labels.held or labels.cpu_max is not None or labels.memory_max is not None else labels
 
 
 def _files(path: Path) -> list[Path]:
@@ -134,21 +145,13 @@ def _labels(metadata: Place, key: str) -> list[OwnPolicy | None]:
     if not isinstance(part.node, yaml.MappingNode):
         part.warn("this is no map, so Pullpiri drops the whole model; write KEY: VALUE on each line")
         return []
-    _check_texts(part)
+    part.check_texts()
     texts = []
     for name, value in part.entries():
         texts.append((name, value.scalar))
         for why in ((own_policy({name: value.scalar}) or _NO_LABELS).unreadable or {}).values():
             value.warn(f"it cannot be read: {why}")
     return [own_policy(dict(reversed(texts))), own_policy(dict(texts))]
-
-
-def _check_texts(part: Place) -> None:
-    """Tell what Pullpiri cannot read as a map of text to text."""
-    for _, value in part.entries():
-        value.warn_if_unquoted()
-    if any(name.tag == MERGE for name, _ in part.node.value):
-        part.warn("Pullpiri does not apply merge keys (<<), so it drops the whole model; write the values here")
 
 
 def _containers(model: Place, name: str) -> Iterator[Described]:
@@ -178,7 +181,7 @@ def _quantities(resources: Place | None, key: str) -> Limits:
     part = resources.find(key) if resources is not None else None
     if part is None:
         return Limits()
-    _check_texts(part)
+    part.check_texts()
     return Limits(**{name: _quantity(part, setting) for name, setting in SETTINGS.items()})
 
 
