@@ -29,6 +29,10 @@ MESSAGES_PER_STEP: Final = 50
 PACE_CHANGE: Final = 1.5
 PACE_KEPT_S: Final = 30.0
 """Another interval is published if it differs by `PACE_CHANGE`, and at most once in this time."""
+_OR_A_POLICY: Final = (
+    ', or have it scaled: add a [[policy]] for it with class = "service" and preallocate = true, and run '
+    "`piriscale reload`"
+)
 _TAKES_ALL: Final = (
     f"it has taken all the CPU that it can get for {GREEDY_S / 60:g} minutes, so it may hang or be overloaded: "
     "give it a metric of its own, or piriscale.class=background if nobody waits for it"
@@ -98,7 +102,9 @@ class Health:
             self._published[key] = _Published(None, (), now.monotonic)
             age_s = max(0, now.epoch_ms - (health.killed_at or 0)) / 1000
             if health.oom_kills and health.killed_at:
-                self._kills.setdefault(key, _Kills(health.oom_kills, now.monotonic - age_s, health.killed_at))
+                at = now.monotonic - age_s
+                kills = _Kills(health.oom_kills, at, health.killed_at, health.oom_limit, health.oom_cause)
+                self._kills.setdefault(key, kills)
         return []
 
     def forget(self, key: Key) -> None:
@@ -205,6 +211,8 @@ def _message(
         watched=tuple(_watched(window, now) for window in app_windows),
         oom_kills=kills.number if kills else 0,
         killed_at=kills.epoch_ms if kills else None,
+        oom_cause=kills.cause if kills else None,
+        oom_limit=kills.limit if kills else None,
         attention="; ".join(needs)[:2048] or None,
         watched_by=facts.watched_by,
         starving=facts.starving or None,
@@ -232,7 +240,7 @@ def _of_kills(kills: _Kills, workload: Workload | None) -> str:
     if kills.cause is OomCause.PARENT:
         return f"{killed} at the limit{size} of its pod, unit or slice: raise that limit"
     unwatched = workload is not None and not workload.windows
-    remedy = "create it with more memory" + (", or give it a threshold so that it is scaled" if unwatched else "")
+    remedy = "create it with more memory" + (_OR_A_POLICY if unwatched else "")
     if kills.cause is OomCause.CONTAINER:
         return f"{killed} at its own limit{size}: {remedy}"
     doubt = "it is not known whether its own limit, a parent's or the node's ran out"

@@ -112,12 +112,17 @@ groups:
           runbook: components/docs/observing.md#alerts
 
       # Extra CPU is only lent, so a node that is full of it is not short.
+      # Preallocated CPU and memory count as available, because they are taken back for whoever needs them.
       - alert: PiriscaleCapacityShort
         expr: >-
           sum without (kind) (piriscale_node_capacity_cores{kind="available"})
           / sum without (kind) (piriscale_node_capacity_cores{kind="total"}) < 0.05
           unless on (vehicle, node) sum by (vehicle, node) (piriscale_extra_cpu_cores)
           / sum by (vehicle, node) (piriscale_node_capacity_cores{kind="total"}) >= 0.05
+          unless on (vehicle, node) (
+            sum by (vehicle, node) (piriscale_node_capacity_cores{kind="available"})
+            + sum by (vehicle, node) (piriscale_preallocated_cpu_cores)
+          ) / sum by (vehicle, node) (piriscale_node_capacity_cores{kind="total"}) >= 0.05
         for: 10m
         labels:
           severity: warning
@@ -136,6 +141,10 @@ groups:
         expr: >-
           sum without (kind) (piriscale_node_capacity_bytes{kind="available"})
           / sum without (kind) (piriscale_node_capacity_bytes{kind="total"}) < 0.05
+          unless on (vehicle, node) (
+            sum by (vehicle, node) (piriscale_node_capacity_bytes{kind="available"})
+            + sum by (vehicle, node) (piriscale_preallocated_memory_bytes)
+          ) / sum by (vehicle, node) (piriscale_node_capacity_bytes{kind="total"}) >= 0.05
         for: 10m
         labels:
           severity: warning

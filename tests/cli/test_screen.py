@@ -2,6 +2,7 @@
 
 import io
 
+from rich.console import Console
 from rich.text import Text
 
 from broker.bus import Delivery
@@ -49,3 +50,12 @@ def test_a_name_that_is_too_long_for_a_terminal_stands_above_its_row_and_is_whol
 
     assert name == long
     assert rest.index("lost") == cam.index("ready")
+
+
+def test_a_number_that_moves_below_its_row_takes_its_head_along() -> None:
+    stream = io.StringIO()
+    screen = Console(file=stream, width=30, force_terminal=True, color_system=None)
+    heads = ("WORKLOAD", "STATE", "MEMORY", "CPU LEFT", "PRIORITY", "NOTE")
+    show_table(screen, "", heads, [("cam", "running", "1 of 2 GiB", "0.5", "50", "paused")])
+
+    assert " ".join(stream.getvalue().split()).endswith("1 of 2 GiB CPU left 0.5 · priority 50 · paused")

@@ -4,11 +4,21 @@ import pytest
 from playwright.sync_api import expect
 
 from schemas.enums import CauseType
-from schemas.performance import PerfEffect, PerfState
+from schemas.performance import PerfEffect, PerfState, WorkloadHealth
 from schemas.scaling import Cause
-from tests.dashboard.browser import watched
+from tests.cli.fleet import capacity
+from tests.dashboard.browser import PHONE, watched
 from tests.dashboard.served import serving
-from tests.overview.shared_node import SLOW, about, between_peaks, holds, scaling
+from tests.overview.shared_node import (
+    SLOW,
+    about,
+    between_peaks,
+    full_of_preallocation,
+    holds,
+    oom_killed,
+    preallocating,
+    scaling,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -50,3 +60,34 @@ def test_three_answers_need_no_scrolling(browser, tmp_path, count, height):
             page.get_by_role("button", name="Close").click()
             expect(page.locator("#timeline")).to_be_hidden()
             expect(latest).to_be_focused()
+
+
+def test_preallocation_an_oom_kill_and_notes_are_seen_at_a_desk_and_on_a_phone(browser, tmp_path):
+    with serving() as site:
+        site.say(*full_of_preallocation(), *preallocating(), *oom_killed("redis"))
+        site.say(WorkloadHealth(starving=True, **about("batch")))
+        with watched(browser, f"http://127.0.0.1:{site.port}/") as seen:
+            page = seen.page
+            expect(page.locator("#past-list li")).to_contain_text("CPU 0.5 → 2 (preallocation)")
+            expect(page.locator("#past-list")).not_to_contain_text("taken back")
+            expect(page.locator("#node-list")).to_contain_text("0 of 8 left + 1.5 reclaimable")
+            expect(page.locator("#node-list")).to_contain_text("no CPU is preallocated for db")
+            expect(page.locator("#note-list")).to_contain_text("piriscale reload")
+            expect(page.locator("#detail-facts .pill")).to_have_text("OOM-killed")
+            expect(page.get_by_role("radio", name="Memory")).to_be_checked()
+            page.screenshot(path=tmp_path / "desk.png", full_page=True)
+            assert seen.faint == []
+            page.get_by_role("button", name="web", exact=True).click()
+            expect(page.get_by_role("radio", name="CPU")).to_be_checked()
+
+            site.say(*(capacity(f"hpc-{number}") for number in range(2, 5)))
+            expect(page.locator("#node-list li")).to_have_count(4)
+            seen.resize(PHONE, "light")
+            page.get_by_role("button", name="Overview").click()
+            page.screenshot(path=tmp_path / "phone.png", full_page=True)
+            card = page.locator("#node-list li").last.inner_text()
+            assert "CPU 4.2 of 8 left" in card and "Memory 10" in card
+            heads = page.locator("#workload-list tr").first.locator("td:nth-child(n + 3)")
+            labels = heads.evaluate_all("(cells) => cells.map((one) => getComputedStyle(one, '::before').content)")
+            assert [label.strip('" ') for label in labels] == ["CPU", "Memory"]
+            assert seen.overflow <= 0

@@ -103,3 +103,43 @@ def shared():
             observed_s=600, current=Limits(), recommended=advice, message="seen for 10 min", **about("camera")
         ),
     ]
+
+
+def preallocated(name, cpu=0, memory=0, **more):
+    """A service of 0.5 CPU and 512 MiB whose target is four times that, and which got so much of it."""
+    target, state = Limits(cpu_limit=2000, memory_limit=2048), holds(name, 500 + cpu, 512 + memory)
+    got = Amount(cpu=cpu, memory=memory) if cpu or memory else None
+    return [
+        state,
+        demand(name, 500, 0, 500, given=state.actual, preallocated=got, preallocation_target=target, **more),
+        WorkloadHealth(watched_by="kernel", **about(name)),
+    ]
+
+
+def full_of_preallocation():
+    """Web got its whole target, db only memory, and cache nothing. No CPU is left."""
+    return [
+        *well(NODE),
+        capacity(NODE, Amount(cpu=7200, memory=5120)),
+        *preallocated("web", 1500, 1536),
+        *preallocated("db", 0, 1536, not_preallocated="the node has no free CPU"),
+        *preallocated("cache", not_preallocated="it is paused"),
+        holds("batch", 4200),
+        use(NODE, web=200, db=100, cache=50, batch=3000),
+        NodeMetrics(node=NODE, cpu_usage=45, cpu_count=8, used_memory=2**32, total_memory=2**34),
+    ]
+
+
+def preallocating(action_id="act-p"):
+    cause = Cause(type=CauseType.RESTORE, preallocation=True, message="the node has free capacity")
+    return scaling(action_id, "web", 500, 2000, cause)
+
+
+def oom_killed(name, **state):
+    """A container that the kernel has ended."""
+    message = "it stopped, exit code 137 (SIGKILL), killed by the kernel for lack of memory"
+    ended = {"reason": Reason.NOT_RUNNING, "message": message, "exit_code": 137, "oom_killed": True}
+    return [
+        ResourceState(sync_state=SyncState.UNKNOWN, **ended, **state, **about(name)),
+        WorkloadHealth(oom_kills=1, attention="1 process was killed for lack of memory (OOM)", **about(name)),
+    ]

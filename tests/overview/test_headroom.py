@@ -35,7 +35,7 @@ def test_watch_names_both():
     camera, indexer = (row(picture(between_peaks()), name) for name in ("camera", "indexer"))
     assert "headroom 1.8" in cells(camera, 160)[-1].plain
     assert "peak     2 CPU · ready" in facts(camera).plain
-    assert cells(indexer, 160)[-1].plain == "own 0.4 CPU, borrowed 6.6"
+    assert cells(indexer, 160)[-1].plain == "own 0.4 CPU, borrowed 6.6 CPU"
 
 
 def test_headroom_is_allocated_and_unused_and_borrowed_cpu_is_the_reverse():
@@ -72,7 +72,8 @@ NOBODY_JUDGES = [
         ("camera", [], "in time"),
         ("camera", NOBODY_JUDGES, "running"),
         ("camera", [WorkloadHealth(watched=SILENT, **about("camera"))], "no samples"),
-        ("camera", [health("camera", oom_kills=1)], "needs attention"),
+        ("camera", [health("camera", oom_kills=1)], "OOM kills"),
+        ("camera", [health("camera", attention="look")], "needs attention"),
         ("camera", [PerfState(episode_id="p", since=1, indicators=SLOW, **about("camera"))], "late"),
         ("camera", [holds("camera", 2000).model_copy(update={"sync_state": SyncState.FAILED})], "scaling failed"),
         ("camera", [WorkloadHealth(watched_by="kernel", **about("camera"))], "in time"),

@@ -163,7 +163,9 @@ def test_status_and_why_tell_of_an_ffmpeg_that_starves(system, podman):
         status = cli(system, "status", "--workload", box.name)
         why = json.loads(cli(system, "why", box.name, "--json").stdout)
         print(status.stdout, *why["text"], sep="\n")
-        assert status.exit_code == 0 and "all is well" not in status.stdout and "unwatched" in status.stdout
+        assert (
+            status.exit_code == 0 and "all is well" not in status.stdout and "nothing watches it" in status.stdout
+        )
         assert "throttled in" in " ".join(why["text"]) and why["remedy"]["paste"].endswith("class=service")
         assert box.quota_and_period[0] == 5000, "no released label begins to scale"
 

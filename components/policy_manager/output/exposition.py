@@ -12,14 +12,28 @@ from schemas.enums import Reason
 from schemas.limits import ROOMS
 from schemas.performance import PerfEffect
 
-DECISIONS: Final = ("SCALE", "NONE", "PART", "REST", "UNDO", "RESTORE", "LEND", "RETURN", "MODE", "STARTUP_BOOST")
+DECISIONS: Final = (
+    "SCALE",
+    "NONE",
+    "PART",
+    "REST",
+    "UNDO",
+    "RESTORE",
+    "LEND",
+    "RETURN",
+    "MODE",
+    "STARTUP_BOOST",
+    "PREALLOCATE",
+)
 """Kinds of decisions, besides the reasons why nothing is done."""
 EVENT_TO_VERIFIED: Final = "event_to_verified"
 """The phase name for the total time from receiving a performance event to its completed action."""
 _WORKLOAD: Final = ("node", "workload")
 _PARTS: Final = {
     "baseline": "A workload's own limit",
-    "extra": "What a workload has above its own limit",
+    "extra": "What a workload has above its own limit, apart from what is preallocated",
+    "preallocated": "The part of a workload's limit that is only preallocated, and can be reclaimed",
+    "preallocation_missing": "What a workload's limit lacks to reach its preallocation target",
     "demand": "The limit that a workload would have on an empty node",
 }
 
@@ -80,5 +94,16 @@ def _parts(node: Node, workload: Workload, name: str) -> dict[str, int]:
     if limit is None:
         return {}
     plan = node.demands.get(workload.name)
-    baseline, wanted = (plan.baseline.number(name), plan.demand.number(name)) if plan else (None, None)
-    return {"baseline": baseline or limit, "extra": max(0, limit - (baseline or limit)), "demand": wanted or limit}
+    if plan is None:
+        return dict.fromkeys(_PARTS, 0) | {"baseline": limit, "demand": limit}
+    kind, baseline = ROOMS[name], plan.baseline.number(name) or limit
+    target = plan.preallocation_target and plan.preallocation_target.number(name)
+    above = max(0, limit - baseline)
+    preallocated = min(above, kind.room(plan.preallocated)) if plan.preallocated else 0
+    return {
+        "baseline": baseline,
+        "extra": above - preallocated,
+        "preallocated": preallocated,
+        "preallocation_missing": target - limit if target and kind.exceeds(target, limit) else 0,
+        "demand": plan.demand.number(name) or limit,
+    }

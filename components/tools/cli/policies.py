@@ -12,8 +12,10 @@ from components.common.pullpiri.models import ModelError, read_models
 from components.common.pullpiri.policies import with_models
 from components.common.settings import PolicySettings, Settings
 from components.common.settings_lookup import first_match
+from components.policy_manager.measurement.tuning import HEADROOM_S
 from components.tools.cli.screen import printable, show_table
 from components.tools.overview.newest import Key
+from schemas.enums import WorkloadClass
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS
 from schemas.resources import ResourceState
@@ -21,6 +23,7 @@ from schemas.resources import ResourceState
 _BY_OPTION: Final = {kind.option: kind for kind in KINDS.values()}
 _UNSET: Final = {"patience": "unset"}
 """Its default value has no effect."""
+_EXCEPT: Final = {"restore_after_s": f" ({HEADROOM_S:g} for the CPU of a service)"}
 
 
 def model_warnings(settings: Settings) -> list[str]:
@@ -32,11 +35,16 @@ def model_warnings(settings: Settings) -> list[str]:
 
 
 def show_policies(
-    states: dict[Key, ResourceState], settings: Settings, screen: Console, observed: Collection[Key] = ()
+    states: dict[Key, ResourceState],
+    settings: Settings,
+    screen: Console,
+    observed: Collection[Key] = (),
+    services: Collection[Key] = (),
 ) -> None:
     """Print a row for each workload that the configuration or a label names. Without rows, print nothing.
 
-    `observed` is what PolicyManager reports: no file tells of `up --observe`.
+    `observed` is what PolicyManager reports: no file tells of `up --observe`. `services` are those that
+    MonitoringServer watches as such.
     """
     try:
         settings = with_models(settings)
@@ -50,18 +58,30 @@ def show_policies(
             continue
         watched = first_match(settings.monitoring.thresholds, settings.mode, name, stable_name(own))
         thresholds = _with_sources(thresholds_for(settings, name, own), watched, own)
-        policy = _with_sources(policy_for(settings, name, own), settings.policy_of(name, stable_name(own)), own)
+        policy = _scaled_by(settings, name, own, is_service=(node, name) in services)
         if (node, name) in observed and "observe true" not in policy:
             policy = f"only observed; {policy or 'default'}"
         if watched or thresholds or policy:
             rows.append((node, name, thresholds or ("default" if watched else "–"), policy or "default"))
     if rows:
         default = ", ".join(
-            f"{key} {value}" for key, value in (_values(PolicySettings()) | _UNSET).items() if key != "observe"
+            f"{key} {value}{_EXCEPT.get(key, '')}"
+            for key, value in (_values(PolicySettings()) | _UNSET).items()
+            if key != "observe"
         )
         heads = ("NODE", "WORKLOAD", "DEGRADED BEYOND", "SCALED BY")
         show_table(screen, "thresholds and policies", heads, rows)
         screen.print(f"  by default: {default}", soft_wrap=not screen.is_terminal)
+
+
+def _scaled_by(settings: Settings, name: str, own: OwnPolicy | None, *, is_service: bool) -> str:
+    """The keys of a workload's policy that differ from the general defaults, each with its source."""
+    policy = policy_for(settings, name, own)
+    text = _with_sources(policy, settings.policy_of(name, stable_name(own)), own)
+    is_service = not policy.background and (is_service or policy.workload_class is WorkloadClass.SERVICE)
+    if is_service and "restore_after_s" not in policy.model_fields_set:
+        return ", ".join(filter(None, (text, f"restore_after_s {HEADROOM_S:g} for its CPU (service)")))
+    return text
 
 
 def _with_sources(holds: BaseModel | None, configured: BaseModel | None, own: OwnPolicy | None) -> str:

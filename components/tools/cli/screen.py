@@ -22,6 +22,8 @@ BESIDE_MIN: Final = 3
 """Columns that stand beside each other on the narrowest terminal."""
 NAMES: Final = ("NODE", "WORKLOAD", "INSTANCE")
 """Heads of columns with names, which may be long and are never cut."""
+PROSE: Final = ("NOTE", "WHY", "WHAT", "MESSAGE", "REMARK")
+"""How the heads of columns with sentences begin."""
 ROOM_HEADS: Final = tuple(kind.noun.upper() for kind in ROOMS.values())
 """Heads of the columns of the kinds that take room: "CPU", "MEMORY"."""
 
@@ -68,7 +70,7 @@ def show_table(
 ) -> None:
     """Print a table, without its empty columns. If there are no rows, print `none`.
 
-    On a narrow terminal the last columns move below each row. Names that are too long move above it.
+    On a narrow terminal the last columns move below each row, each with its head. Long names move above the row.
     In a pipe a row is always one line.
     """
     cells = [[one if isinstance(one, Text) else Text(printable(one)) for one in row] for row in rows]
@@ -77,12 +79,8 @@ def show_table(
     if not cells:
         screen.print(none or f"no {title}")
         return
-    kept = [number for number in range(len(heads)) if any(row[number].plain for row in cells)]
-    longest = {n: screen.width // 3 if screen.is_terminal and heads[n] in NAMES else sys.maxsize for n in kept}
-    widths = {n: cell_len(heads[n]) for n in kept}
-    for row in cells:
-        widths |= {n: max(widths[n], row[n].cell_len) for n in kept if row[n].cell_len <= longest[n]}
-    beside = kept.copy()
+    widths = _widths(screen, heads, cells)
+    kept, beside = list(widths), list(widths)
     while (
         screen.is_terminal and len(beside) > BESIDE_MIN and sum(widths[n] + 2 for n in beside) > screen.width + 2
     ):
@@ -97,14 +95,32 @@ def show_table(
         line = Text("  ").join(cell + " " * (widths[n] - cell.cell_len) for n, cell in shown.items())
         line.rstrip()
         screen.print(line, soft_wrap=not screen.is_terminal)
-        below = [row[n] for n in kept[len(beside) :] if row[n].plain]
+        below = [_with_head(heads[n], row[n]) for n in kept[len(beside) :] if row[n].plain]
         if below and row in cells:
             screen.print(Padding(Text(" · ").join(below), (0, 0, 0, 2)))
+
+
+def _with_head(head: str, cell: Text) -> Text:
+    """A cell that stands away from its column: "memory 150 of 512 MiB". Sentences need no head."""
+    if not head or head.startswith(PROSE):
+        return cell
+    words = " ".join(word if word == "CPU" else word.lower() for word in head.split())
+    return Text.assemble((f"{words} ", "dim"), cell)
 
 
 def styled(text: str) -> str:
     """The style of a state or outcome; none for other words."""
     return STYLE_OF.get(text, "")
+
+
+def _widths(screen: Console, heads: Sequence[str], cells: Sequence[Sequence[Text]]) -> dict[int, int]:
+    """The width of each column that is not empty, by its number. Names that are too long do not count."""
+    kept = [number for number in range(len(heads)) if any(row[number].plain for row in cells)]
+    longest = {n: screen.width // 3 if screen.is_terminal and heads[n] in NAMES else sys.maxsize for n in kept}
+    widths = {n: cell_len(heads[n]) for n in kept}
+    for row in cells:
+        widths |= {n: max(widths[n], row[n].cell_len) for n in kept if row[n].cell_len <= longest[n]}
+    return widths
 
 
 def ago(epoch_ms: int, now_ms: int) -> str:

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from components.common.http_settings import FormUse
 from components.tools.dashboard import first_release
-from components.tools.overview.attention import all_clear, attention, grouped, notes
+from components.tools.overview.attention import Need, all_clear, attention, grouped, notes
 from components.tools.overview.conditions import presence_of
 from components.tools.overview.decisions import changed, for_whom, result_of, why_of, would
 from components.tools.overview.newest import Key
@@ -56,8 +56,7 @@ def difference(before: Sections, after: Sections) -> dict[str, Any]:
 
 def sections_of(overview: Overview, timelines: Timelines, form_use: FormUse, now_ms: int) -> Sections:
     """The whole picture of this moment."""
-    needs = attention(overview, now_ms)
-    groups = [replace(one, members=one.members[:MEMBERS_SHOWN]) for one in grouped(needs)[:ATTENTION_SHOWN]]
+    needs, noted = attention(overview, now_ms), notes(overview)
     events = list(overview.events)[-EVENTS_SHOWN:]
     actions = (*overview.actions.present(now_ms)[:ACTIONS_SHOWN], *overview.actions.latest)
     return {
@@ -74,7 +73,12 @@ def sections_of(overview: Overview, timelines: Timelines, form_use: FormUse, now
             }
         },
         "attention": {
-            "all": {"count": len(needs), "items": groups, "clear": all_clear(notes(overview)).capitalize()}
+            "all": {
+                "count": len(needs),
+                "items": _groups(needs),
+                "notes": _groups(noted),
+                "clear": all_clear(noted).capitalize(),
+            }
         },
         "nodes": {row.node: vars(row) | first_release.of_node(overview, row.node) for row in node_rows(overview)},
         "stacks": stacks_of(overview),
@@ -96,6 +100,10 @@ def sections_of(overview: Overview, timelines: Timelines, form_use: FormUse, now
             for (component, instance), status in sorted(overview.components.items())
         },
     }
+
+
+def _groups(needs: Iterable[Need]) -> list[Need]:
+    return [replace(one, members=one.members[:MEMBERS_SHOWN]) for one in grouped(needs)[:ATTENTION_SHOWN]]
 
 
 def _shown(overview: Overview) -> Iterable[Key]:
@@ -136,6 +144,7 @@ def timeline_row(line: Timeline) -> dict[str, Any]:
         "why": why,
         "because": why_of(cause),
         "for_workload": cause and cause.for_workload,
+        "preallocation": bool(cause and cause.preallocation),
         "observed": line.observed,
         "message": for_people(line.message),
         "dry_run": line.dry_run,

@@ -8,7 +8,8 @@ It does no I/O: messages and the time go in. Times are UTC epoch ms of the viewe
         lines.update(delivery.decoded, now_ms, retained=delivery.retained)
 
 - What is known: `overview`, with `measures`, `history` (charts), `actions`, `relief`; and `timeline`.
-- What it means: `conditions` of one workload, `attention` for all, `sharing` of nodes, `rows` for every table.
+- What it means: `conditions` and `notes` of one workload, `attention` for all, `sharing` and `preallocation` of
+  nodes, and `rows` for every table.
 - How it is told: `steps` (each message), `decisions`, `words`. Limits are worded in `schemas.wording`.
 
 Retained and repeated messages say how things are, and make no event. Every collection has a bound; what exceeds it

@@ -7,9 +7,11 @@ from dataclasses import dataclass
 from typing import Final
 
 from components.common.presence import CONTROL_PLANE, at_odds, away
-from components.tools.overview.conditions import condition_of, note_on, presence_of, remarks_on
+from components.tools.overview.conditions import KILLS, condition_of, presence_of, remarks_on
 from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
+from components.tools.overview.notes import THROTTLED, notes_on
 from components.tools.overview.overview import Overview
+from components.tools.overview.preallocation import preallocation_by_node
 from components.tools.overview.words import dotted, in_order, joined, natural
 from schemas.enums import ConnectionState
 from schemas.limits import ROOMS
@@ -47,7 +49,7 @@ class Need:
 
 
 def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
-    """What needs attention, the gravest first.
+    """What needs attention: first what is broken, then OOM kills, then the other warnings.
 
     `now_ms` is the listener's clock, as given to `Overview.update`.
     """
@@ -62,20 +64,18 @@ def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
         *_paused(overview),
         *_dead_letters(overview, now_ms),
     ]
-    return sorted(found, key=lambda need: need.level is not Level.BAD)
+    return sorted(found, key=lambda need: (need.level is not Level.BAD, not need.key.startswith(f"{KILLS} ")))
 
 
 def notes(overview: Overview, more: Iterable[str] = ()) -> list[Need]:
     """What needs no attention, but forbids saying that all is well. `more` is what the caller knows itself."""
     told = (text for one in overview.components.values() if not away(one) for text in one.notes or ())
     doubts = [Need(text, Level.WARN, f"note {text}") for text in dict.fromkeys((*told, *more))]
-    starving = in_order(key for key, health in overview.health.items() if health.starving)
+    noted = {key: found for key in overview.workloads if (found := list(notes_on(overview, key)))}
     return doubts + [
-        Need(
-            dotted(name, node, text), Level.QUIET, f"starving {node}/{name}", node, name, "throttled and unwatched"
-        )
-        for node, name in starving
-        if (text := note_on(overview, (node, name)))
+        Need(dotted(name, node, note.text), Level.QUIET, f"{note.why} {node}/{name}", node, name, note.why)
+        for node, name in in_order(noted)
+        for note in noted[node, name]
     ]
 
 
@@ -83,7 +83,7 @@ def all_clear(noted: Collection[Need]) -> str:
     """The verdict when nothing needs attention, with these `notes`."""
     if not noted:
         return "all is well"
-    if any(one.workload is None for one in noted):
+    if any(one.why != THROTTLED for one in noted):
         return "nothing needs attention, but `piriscale status` has notes"
     who = f"{len(noted)} containers are" if len(noted) > 1 else "1 container is"
     return f"nothing needs attention, but {who} throttled"
@@ -194,7 +194,10 @@ def _workloads(overview: Overview, now_ms: int) -> Iterable[Need]:
 
 
 def _nodes(overview: Overview) -> Iterable[Need]:
-    for node, capacity in sorted(overview.nodes.items(), key=lambda entry: natural(entry[0])):
+    """Overcommitted nodes. Preallocated capacity does not count, because it is taken back when it is needed."""
+    preallocation = preallocation_by_node(overview)
+    for node, stated in sorted(overview.nodes.items(), key=lambda entry: natural(entry[0])):
+        capacity = stated.model_copy(update={"allocated": stated.allocated.less(preallocation[node].reclaimable)})
         for kind in ROOMS.values():
             used, kept, grantable = map(kind.room, (capacity.allocated, capacity.reserved, capacity.grantable))
             if used > grantable:

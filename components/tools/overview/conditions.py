@@ -2,22 +2,25 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from signal import SIGBUS
 from typing import Final
 
-from components.common.labels import LABEL_OF
 from components.common.presence import away
 from components.tools.overview.actions import OpenAction
 from components.tools.overview.decisions import proposal_of, would_meet
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE, name_bottleneck
 from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
 from components.tools.overview.newest import Key
+from components.tools.overview.notes import LARGER_SHM, notes_on
 from components.tools.overview.overview import Overview
+from components.tools.overview.preallocation import is_preallocating
 from components.tools.overview.relief import Relief
 from components.tools.overview.words import describe_indicators, dotted, joined, lasting
 from schemas.enums import ActionOutcome, ConnectionState, Reason, SyncState
 from schemas.labels import OwnPolicy
-from schemas.limits import KINDS, mismatches
+from schemas.limits import KINDS, Amount, mismatches
 from schemas.operations import ComponentStatus
+from schemas.performance import WorkloadHealth
 from schemas.resources import ResourceState
 from schemas.topics import Role
 from schemas.wording import describe, describe_actual, for_people, override_remedy, root_reason
@@ -29,6 +32,8 @@ WAITS_LONG_MS: Final = 5_000
 """An action that waits longer needs attention."""
 
 DEGRADED: Final = "degraded"
+KILLS: Final = "kills"
+"""The kind of the remark on OOM kills. It comes before everything else that is said about a workload."""
 ABSENCES: Final[dict[Reason | None, str]] = {Reason.NOT_RUNNING: "stopped", Reason.UNKNOWN_WORKLOAD: "gone"}
 """Words for a container that has no limits in force, by the reason of its state."""
 ASKED_TO_END: Final = (0, 130, 137, 143)
@@ -37,11 +42,6 @@ BY_SIGNAL: Final = 128
 """Exit codes above this tell of a signal."""
 _SILENT_ON_USE: Final = ("0.1.", "0.2.", "0.3.")
 """A MonitoringServer of these releases does not tell whom it watches by use alone."""
-_NO_EFFECT_ALONE: Final = (
-    *("priority", "factor", "reclaim", "depends_on", "scale_unit", "probe", "prometheus", "metric"),
-    *("cpu_min", "cpu_max", "memory_min", "memory_max"),
-)
-"""These labels may look as if they switched scaling on, but none of them has the container watched."""
 
 
 @dataclass(frozen=True)
@@ -92,13 +92,14 @@ def condition_of(overview: Overview, key: Key, now_ms: int) -> Condition:
     ):
         return _absent(overview, key, absence)
     found = _of_state(state, now_ms) if managed else Condition(_care_of(overview, key), Level.QUIET)
-    found = replace(found, note=note_on(overview, key) or found.note)
+    found = replace(found, note=dotted(*(note.text for note in notes_on(overview, key))))
     if key in overview.degraded:
         return _degraded(overview, key, found, now_ms)
     if found.trouble:
         return found
     action = overview.actions.on(key)
-    if action is not None and action.waiting and now_ms - action.began_ms >= WAITS_LONG_MS:
+    waits = action is not None and action.waiting and not action.status.cause.preallocation
+    if action is not None and waits and now_ms - action.began_ms >= WAITS_LONG_MS:
         return Condition("waiting", Level.WARN, _waits(action, now_ms), "waiting")
     last = overview.reliefs.get(key)
     if last is not None and last.outcome is ActionOutcome.INCONSISTENT and found.level is not Level.GOOD:
@@ -117,38 +118,17 @@ def _care_of(overview: Overview, key: Key) -> str:
     return "not scaled" if server and server.version.startswith(_SILENT_ON_USE) else "unwatched"
 
 
-def note_on(overview: Overview, key: Key) -> str:
-    """The note on a throttled container that nothing watches. It needs no attention: the limit may be meant."""
-    state, health = overview.workloads.get(key), overview.health.get(key)
-    if state is None or health is None or not health.starving:
-        return ""
-    own = state.policy or OwnPolicy()
-    if own.untouchable:
-        return "its CPU limit keeps it throttled, and it is protected"
-    idle = " and ".join(LABEL_OF[name] for name in _NO_EFFECT_ALONE if getattr(own, name) is not None)
-    return (
-        f"its CPU limit keeps it throttled, and {f'with only {idle} ' if idle else ''}nothing watches it. "
-        f'To have it scaled, add a [[policy]] with workload = "{own.name or key[1]}" and class = "service", '
-        "and run `piriscale reload`. Or create it again with the label piriscale.class=service"
-    )
-
-
 def remarks_on(overview: Overview, key: Key) -> Iterator[Remark]:
     """What the components ask a person to do about a workload. Its container may be gone."""
-    health, demand, state = overview.health.get(key), overview.demands.get(key), overview.workloads.get(key)
+    demand, state = overview.demands.get(key), overview.workloads.get(key)
     sources = overview.sources[key[0]].sources if key[0] in overview.sources else ()
     broken = [source for source in sources if source.error and source.workload_id == key[1]]
-    if health is not None and health.oom_kills:
-        kills = f"{health.oom_kills} OOM kill{'s' * (health.oom_kills > 1)}: raise its memory limit"
-        yield Remark("kills", for_people(health.attention or kills), "OOM kills")
-    elif health is not None and health.attention and health.takes_all:
-        yield Remark("cpu", health.attention, "takes all CPU")
-    elif health is not None and health.attention and not (broken or health.starving):
-        # A broken source has the better remedy. Throttling is a note, though an older server asks for attention.
-        yield Remark("samples", for_people(health.attention), "a threshold without samples")
+    if key in overview.health:
+        yield from _on_health(overview.health[key], has_broken_source=bool(broken))
     if _crashed(overview, key) and not overview.measures.absence_of(key):
         code = overview.measures.exit_code_of(key)
-        yield Remark("crash", f"it crashed with exit code {code}, and was started again: see its log", "crashed")
+        text = f"it crashed with exit code {code}, and was started again: see its log"
+        yield Remark("crash", text + _on_sigbus(code), "crashed")
     if demand is not None and demand.attention:
         yield Remark("demand", for_people(demand.attention), "its demand needs attention")
     for source in broken:
@@ -160,6 +140,21 @@ def remarks_on(overview: Overview, key: Key) -> Iterator[Remark]:
         yield Remark("override", remedy, "an override hides a unit's limit")
     if state is not None and state.policy is not None:
         yield from _on_labels(state.policy)
+
+
+def _on_health(health: WorkloadHealth, *, has_broken_source: bool) -> Iterator[Remark]:
+    if health.oom_kills:
+        kills = f"{health.oom_kills} OOM kill{'s' * (health.oom_kills > 1)}: raise its memory limit"
+        yield Remark(KILLS, for_people(health.attention or kills), "OOM kills")
+    elif health.attention and health.takes_all:
+        yield Remark("cpu", health.attention, "takes all CPU")
+    elif health.attention and not (has_broken_source or health.starving):
+        # A broken source has the better remedy. Throttling is a note, though an older server asks for attention.
+        yield Remark("samples", for_people(health.attention), "a threshold without samples")
+
+
+def _on_sigbus(code: int | None) -> str:
+    return f". SIGBUS often means that /dev/shm was full: {LARGER_SHM}" if code == BY_SIGNAL + SIGBUS else ""
 
 
 def _on_labels(own: OwnPolicy) -> Iterator[Remark]:
@@ -186,11 +181,19 @@ def _absent(overview: Overview, key: Key, absence: str) -> Condition:
     code = state.exit_code if code is None else code  # the container is gone
     told = for_people(state.message or "") if state.actual is None else ""
     told = told or (absence if code is None else f"{absence} with exit code {code}")
+    if killed := overview.ended_by_oom_kill(key):
+        told = f"it was OOM-killed: {told}"
     if _crashed(overview, key):
-        return Condition(absence, Level.WARN, told, "crashed", in_force=False)
-    if state.desired is not None and code != 0:
-        return Condition(absence, Level.WARN, told, in_force=False)
+        return Condition(absence, Level.WARN, told + _on_sigbus(code), "crashed", in_force=False)
+    if state.desired is not None and code != 0 and (killed or not _only_preallocated(overview, key)):
+        return Condition(absence, Level.WARN, told, "OOM-killed" if killed else "", in_force=False)
     return Condition(absence, Level.QUIET, in_force=False, note="" if told == absence else told)
+
+
+def _only_preallocated(overview: Overview, key: Key) -> bool:
+    """Whether a workload has desired limits only because of preallocation."""
+    demand = overview.demands.get(key)
+    return demand is not None and is_preallocating(demand) and demand.extra == Amount()
 
 
 def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Condition:

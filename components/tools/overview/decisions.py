@@ -30,8 +30,16 @@ def changed(before: Limits | None, after: Limits | None, target: Limits | None) 
 
 
 def for_whom(change: str, cause: Cause | None) -> str:
-    """A change with the workload that it is made for: "CPU 1.6 → 1, for camera"."""
-    return f"{change}, for {cause.for_workload}" if change and cause and cause.for_workload else change
+    """A change with what it is made for: "CPU 1.6 → 1, for camera", or "CPU 0.1 → 0.4 (preallocation)"."""
+    if not change or cause is None:
+        return change
+    change += " (preallocation)" if cause.preallocation else ""
+    return f"{change}, for {cause.for_workload}" if cause.for_workload else change
+
+
+def name_of_cause(cause: Cause) -> str:
+    """The type of a cause, for people. On the wire a preallocation has the type RESTORE, which would mislead."""
+    return "PREALLOCATION" if cause.preallocation else cause.type
 
 
 def why_of(cause: Cause | None) -> str:

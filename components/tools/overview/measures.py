@@ -22,6 +22,8 @@ class _Node:
     frozen: frozenset[str] = frozenset()
     """The containers under `podman pause`."""
     units: dict[str, UnitReport] = field(default_factory=dict)
+    oom_killed: frozenset[str] = frozenset()
+    """The stopped containers whose last run ended by an OOM kill."""
 
 
 class Measures:
@@ -73,6 +75,10 @@ class Measures:
         """Whether a container is under `podman pause`."""
         return key[0] in self._nodes and key[1] in self._nodes[key[0]].frozen
 
+    def was_oom_killed(self, key: Key) -> bool:
+        """Whether a container is stopped, and its last run ended by an OOM kill."""
+        return key[0] in self._nodes and key[1] in self._nodes[key[0]].oom_killed
+
     @property
     def unmeasured(self) -> bool:
         """Whether the first sample of some container is still to come."""
@@ -98,8 +104,11 @@ class Measures:
             names = {one.workload_id: one.stable_name for one in snapshot.containers if one.stable_name}
             frozen = frozenset(one.workload_id for one in snapshot.containers if one.paused)
             units = {one.workload_id: one.unit for one in snapshot.containers if one.unit}
+            killed = frozenset(
+                one.workload_id for one in snapshot.containers if one.oom_killed and not one.running
+            )
             self._nodes[node] = _Node(
-                known.aliases, None if snapshot.truncated else runs, codes, names, frozen, units
+                known.aliases, None if snapshot.truncated else runs, codes, names, frozen, units, killed
             )
         for name in {*runs, *(name for on, name in self.uses if on == node and not snapshot.truncated)}:
             if not runs.get(name):  # no measure outlives its container

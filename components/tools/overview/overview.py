@@ -24,7 +24,15 @@ from schemas.message import Message
 from schemas.metrics import AppMetrics, AppValue, ContainerMetrics, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus, DeadLetter
-from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState, WorkloadHealth
+from schemas.performance import (
+    PerfDegraded,
+    PerfEffect,
+    PerfOutcome,
+    PerfRecovered,
+    PerfState,
+    WatchedBy,
+    WorkloadHealth,
+)
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import NodeLoans, ScalingAction, ScalingControl, ScalingStatus, SignedAction, VehicleMode
 from schemas.sizing import Recommendation
@@ -212,6 +220,26 @@ class Overview:
     def pause_of(self, key: Key) -> Pause | None:
         """The pause that holds back automatic scaling of a workload, as far as it is known."""
         return pause_of(self.pauses, *key, self.measures.stable_name_of(key))
+
+    def name_of(self, given: str, node: str | None = None) -> str:
+        """The name of the container that a name, stable name or full id means, on one node or on any."""
+        names = {self.measures.name_of(one, given) for one in self.nodes if node in (None, one)} - {given}
+        is_own_name = any(name == given and node in (None, on) for on, name in self.workloads)
+        return names.pop() if len(names) == 1 and not is_own_name else given
+
+    def is_service(self, key: Key) -> bool:
+        """Whether somebody waits for a workload: it has that class, or a threshold on a metric of its own."""
+        health = self.health.get(key)
+        return health is not None and (bool(health.watched) or health.watched_by == WatchedBy.KERNEL)
+
+    def ended_by_oom_kill(self, key: Key) -> bool:
+        """Whether a container does not run because the kernel killed it for lack of memory."""
+        state = self.workloads.get(key)
+        return self.measures.was_oom_killed(key) or bool(state and state.oom_killed and state.actual is None)
+
+    def has_oom_kills(self, key: Key) -> bool:
+        """Whether a container, or one of its processes, was lately killed for lack of memory."""
+        return self.ended_by_oom_kill(key) or (key in self.health and self.health[key].oom_kills > 0)
 
     def thresholds_of(self, key: Key) -> dict[str, float]:
         """The thresholds on a workload's own metrics, by metric."""

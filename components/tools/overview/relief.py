@@ -45,6 +45,8 @@ def relieved(
 ) -> Relief:
     """What is known after one more message; `in_force` are the workload's limits at this moment."""
     match message:
+        case ScalingAction() | ScalingStatus() if message.cause.preallocation:
+            return known  # it answers no degradation, and must not hide the scaling that did
         case PerfDegraded() if message.episode_id != known.episode_id:
             return Relief(message.episode_id)
         case ScalingAction(dry_run=False) if message.action_id != known.action_id:

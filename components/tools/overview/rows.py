@@ -7,15 +7,17 @@ from typing import Final
 from components.common.presence import away
 from components.tools.overview.conditions import (
     DEGRADED,
+    KILLS,
     Condition,
+    Remark,
     condition_of,
-    note_on,
     presence_of,
     remarks_on,
 )
 from components.tools.overview.events import Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
+from components.tools.overview.preallocation import preallocation_by_node
 from components.tools.overview.sharing import Share, busy_millicores, share_of
 from components.tools.overview.words import (
     describe_loans,
@@ -29,6 +31,7 @@ from components.tools.overview.words import (
     number,
     within,
 )
+from schemas.diagnosis import Bottleneck
 from schemas.enums import SyncState
 from schemas.kinds import Kind
 from schemas.limits import ROOMS, Amount, Limits
@@ -73,6 +76,10 @@ class NodeRow:
     """For each kind in `ROOMS`: what is allocated. Its text says what is free: "2.2 of 8". Empty: not known."""
     used: dict[str, str]
     """For each kind in `ROOMS`: what the whole machine uses, "7.9 of 8". Empty: not known."""
+    reclaimable: dict[str, str]
+    """For the kinds in `ROOMS` that are preallocated: how much, "1.2". It is allocated, but yields to anybody."""
+    not_preallocated: str
+    """The workloads that got no preallocation, in a sentence; empty: there are none."""
 
 
 @dataclass(frozen=True)
@@ -108,12 +115,14 @@ class WorkloadRow:
     holds: str
     """Why it is not scaled automatically, such as "paused" or "only observed"; empty: it is."""
     plain_state: str
-    """Its state without the protocol's terms: "late", "in time", "background"."""
+    """Its state without the protocol's terms: "late", "in time", "background". Every view shows this word."""
+    chart: str
+    """The kind in `ROOMS` that explains its state best, and whose chart is opened first."""
 
 
 def node_rows(overview: Overview) -> Iterator[NodeRow]:
     """All known nodes, in natural order."""
-    agents = overview.instances(Role.NODE_AGENT)
+    agents, preallocation = overview.instances(Role.NODE_AGENT), preallocation_by_node(overview)
     for node in sorted({*agents, *overview.nodes, *overview.infos}, key=natural):
         agent, info, capacity = presence_of(agents.get(node)), overview.infos.get(node), overview.nodes.get(node)
         simulated, runtime = info is not None and info.simulated, "simulated"
@@ -123,7 +132,10 @@ def node_rows(overview: Overview) -> Iterator[NodeRow]:
         rooms = {name: _allocated(kind, capacity) for name, kind in ROOMS.items()} if capacity else {}
         load = overview.measures.loads.get(node) if node in agents and not away(agents[node]) else None
         used = _load(load) if load else {}
-        yield NodeRow(node, agent.word, agent.level, runtime if info else "", simulated, rooms, used)
+        amounts = {name: kind.room(preallocation[node].reclaimable) for name, kind in ROOMS.items()}
+        reclaimable = {name: ROOMS[name].plain(amount) for name, amount in amounts.items() if amount}
+        runtime, got_none = runtime if info else "", preallocation[node].who_got_none
+        yield NodeRow(node, agent.word, agent.level, runtime, simulated, rooms, used, reclaimable, got_none)
 
 
 def _load(load: NodeMetrics) -> dict[str, str]:
@@ -155,9 +167,7 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
     loans = describe_loans(overview.loans.get(key[0]), key[1])
     strain = describe_strain(use) if isinstance(use, Strain) else ""
     share = share_of(overview.demands.get(key), actual)
-    remarks = [remark.text for remark in remarks_on(overview, key)]
-    holds = "paused" if overview.pause_of(key) else "only observed" if share.observed else ""
-    holds = "frozen by podman" if overview.measures.is_frozen(key) else holds
+    remarks, holds = list(remarks_on(overview, key)), _holds(overview, key, share)
     watched = overview.health[key].watched if key in overview.health else ()
     advice = overview.recommendations.get(key)
     need = (overview.demands[key].need if key in overview.demands else None) or Limits()
@@ -171,8 +181,8 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
             for name, kind in ROOMS.items()
         },
         f"{number(app.latency_ms)} ms" if app is not None and app.latency_ms is not None else "",
-        dotted(condition.trouble, *remarks),
-        dotted(condition.note, share.brief, done, loans, strain, holds, share.not_borrowing),
+        _trouble(condition, remarks),
+        dotted(condition.note, share.brief, share.preallocated, done, loans, strain, holds, share.not_borrowing),
         describe(state.desired),
         describe_actual(actual, state.desired),
         share,
@@ -182,25 +192,54 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
         {name: ROOMS[name].plain(value) for name, value in need.numbers.items() if name in ROOMS},
         holds,
         _plain_state(overview, key, condition, has_remarks=bool(remarks)),
+        _chart(overview, key),
     )
 
 
+def _holds(overview: Overview, key: Key, share: Share) -> str:
+    if overview.measures.is_frozen(key):
+        return "frozen by podman"
+    return "paused" if overview.pause_of(key) else "only observed" if share.observed else ""
+
+
+def _trouble(condition: Condition, remarks: list[Remark]) -> str:
+    """OOM kills come first. A stop or a slow answer may only be their consequence."""
+    kills = (one.text for one in remarks if one.kind == KILLS)
+    return dotted(*kills, condition.trouble, *(one.text for one in remarks if one.kind != KILLS))
+
+
+def _chart(overview: Overview, key: Key) -> str:
+    diagnoses = overview.demands[key].diagnoses if key in overview.demands else None
+    short_of_memory = bool(
+        diagnoses and diagnoses[0].bottleneck in (Bottleneck.MEMORY_LIMIT, Bottleneck.PAGE_CACHE)
+    )
+    return "memory_limit" if short_of_memory or overview.has_oom_kills(key) else "cpu_limit"
+
+
 def _plain_state(overview: Overview, key: Key, condition: Condition, *, has_remarks: bool) -> str:
-    health, demand = overview.health.get(key), overview.demands.get(key)
-    watched = health.watched if health else ()
-    service = health is not None and health.watched_by == WatchedBy.KERNEL
+    if overview.ended_by_oom_kill(key):
+        return "OOM-killed"
+    if overview.has_oom_kills(key):
+        return "OOM kills"
     if condition.word == DEGRADED:
+        service = key in overview.health and overview.health[key].watched_by == WatchedBy.KERNEL
         late = service or any(one.is_app_metric for one in overview.degraded[key].indicators)
         return "late" if late else "held back"
     if condition.trouble or not condition.in_force:
         return _PLAIN_TROUBLE.get(condition.word, condition.word.lower().replace("_", " "))
-    if not all(one.fresh for one in watched):
+    return _state_of_running(overview, key, condition, has_remarks=has_remarks)
+
+
+def _state_of_running(overview: Overview, key: Key, condition: Condition, *, has_remarks: bool) -> str:
+    """The word for a container that runs with its desired limits, and is not degraded."""
+    health, demand = overview.health.get(key), overview.demands.get(key)
+    if health is not None and not all(one.fresh for one in health.watched):
         return "no samples"
     if has_remarks:
         return "needs attention"
-    if note_on(overview, key):
+    if health is not None and health.starving:
         return "held back"
-    if (watched or service) and not all(map(away, overview.instances(Role.MONITORING_SERVER).values())):
+    if overview.is_service(key) and not all(map(away, overview.instances(Role.MONITORING_SERVER).values())):
         return "in time"
     if demand and demand.borrowed is not None:
         return "background"

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Final, Literal, NamedTuple
 
 from components.tools.overview.overview import Overview
+from components.tools.overview.preallocation import describe_preallocation, explain_preallocation
 from components.tools.overview.words import dotted, listed, natural
 from schemas.allocation import WorkloadDemand
 from schemas.kinds import Kind
@@ -31,18 +32,22 @@ class Share:
     priority: int | None = None
     observed: bool = False
     cpu_note: str = ""
-    """What a part of its CPU limit is: "headroom 0.6" or "borrowed 1.2"."""
+    """What a part of its CPU limit is: "headroom 0.6 CPU" or "borrowed 1.2 CPU"."""
     peak_need: str = ""
     """With the state of the law: "0.7 CPU · ready"."""
     not_borrowing: str = ""
     """Why a background job is treated as an ordinary one."""
+    preallocated: str = ""
+    """What it got by preallocation, or that it got none: "preallocated 0.3 CPU, 192 MiB"; empty: it is off."""
+    preallocation: str = ""
+    """The same in full, with the target and the reason why it has less."""
 
 
 @dataclass(frozen=True)
 class Slice:
     """A part of a node's CPU or memory."""
 
-    kind: Literal["own", "extra", "other", "reserved", "free", "headroom", "borrowed"]
+    kind: Literal["own", "extra", "other", "reserved", "free", "headroom", "borrowed", "preallocated"]
     workload: str | None
     amount: int
     """Millicores or MiB."""
@@ -67,6 +72,8 @@ def share_of(demand: WorkloadDemand | None, actual: Limits | None) -> Share:
         if demand.peak_need
         else "",
         for_people(demand.not_borrowing or ""),
+        describe_preallocation(demand),
+        explain_preallocation(demand),
     )
 
 
@@ -78,7 +85,7 @@ def _cpu_note(demand: WorkloadDemand) -> str:
     if demand.not_borrowing:
         return "does not borrow"
     parts = {"headroom": demand.headroom, "borrowed": demand.borrowed}
-    return ", ".join(f"{word} {CPU.plain(millicores)}" for word, millicores in parts.items() if millicores)
+    return ", ".join(f"{word} {CPU.words(millicores)}" for word, millicores in parts.items() if millicores)
 
 
 def _brief(name: str, demand: WorkloadDemand, actual: Limits | None) -> str:
@@ -102,11 +109,12 @@ class _Held(NamedTuple):
     own: int
     extra: int
     headroom: int = 0
+    preallocated: int = 0
 
     def with_headroom(self, headroom: int) -> "_Held":
         """Headroom is taken out of the extra first."""
         rest = max(0, self.own + self.extra - headroom)
-        return _Held(min(self.own, rest), max(0, rest - self.own), self.own + self.extra - rest)
+        return _Held(min(self.own, rest), max(0, rest - self.own), self.own + self.extra - rest, self.preallocated)
 
 
 def stacks_of(overview: Overview) -> dict[str, dict[str, list[Slice]]]:
@@ -169,8 +177,9 @@ def _held(overview: Overview, name: str) -> defaultdict[str, dict[str, _Held]]:
             demand = overview.demands.get(key)
             if demand and _borrowed(kind, demand):
                 limit = min(limit, demand.baseline.number(name) or limit)
-            extra = min(limit, kind.room(demand.extra)) if demand else 0
-            held[state.node][state.workload_id] = _Held(limit - extra, extra)
+            ahead = min(limit, kind.room(demand.preallocated)) if demand and demand.preallocated else 0
+            extra = min(limit - ahead, kind.room(demand.extra)) if demand else 0
+            held[state.node][state.workload_id] = _Held(limit - ahead - extra, extra, preallocated=ahead)
     return held
 
 
@@ -181,11 +190,12 @@ def _stack(kind: Kind, node: NodeCapacity, held: dict[str, _Held]) -> list[Slice
     counted = min(1.0, allocated / (limits or 1))  # a pod's members count as the pod's limit at most
     slices = []
     for name in sorted(shown, key=natural):
-        own, extra, headroom = held[name]
+        own, extra, headroom, ahead = held[name]
         slices += [
             Slice("own", name, round(own * counted), f"{name} {kind.plain(own)}"),
             Slice("extra", name, round(extra * counted), f"{name} +{kind.plain(extra)}"),
             Slice("headroom", name, round(headroom * counted), f"{name} headroom {kind.plain(headroom)}"),
+            Slice("preallocated", name, round(ahead * counted), f"{name} preallocated {kind.plain(ahead)}"),
         ]
     other = max(0, allocated - limits)  # smaller workloads, those without a limit, and reservations
     slices += [

@@ -4,8 +4,8 @@ from dataclasses import dataclass
 from typing import Final, get_args
 
 from components.tools.overview.decisions import (
-    for_whom,
     is_observed,
+    name_of_cause,
     proposal_of,
     result_of,
     verdict_of,
@@ -47,7 +47,7 @@ from schemas.resources import (
     ValidateReply,
     ValidateRequest,
 )
-from schemas.scaling import ScalingAction, ScalingControl, ScalingStatus, VehicleMode
+from schemas.scaling import Cause, ScalingAction, ScalingControl, ScalingStatus, VehicleMode
 from schemas.topics import Role, topic_of
 from schemas.wording import describe, describe_actual, describe_amount, for_people
 
@@ -199,7 +199,9 @@ def _of_performance(one: _Performance) -> _Words:
         case PerfDegraded() | PerfRecovered():
             use = f"uses {describe_amount(within(one.usage, one.limits))}" if one.usage else ""
             limits = f"of {describe_actual(one.limits)}" if one.limits else ""
-            text = listed(describe_indicators(one.indicators), joined(use, limits))
+            kills = one.strain.oom_kills if isinstance(one, PerfDegraded) and one.strain else None
+            killed = f"{kills} OOM kill{'s' * (kills > 1)}" if kills else ""
+            text = listed(killed, describe_indicators(one.indicators), joined(use, limits))
             if isinstance(one, PerfDegraded):
                 return "degraded", text, Level.WARN
             ending = one.ending or Ending.RECOVERED
@@ -217,15 +219,17 @@ def _of_action(one: _Action, why: str) -> _Words:
         case ScalingAction():
             before = f"{describe(one.current.only(set(one.target.by_name)))} →" if one.current else ""
             waits = f", waits up to {one.wait_s:g} s for capacity" if one.on_shortage is OnShortage.WAIT else ""
-            text = joined(before, describe(one.target), f"({one.cause.type}{waits})")
-            text = listed(for_whom(text, one.cause), why_of(one.cause))
+            text = joined(before, describe(one.target), f"({name_of_cause(one.cause)}{waits})")
+            text += f", for {one.cause.for_workload}" if one.cause.for_workload else ""
+            text = listed(text, why_of(one.cause))
             return "dry run requested" if one.dry_run else "action requested", text, Level.BUSY
         case Reconcile():
             text = f"{describe(one.desired)} again, generation {one.generation} ({one.cause})"
             return "reconcile requested", text, Level.WARN
         case ScalingStatus() if one.outcome is not None:
             now = f"now {describe_actual(one.actual, one.desired)}" if one.actual and not one.dry_run else ""
-            return f"{one.outcome}{' (dry run)' * one.dry_run}", listed(why, now), LEVEL_OF_OUTCOME[one.outcome]
+            kind = " (dry run)" if one.dry_run else " (preallocation)" if one.cause.preallocation else ""
+            return f"{one.outcome}{kind}", listed(why, now), level_of_outcome(one.outcome, one.cause)
         case ScalingStatus():
             by = f"for {one.asked_by}" if one.asked_by and one.phase is Phase.ACCEPTED else ""
             return str(one.phase), joined(why, by), Level.WARN if one.phase is Phase.WAITING else Level.BUSY
@@ -269,6 +273,13 @@ def _of_update(one: _Update, why: str) -> _Words:
             return title, joined(one.verdict, why), LEVEL_OF_VERDICT[one.verdict]
         case ResourceState():
             return str(one.sync_state), why, LEVEL_OF_STATE[one.sync_state]
+
+
+def level_of_outcome(outcome: ActionOutcome | EventOutcome, cause: Cause | None) -> Level:
+    """A refused preallocation is no warning, because nobody needed that capacity."""
+    if cause is not None and cause.preallocation and outcome == ActionOutcome.REJECTED:
+        return Level.QUIET
+    return LEVEL_OF_OUTCOME[outcome]
 
 
 def level_of_effect(effect: PerfEffect) -> Level:

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from components.tools.overview.decisions import BY_PEOPLE, proposal_of
-from components.tools.overview.events import LEVEL_OF_OUTCOME, Level
-from components.tools.overview.steps import ChainMessage, Step, ids_of, level_of_effect, step_of
+from components.tools.overview.events import Level
+from components.tools.overview.steps import ChainMessage, Step, ids_of, level_of_effect, level_of_outcome, step_of
 from schemas.codec import Decoded
 from schemas.enums import ActionOutcome, EventOutcome, Phase, Reason
 from schemas.limits import Limits
@@ -85,7 +85,7 @@ class Timeline:
             return Level.QUIET
         if self.effect is not None and level_of_effect(self.effect) is Level.WARN:
             return Level.WARN
-        return Level.BUSY if self.outcome is None else LEVEL_OF_OUTCOME[EventOutcome(self.outcome)]
+        return Level.BUSY if self.outcome is None else level_of_outcome(EventOutcome(self.outcome), self.asked_for)
 
     @property
     def took_ms(self) -> float | None:

@@ -7,14 +7,21 @@ import pytest
 from rich.cells import cell_len
 from rich.console import Console
 
+from components.common.http_settings import FormUse
 from components.common.settings import Settings
 from components.tools.cli.commands.status import Selection, show
 from components.tools.cli.screen import console
+from components.tools.dashboard.picture import sections_of
 from components.tools.overview.overview import Overview
+from components.tools.overview.timeline import Timelines
 from schemas.enums import Phase, Reason, SyncState
 from schemas.labels import OwnPolicy
+from schemas.performance import PerfState
 from schemas.scaling import VehicleMode
-from tests.cli.fleet import NOW_MS, action, picture, status, use, well, workload
+from schemas.topics import Role
+from tests.cli.fleet import NOW_MS, action, component, picture, status, use, well, workload
+from tests.cli.system import Configuration
+from tests.overview.shared_node import SLOW, about, between_peaks, oom_killed
 from tests.pullpiri.garage import NAVIGATION
 
 
@@ -122,7 +129,7 @@ def test_what_is_used_stands_beside_what_is_in_force() -> None:
     lines = printed(picture([*well("hpc-1"), workload("cam"), use("hpc-1", cam=1500)]))
 
     (row,) = [line for line in lines if " cam " in line]
-    assert " ".join(row.split()[:3]) == "hpc-1 cam SYNCHRONIZED"
+    assert " ".join(row.split()[:3]) == "hpc-1 cam running"
     assert row.endswith("  1.5 of 2  150 of 512 MiB")
 
 
@@ -195,3 +202,51 @@ def test_the_policies_shown_are_those_of_the_present_mode_and_of_the_models(tmp_
         assert told in text
     elsewhere = Settings.model_validate({**body, "pullpiri": {"models": [tmp_path / "absent"]}})
     assert "without Pullpiri's models" in " ".join(printed(seen, settings=elsewhere))
+
+
+@pytest.mark.parametrize("wide", [False, True])
+def test_status_uses_the_words_of_the_page_for_each_state(wide: bool) -> None:
+    late = PerfState(episode_id="p", since=1, indicators=SLOW, **about("camera"))
+    seen = picture([*between_peaks(), late, *oom_killed("redis"), workload("nav", SyncState.FAILED)])
+    page = sections_of(seen, Timelines(), FormUse.SCALE, NOW_MS)["workloads"]
+    lines = printed(seen, selection=Selection(wide=wide))
+    table = " ".join(" ".join(lines[lines.index("workloads") :]).split())
+
+    assert {row["plain_state"] for row in page.values()} == {"late", "background", "OOM-killed", "scaling failed"}
+    for row in page.values():
+        assert f"{row['workload']} {row['plain_state']} " in table
+
+
+@pytest.mark.parametrize(
+    ("policy", "told"),
+    [
+        ({}, True),
+        ({"restore_after_s": 60}, False),
+        ({"class": "background"}, False),
+    ],
+)
+def test_a_service_keeps_its_cpu_for_an_hour_unless_its_policy_says_otherwise(policy, told) -> None:
+    settings = Settings.model_validate({"policy": [{"workload": "camera", **policy}]})
+    text = "\n".join(printed(picture(between_peaks()), settings=settings))
+
+    assert text.count("restore_after_s 3600 for its CPU") == told
+    assert "restore_after_s 60 (3600 for the CPU of a service)" in text
+
+
+def test_a_note_of_the_configuration_is_shown_once() -> None:
+    reported = component(Role.POLICY_MANAGER).model_copy(update={"notes": ("policy 2 can never match",)})
+    settings = Settings().warned((), ["policy 2 can never match", "threshold 3 can never match"])
+
+    assert printed(picture([*well("hpc-1"), reported]), settings=settings)[1:4] == [
+        "  note: policy 2 can never match",
+        "  note: threshold 3 can never match",
+        "",
+    ]
+
+
+def test_a_bare_name_selects_a_workload_and_a_typo_is_not_called_well(system: Configuration) -> None:
+    named, typo = system.cli("status", "sim-2"), system.cli("status", "sim-22")
+
+    assert "sim-2 " in named.stdout and "sim-1" not in named.stdout
+    assert "no workload is called sim-22" in typo.stdout and "all is well" not in typo.stdout
+    assert system.cli("status", "sim-1", "--workload", "sim-2").exit_code == 2

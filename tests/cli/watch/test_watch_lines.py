@@ -117,3 +117,12 @@ def test_what_strangers_sent_cannot_pretend_to_be_a_line(capsys: pytest.CaptureF
     )
 
     assert len(capsys.readouterr().out.splitlines()) == 1
+
+
+def test_with_a_bare_name_only_that_workload_is_told(system: Configuration) -> None:
+    with system.child("watch", "sim-3") as child:
+        lines_until(child, "all is well")
+        for name in ("sim-1", "sim-3"):
+            assert system.cli("scale", name, "--cpu", "442m").exit_code == 0
+        lines = lines_until(child, "COMPLETED")
+    assert all("sim-3 on" in line for line in lines)

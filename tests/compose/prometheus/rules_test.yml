@@ -255,6 +255,76 @@ tests:
                 14.4GiB are allocated and 1.6GiB reserved for the system. The next scaling may be refused.
               runbook: components/docs/observing.md#alerts
 
+  - name: a node that is full only of preallocation, and one that is short even without it
+    interval: 1m
+    input_series:
+      - series: 'piriscale_node_capacity_cores{node="hpc-1",kind="total"}'
+        values: 8x20
+      - series: 'piriscale_node_capacity_cores{node="hpc-1",kind="available"}'
+        values: 0.2x20
+      - series: 'piriscale_node_capacity_cores{node="hpc-1",kind="allocated"}'
+        values: 7x20
+      - series: 'piriscale_node_capacity_cores{node="hpc-1",kind="reserved"}'
+        values: 0.8x20
+      - series: 'piriscale_preallocated_cpu_cores{node="hpc-1",workload="web"}'
+        values: 0.2x20
+      - series: 'piriscale_preallocated_cpu_cores{node="hpc-1",workload="db"}'
+        values: 0.1x20
+      - series: 'piriscale_node_capacity_bytes{node="hpc-1",kind="total"}'
+        values: 17179869184x20
+      - series: 'piriscale_node_capacity_bytes{node="hpc-1",kind="available"}'
+        values: 268435456x20
+      - series: 'piriscale_node_capacity_bytes{node="hpc-1",kind="allocated"}'
+        values: 15837691904x20
+      - series: 'piriscale_node_capacity_bytes{node="hpc-1",kind="reserved"}'
+        values: 1073741824x20
+      - series: 'piriscale_preallocated_memory_bytes{node="hpc-1",workload="web"}'
+        values: 536870912x20
+      - series: 'piriscale_preallocated_memory_bytes{node="hpc-1",workload="db"}'
+        values: 268435456x20
+      - series: 'piriscale_node_capacity_cores{node="hpc-2",kind="total"}'
+        values: 8x20
+      - series: 'piriscale_node_capacity_cores{node="hpc-2",kind="available"}'
+        values: 0.2x20
+      - series: 'piriscale_node_capacity_cores{node="hpc-2",kind="allocated"}'
+        values: 7x20
+      - series: 'piriscale_node_capacity_cores{node="hpc-2",kind="reserved"}'
+        values: 0.8x20
+      - series: 'piriscale_preallocated_cpu_cores{node="hpc-2",workload="web"}'
+        values: 0.1x20
+      - series: 'piriscale_preallocated_cpu_cores{node="hpc-2",workload="db"}'
+        values: 0x20
+      - series: 'piriscale_node_capacity_bytes{node="hpc-2",kind="total"}'
+        values: 17179869184x20
+      - series: 'piriscale_node_capacity_bytes{node="hpc-2",kind="available"}'
+        values: 268435456x20
+      - series: 'piriscale_node_capacity_bytes{node="hpc-2",kind="allocated"}'
+        values: 15837691904x20
+      - series: 'piriscale_node_capacity_bytes{node="hpc-2",kind="reserved"}'
+        values: 1073741824x20
+      - series: 'piriscale_preallocated_memory_bytes{node="hpc-2",workload="web"}'
+        values: 134217728x20
+      - series: 'piriscale_preallocated_memory_bytes{node="hpc-2",workload="db"}'
+        values: 0x20
+    alert_rule_test:
+      - alertname: PiriscaleCapacityShort
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: hpc-2, resource: cpu}
+            exp_annotations:
+              summary: Node hpc-2 has hardly any CPU left to give
+              description: >-
+                For more than 10 minutes less than 5 % of the CPU of hpc-2 has been available: 2.5% of 8 cores, of which
+                7 are allocated and 0.8 reserved for the system. The next scaling may be refused.
+              runbook: components/docs/observing.md#alerts
+          - exp_labels: {severity: warning, node: hpc-2, resource: memory}
+            exp_annotations:
+              summary: Node hpc-2 has hardly any memory left to give
+              description: >-
+                For more than 10 minutes less than 5 % of the memory of hpc-2 has been available: 1.562% of 16GiB, of which
+                14.75GiB are allocated and 1GiB reserved for the system. The next scaling may be refused.
+              runbook: components/docs/observing.md#alerts
+
   - name: refusals for shortage, and for other reasons
     interval: 1m
     input_series:

@@ -73,6 +73,7 @@ def test_every_kind_of_decision_is_shown_before_there_is_one(tmp_path: Path):
         "RETURN",
         "MODE",
         "STARTUP_BOOST",
+        "PREALLOCATE",
         *Reason,
     }
     assert {kind for kind, count in decided.items() if count} == {"AT_MAXIMUM"}

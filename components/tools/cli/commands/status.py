@@ -14,7 +14,7 @@ from rich.text import Text
 from components.common.presence import away
 from components.common.settings import Settings
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
-from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK
+from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, UsageError
 from components.tools.cli.journals import add_journals
 from components.tools.cli.options import Configured, Json, Needs, Scope
 from components.tools.cli.policies import model_warnings, show_policies
@@ -23,7 +23,7 @@ from components.tools.overview.attention import Need, all_clear, attention, grou
 from components.tools.overview.conditions import presence_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
-from components.tools.overview.rows import node_rows, workload_row
+from components.tools.overview.rows import NodeRow, node_rows, workload_row
 from components.tools.overview.sharing import share_of
 from components.tools.overview.words import describe_pace, describe_threshold, dotted, in_order, joined
 from schemas.limits import ROOMS
@@ -38,6 +38,8 @@ WORKLOADS_MAX: Final = 30
 """With more workloads, a terminal lists only those in need, unless a node or a workload is asked for."""
 MEASURED_WITHIN_S: Final = 1.2
 """Agents measure every second, by default."""
+
+OnlyWorkload = Annotated[str | None, typer.Argument(metavar="[WORKLOAD]", help="Only this one; as --workload.")]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -58,17 +60,21 @@ class Selection:
 
 def status(
     settings: Configured,
+    name: OnlyWorkload = None,
+    *,
     node: Scope = None,
     workload: Scope = None,
     needs: Needs = False,
     as_json: Json = False,
-    *,
     wide: Annotated[bool, typer.Option("--wide", help="Also sharing, policies, actions and components.")] = False,
 ) -> int:
     """Show what needs attention, and everything at a glance.
 
     Exit code 1 when something needs attention; with --json it is 0.
     """
+    if name and workload and name != workload:
+        raise UsageError(f"two workloads are named, {name} and {workload}; name only one")
+    workload = name or workload
     topics = subscriptions_to(*RETAINED, ScalingStatus, DeadLetter)
     with Session(settings.broker, (*topics, *subscriptions_to(ContainerMetrics, NodeMetrics, qos=0))) as session:
         overview = session.overview()
@@ -79,11 +85,9 @@ def status(
     if as_json:
         print(json.dumps(overview.document()), flush=True)
         return EXIT_OK
-    names = {
-        overview.measures.name_of(one, workload) for one in overview.nodes if workload and node in (None, one)
-    }
-    workload = names.pop() if len(names) == 1 else workload
-    selection = Selection(node=node, workload=workload, needs=needs, wide=wide)
+    selection = Selection(
+        node=node, workload=workload and overview.name_of(workload, node), needs=needs, wide=wide
+    )
     return EXIT_OK if show(overview, console(), settings, selection) else EXIT_FAILURE
 
 
@@ -102,7 +106,7 @@ def show(overview: Overview, screen: Console, settings: Settings, selection: Sel
     _tables(overview, screen, selection, keys, brief=brief)
     if selection.wide and not selection.needs:
         _details(overview, screen, settings, selection, keys, brief=brief)
-    if late := next((name for node, name in keys if (node, name) in overview.degraded), None):
+    if late := next((name for node, name in keys if _has_a_why(overview, (node, name))), None):
         screen.print(f"`piriscale why {late}` tells the cause and the remedy", style="dim")
     scrolled_away = screen.is_terminal and not selection.needs and (selection.wide or brief)
     if wrong and scrolled_away:
@@ -110,14 +114,21 @@ def show(overview: Overview, screen: Console, settings: Settings, selection: Sel
     return not wrong
 
 
+def _has_a_why(overview: Overview, key: Key) -> bool:
+    return key in overview.degraded or overview.has_oom_kills(key)
+
+
 def _headline(wrong: Sequence[Need]) -> str:
     return f"✗ {len(wrong)} {'things need' if len(wrong) > 1 else 'thing needs'} attention"
 
 
 def _notes(overview: Overview, settings: Settings, selection: Selection) -> list[Need]:
+    known = [*settings.notes, *model_warnings(settings)]
+    if selection.workload and not any(selection.has(*key) for key in (*overview.workloads, *overview.health)):
+        known.append(f"no workload is called {selection.workload}; `piriscale status` lists the names")
     return [
         replace(one, text=f"note: {one.text}")
-        for one in notes(overview, model_warnings(settings))
+        for one in notes(overview, known)
         if one.node is None or selection.has(one.node, one.workload)
     ]
 
@@ -163,8 +174,9 @@ def _details(
         _watched(overview, screen, keys)
     if not brief:
         observed = {key for key, demand in overview.demands.items() if demand.observe}
+        states = {key: overview.workloads[key] for key in keys}
         show_policies(
-            {key: overview.workloads[key] for key in keys}, settings.in_mode(overview.mode), screen, observed
+            states, settings.in_mode(overview.mode), screen, observed, set(filter(overview.is_service, keys))
         )
     _actions(overview, screen, selection)
     if selection == Selection() and not brief:
@@ -183,9 +195,14 @@ def _node_lines(overview: Overview, screen: Console, selection: Selection) -> No
                     row.used.get(name, "–"),
                     *(kind.plain(kind.room(one)) if one else "–" for one in amounts),
                 ]
-            rows.append([*cells, "simulated" * row.simulated])
+            rows.append([*cells, dotted("simulated" * row.simulated, _preallocation(row))])
     heads = [head for room in ROOM_HEADS for head in (f"{room} USED", "ALLOCATED", "LEFT")]
     show_table(screen, "nodes", ("NODE", *heads, "NOTE"), rows)
+
+
+def _preallocation(row: NodeRow) -> str:
+    amounts = ", ".join(ROOMS[name].phrase.format(amount) for name, amount in row.reclaimable.items())
+    return dotted(amounts and f"reclaimable (preallocated): {amounts}", row.not_preallocated)
 
 
 def _workload_lines(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
@@ -195,8 +212,10 @@ def _workload_lines(overview: Overview, screen: Console, keys: Sequence[Key]) ->
         row = workload_row(overview, key, now)
         rooms = [cell for name, part in row.rooms.items() for cell in (part.text, row.need.get(name, ""))]
         note = row.holds or ("being scaled" if overview.actions.on(key) else "")
-        note = dotted(row.share.cpu_note, note)
-        rows.append((row.node * several, row.workload, Text(row.state, STYLE_OF_LEVEL[row.level]), *rooms, note))
+        note = dotted(row.share.cpu_note, row.share.preallocated, note)
+        rows.append(
+            (row.node * several, row.workload, Text(row.plain_state, STYLE_OF_LEVEL[row.level]), *rooms, note)
+        )
     heads = [head for room in ROOM_HEADS for head in (room, "NEED")]
     show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", *heads, "NOTE"), rows)
 
@@ -216,11 +235,26 @@ def _nodes(overview: Overview, screen: Console, selection: Selection) -> None:
         if selection.has(row.node):
             free = (row.rooms[name].text if row.rooms else "–" for name in ROOMS)
             used = (row.used.get(name, "") for name in ROOMS)
-            rows.append((row.node, Text(row.agent, STYLE_OF_LEVEL[row.level]), *free, *used, row.runtime))
+            rows.append(
+                (
+                    row.node,
+                    Text(row.agent, STYLE_OF_LEVEL[row.level]),
+                    *free,
+                    *used,
+                    row.runtime,
+                    _preallocation(row),
+                )
+            )
     show_table(
         screen,
         "nodes",
-        ("NODE", "AGENT", *(f"{head} {word}" for word in ("FREE", "USED") for head in ROOM_HEADS), "RUNTIME"),
+        (
+            "NODE",
+            "AGENT",
+            *(f"{head} {word}" for word in ("FREE", "USED") for head in ROOM_HEADS),
+            "RUNTIME",
+            "NOTE",
+        ),
         rows,
     )
     for node, capacity in overview.nodes.items():
@@ -233,9 +267,9 @@ def _workloads(overview: Overview, screen: Console, keys: Sequence[Key]) -> None
     rows: list[Sequence[str | Text]] = []
     for key in keys:
         row = workload_row(overview, key, now)
-        state = Text(row.state, STYLE_OF_LEVEL[row.level])
+        state = Text(row.plain_state, STYLE_OF_LEVEL[row.level])
         rows.append((*key, state, ago(row.since, now), *(part.text for part in row.rooms.values()), row.note))
-    show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", "SINCE", *ROOM_HEADS, "NOTE"), rows)
+    show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", "LAST CHANGE", *ROOM_HEADS, "NOTE"), rows)
 
 
 def _sharing(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
@@ -252,10 +286,11 @@ def _sharing(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
                     dotted(one.extra, one.cpu_note),
                     describe(need) if need and not need.empty else "",
                     one.demand,
+                    one.preallocation,
                     one.why,
                 )
             )
-    heads = ("NODE", "WORKLOAD", "PRIORITY", "OWN LIMITS", "EXTRA", "NEED", "DEMAND", "WHY")
+    heads = ("NODE", "WORKLOAD", "PRIORITY", "OWN LIMITS", "EXTRA", "NEED", "DEMAND", "PREALLOCATED", "WHY")
     show_table(
         screen, "sharing", heads, rows, none="each has just its own limits: no extra, and no demand for more"
     )

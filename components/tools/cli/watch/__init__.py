@@ -10,7 +10,9 @@ import json
 import os
 import sys
 from datetime import UTC, datetime
-from typing import Final, NoReturn
+from typing import Annotated, Final, NoReturn
+
+import typer
 
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.errors import EXIT_OK
@@ -25,7 +27,11 @@ JUDGE_EVERY_S: Final = 1.0
 """How often it checks what needs attention, even if no message comes."""
 
 
-def watch(settings: Configured, as_json: Json = False) -> int:
+def watch(
+    settings: Configured,
+    workload: Annotated[str | None, typer.Argument(help="Only this one.")] = None,
+    as_json: Json = False,
+) -> int:
     """Watch the whole system live.
 
     Workloads in need come first. The last line shows the keys. Without a terminal, or with --json, it prints one
@@ -36,22 +42,25 @@ def watch(settings: Configured, as_json: Json = False) -> int:
         contextlib.suppress(KeyboardInterrupt),
     ):
         live = LiveOverview(session, settings)
+        workload = workload and live.overview.name_of(workload)
+        if workload and all(name != workload for _, name in live.overview.workloads):
+            typer.echo(f"piriscale: no workload is called {printable(workload)} yet; waiting for it", err=True)
         if as_json or not (sys.stdin.isatty() and sys.stdout.isatty()):
-            follow_lines(live, as_json=as_json)
+            follow_lines(live, workload, as_json=as_json)
         from components.tools.cli.watch.app import WatchApp  # takes half a second
 
         for name in ("COLUMNS", "LINES"):  # exported by some shells; they would hide the window's real size
             os.environ.pop(name, None)
-        app = WatchApp(live)
+        app = WatchApp(live, workload)
         if failure := app.run():
             raise failure
         return app.return_code or EXIT_OK
     return EXIT_OK
 
 
-def follow_lines(live: LiveOverview, *, as_json: bool) -> NoReturn:
+def follow_lines(live: LiveOverview, workload: str | None = None, *, as_json: bool) -> NoReturn:
     """Print what needs attention, and then each change, until interrupted."""
-    lines = Lines(as_json=as_json)
+    lines = Lines(as_json=as_json, workload=workload)
     lines.begin(attention(live.overview, now_ms()), now_ms(), notes(live.overview))
     while True:
         for event in live.take(JUDGE_EVERY_S):
@@ -62,14 +71,16 @@ def follow_lines(live: LiveOverview, *, as_json: bool) -> NoReturn:
 class Lines:
     """Prints each change as one line, and only once."""
 
-    def __init__(self, *, as_json: bool) -> None:
+    def __init__(self, *, as_json: bool, workload: str | None = None) -> None:
+        """With a `workload`, the lines about other workloads are left out. Those about the system stay."""
         self._json = as_json
+        self._shown = (None, workload) if workload else None
         self._needs: dict[str, Need] = {}
 
     def begin(self, needs: list[Need], now_ms: int, noted: list[Need] | None = None) -> None:
         """How things are at the start."""
-        if not needs:
-            self.event(Event(now_ms, Level.GOOD, "attention", all_clear(noted or ())))
+        if not any(map(self._shows, needs)):
+            self.event(Event(now_ms, Level.GOOD, "attention", all_clear([*filter(self._shows, noted or ())])))
         self.needs(needs, now_ms)
 
     def needs(self, needs: list[Need], now_ms: int) -> None:
@@ -87,6 +98,8 @@ class Lines:
 
     def event(self, event: Event) -> None:
         """Print one line."""
+        if not self._shows(event):
+            return
         if self._json:
             line = json.dumps({name: value for name, value in vars(event).items() if value is not None})
         else:
@@ -95,3 +108,6 @@ class Lines:
             about = f"{event.workload} on {event.node}: " if named else ""
             line = printable(f"{at} {event.level:<5} {about}{event.text}")
         print(line, flush=True)
+
+    def _shows(self, one: Need | Event) -> bool:
+        return self._shown is None or one.workload in self._shown

@@ -123,14 +123,14 @@ class Fleet(View):
         Binding("escape", "all", "all", show=False),
     ]
 
-    def __init__(self, live: LiveOverview) -> None:
-        """At first it shows all workloads."""
+    def __init__(self, live: LiveOverview, find: str = "") -> None:
+        """At first it shows the workloads that have `find` in their name."""
         super().__init__(live)
         self._only_needs = False
         self._keys: list[Key] = []
         self._width = 0
         self._table = Table(cursor_type="row", cell_padding=0)
-        self._find = Input(placeholder="a part of the name of a workload or its node; esc shows all")
+        self._find = Input(find, placeholder="a part of the name of a workload or its node; esc shows all")
 
     def compose(self) -> ComposeResult:
         """The widgets, from top to bottom."""
@@ -143,7 +143,7 @@ class Fleet(View):
 
     def on_mount(self) -> None:
         """Keys go to the list."""
-        self._find.display = False
+        self._find.display = bool(self._find.value)
         self._table.focus()
 
     @property
@@ -246,9 +246,8 @@ class Detail(View):
             self.query_one("#facts", Static).update("it is gone")
             return
         row, series = workload_row(overview, self._key, now_ms()), overview.history.follow(*self._key)
-        top = Text(
-            f"{SIGN_OF_LEVEL[row.level]} {row.state} for {ago(row.since, now_ms())}\n", STYLE_OF_LEVEL[row.level]
-        )
+        changed = f" · last change {since} ago" if (since := ago(row.since, now_ms())) else ""
+        top = Text(f"{SIGN_OF_LEVEL[row.level]} {row.plain_state}{changed}\n", STYLE_OF_LEVEL[row.level])
         top.append(printable(row.trouble or row.note or "nothing needs attention") + "\n\n", "bold")
         self.query_one("#facts", Static).update(Text.assemble(top, facts(row)))
         metric, values = series.main_metric()
@@ -321,9 +320,10 @@ class WatchApp(App[CliError]):
         Binding("ctrl+z", "suspend_process", show=False, priority=True),
     ]
 
-    def __init__(self, live: LiveOverview) -> None:
-        """`live` is read from here on."""
+    def __init__(self, live: LiveOverview, workload: str | None = None) -> None:
+        """`live` is read from here on. With the name of a `workload`, the first screen shows only that one."""
         super().__init__()
+        self._workload = workload
         self._live = live
         self._draw_at = 0.0
 
@@ -332,7 +332,10 @@ class WatchApp(App[CliError]):
         loop = get_running_loop()
         loop.add_signal_handler(signal.SIGTERM, self.exit, None, 128 + signal.SIGTERM)
         loop.add_signal_handler(signal.SIGHUP, os._exit, 128 + signal.SIGHUP)  # no terminal is left to give back
-        self.push_screen(Fleet(self._live))
+        named = [key for key in self._live.overview.workloads if key[1] == self._workload]
+        self.push_screen(Fleet(self._live, "" if len(named) == 1 else self._workload or ""))
+        if len(named) == 1:
+            self.push_screen(Detail(self._live, named[0]))
         self.set_interval(TAKE_S, self._poll)
 
     def _poll(self) -> None:

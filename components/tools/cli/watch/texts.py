@@ -42,7 +42,7 @@ def cells(row: WorkloadRow, width: int) -> list[Text]:
     name = Text(f"{SIGN_OF_LEVEL[row.level]} ", style).append(middle(row.workload, widths[0] - 3), "bold")
     measures = (*(part.text for part in row.rooms.values()), row.latency) if width >= WIDE else ()
     use = "" if measures else dotted(row.latency, f"{ROOMS[MAIN_ROOM].noun} {row.rooms[MAIN_ROOM].text}")
-    well = (row.note or row.state) if row.in_force == "–" else dotted(use, row.note)
+    well = (row.note or row.plain_state) if row.in_force == "–" else dotted(use, row.note)
     parts = (row.trouble or well).split(" · ")
     if row.trouble and row.share.brief:
         parts.insert(1, row.share.brief)
@@ -70,6 +70,7 @@ def facts(row: WorkloadRow) -> Text:
         "desired": row.desired,
         "own": share.own,
         "extra": dotted(share.extra, share.cpu_note, share.not_borrowing),
+        "prealloc": share.preallocation,
         "peak": share.peak_need,
         "demand": dotted(share.demand, share.why),
         "watched": row.watched,
@@ -93,13 +94,15 @@ def problems(needs: Iterable[Need], listed: Container[Key] = ()) -> Text:
 
 
 def node_list(rows: Iterable[NodeRow], width: int) -> Text:
-    """Each node with the CPUs that are free on it, as many in a line as fit; those in trouble first."""
+    """Each node with its free and its reclaimable CPUs, as many in a line as fit; those in trouble first."""
     found = sorted(rows, key=lambda row: row.level is Level.GOOD)
     lines = [Text(FREE, "dim")]
     for row in found[:NODES_MAX]:
         free = row.rooms[MAIN_ROOM].text.partition(" ")[0] if row.rooms and row.level is Level.GOOD else row.agent
         part = Text(f"{SIGN_OF_LEVEL[row.level]} ", STYLE_OF_LEVEL[row.level])
-        part.append(middle(row.node, 16), "dim").append(f" {free}  ", "bold")
+        part.append(middle(row.node, 16), "dim").append(f" {free}", "bold")
+        reclaimable = row.reclaimable.get(MAIN_ROOM) if row.level is Level.GOOD else None
+        part.append(f" + {reclaimable} reclaimable  " if reclaimable else "  ", "dim")
         if lines[-1].cell_len + part.cell_len > width:
             lines.append(Text(" " * len(FREE)))
         lines[-1].append_text(part)

@@ -53,13 +53,14 @@ function drawDetail() {
   setText(byId('detail-title'), `One workload: ${row.workload}`);
   byId('detail-facts').replaceChildren(
     h('span', { class: 'pill', 'data-level': row.level }, row.plain_state),
-    h('span', { class: 'muted' }, [`on ${row.node}`, row.share.cpu_note, row.holds].filter(Boolean).join(' · ')),
-    h('span', { class: 'why', 'data-level': row.level }, row.trouble || (row.plain_state === 'held back' ? row.note : '')),
+    h('span', { class: 'muted' }, [`on ${row.node}`, row.share.cpu_note, row.share.preallocated, row.holds].filter(Boolean).join(' · ')),
+    h('span', { class: 'why', 'data-level': row.level }, row.trouble || (['held back', 'OOM-killed'].includes(row.plain_state) ? row.note : '')),
   );
   const { own, extra, demand, why } = row.share;
   const need = rooms().filter((room) => row.need[room.name]).map((room) => `${row.need[room.name]} ${room.noun}`);
-  const lines = [['State', `${row.state} for ${ago(row.since)}`], ['In force', row.in_force], ['Desired', row.desired],
-    ['Own limits', own], ['Extra', extra], ['Need', need.join(', ')], ['Peak need', row.share.peak_need],
+  const lines = [['Last change', row.since && `${ago(row.since)} ago`], ['In force', row.in_force], ['Desired', row.desired],
+    ['Own limits', own], ['Extra', extra], ['Preallocated', row.share.preallocation],
+    ['Need', need.join(', ')], ['Peak need', row.share.peak_need],
     ['Demand', [demand, why].filter(Boolean).join(' · ')],
     ['Watched', row.watched], ['Recommended', row.recommended], ['Notes', row.note]].filter(([, text]) => text);
   const make = ([term]) => {
@@ -67,14 +68,15 @@ function drawDetail() {
     return { text, element: h('div', {}, h('dt', {}, term), text) };
   };
   keyed(byId('detail-share'), lines, ([term]) => term, make, (made, [, text]) => setText(made.text, text));
-  follow(row.node, row.workload);
+  follow(row.node, row.workload, row.chart);
   formFor(row.node, row.workload);
 }
 
-/** Without a choice: one that is degraded, or measures itself, or the first. */
+/** Without a choice: one that was OOM-killed, or is degraded, or measures itself, or the first. */
 function firstChoice() {
   const all = rows('workloads');
-  const found = all.find((row) => row.state === 'degraded') ?? all.find((row) => row.measured || row.share.peak_need) ?? all[0];
+  const found = all.find((row) => row.plain_state.startsWith('OOM')) ?? all.find((row) => row.state === 'degraded')
+    ?? all.find((row) => row.measured || row.share.peak_need) ?? all[0];
   return found ? keyOf(found) : null;
 }
 

@@ -7,13 +7,14 @@ import { clock } from './words.js';
 const SIGNS = { bad: '✗', warn: '▲', busy: '◐', good: '●', quiet: '○' };
 
 export function drawAttention() {
-  const { items = [], clear = '' } = sections.attention.all ?? {};
+  const { items = [], notes = [], clear = '' } = sections.attention.all ?? {};
   const count = about().needs;
   document.title = count ? `(${count}) piriscale` : 'piriscale';
   setText(byId('attention-title'), count ? `What needs attention (${count})` : 'What needs attention');
-  setText(byId('well'), `✓ ${clear}`);
+  setText(byId('well'), `✓ ${clear.replace('`piriscale status` has', 'there are')}`);
   show(byId('well'), !items.length);
   keyed(byId('need-list'), items, (item) => item.key, makeNeed, updateNeed);
+  keyed(byId('note-list'), notes, (item) => item.key, makeNeed, updateNeed);
 }
 
 /** A line; of a workload it leads there, one that stands for many opens. */

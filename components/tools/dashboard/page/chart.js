@@ -11,6 +11,7 @@ const AXIS_FONT = '12px system-ui, "DejaVu Sans", sans-serif';
 const MEASURES = [['latency_ms', 'latency', ' ms'], ['throughput', 'throughput', '/s'], ['fps', 'frames', '/s']];
 
 let wanted = null; // {node, workload}
+let roomChosen = false; // whether somebody chose the limit that is shown for this workload
 let data = null;
 let table = null; // times, measure, threshold, use, limit, own limit, recommended limit
 let plots = [];
@@ -19,7 +20,10 @@ let timer = 0;
 let moment = null; // the point whose values are shown; null: the latest
 
 export function startChart() {
-  byId('chart-rooms').addEventListener('change', redraw);
+  byId('chart-rooms').addEventListener('change', () => {
+    roomChosen = true;
+    redraw();
+  });
   matchMedia('(prefers-color-scheme: dark)').addEventListener('change', redraw);
   new ResizeObserver(() => plots.forEach((plot, at) => plot.setSize({ width: widthOf(), height: HEIGHTS[at] })))
     .observe(byId('chart'));
@@ -27,10 +31,16 @@ export function startChart() {
   byId('moment').addEventListener('input', () => point(Number(byId('moment').value)));
 }
 
-/** Follow another workload. */
-export function follow(node, workload) {
-  if (wanted?.node === node && wanted.workload === workload) return;
+/** Follow a workload. `room` is the limit that explains its state; it is shown until somebody chooses the other. */
+export function follow(node, workload, room) {
+  const same = wanted?.node === node && wanted.workload === workload;
   if (!wanted) byId('chart-rooms').append(...rooms().map(radio));
+  if (!same) roomChosen = false;
+  if (!roomChosen && resource().name !== room) {
+    byId('chart-rooms').querySelector(`[value="${room}"]`).checked = true;
+    if (same) redraw();
+  }
+  if (same) return;
   wanted = { node, workload };
   data = null;
   redraw();

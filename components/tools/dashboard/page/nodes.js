@@ -13,10 +13,11 @@ export function drawNodes() {
 }
 
 function make(row) {
-  const parts = { agent: h('span', { class: 'agent' }), use: bar({ title: 'CPU use' }), bars: rooms().map(bar) };
+  const parts = { agent: h('span', { class: 'agent' }), use: bar({ title: 'CPU use' }), bars: rooms().map(bar),
+    without: h('span', { class: 'without' }) };
   parts.use.element.classList.add('use');
   const name = h('strong', { title: row.node }, middle(row.node, 16));
-  return { ...parts, element: h('li', { class: 'card' }, h('span', { class: 'name' }, name, parts.agent), ...[parts.use, ...parts.bars].map((one) => one.element)) };
+  return { ...parts, element: h('li', { class: 'card' }, h('span', { class: 'name' }, name, parts.agent), ...[parts.use, ...parts.bars].map((one) => one.element), parts.without) };
 }
 
 function bar(room) {
@@ -32,14 +33,17 @@ function update(made, row) {
   set(made.element, 'title', [row.node, `agent ${row.agent}`, row.runtime,
     ...made.bars.map(({ room }) => row.used[room.name] && `${room.noun} in use: ${row.used[room.name]}`)].filter(Boolean).join(', '));
   setText(made.agent, row.agent === 'ready' ? (row.simulated ? 'simulated' : '') : row.agent);
+  setText(made.without, row.not_preallocated);
   const cpu = sections.cpu[row.node];
   setText(made.use.text, row.used[CPU] ? `${row.used[CPU]} in use` : 'not known');
   fill(made.use.track, row.used[CPU] ? (cpu?.used ?? []) : [], `Use of the processors of ${row.node}`);
   for (const { room, text, used, track } of made.bars) {
     const free = row.rooms[room.name]?.text;
     const slices = room.name === CPU ? cpu?.allocated : sections.stacks[row.node]?.[room.name];
-    setText(text, free ?? '–');
-    setText(used, room.name !== CPU && row.used[room.name] ? ` left · ${row.used[room.name]} in use` : ' left to allocate');
+    const reclaimable = row.reclaimable[room.name] ? ` + ${row.reclaimable[room.name]} reclaimable` : '';
+    setText(text, free ? `${free} left${reclaimable}` : '–');
+    if (room.name === CPU) setText(used, reclaimable || !free ? '' : ' to allocate');
+    else setText(used, row.used[room.name] ? ` · ${row.used[room.name]} in use` : '');
     fill(track, slices ?? [], `${room.title} of ${row.node}: ${free ?? 'unknown'} free`);
   }
 }

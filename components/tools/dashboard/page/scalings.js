@@ -28,12 +28,14 @@ const past = () => rows('timelines').filter((row) => row.cause !== 'RECOVERED').
 
 const borrows = (row) => row.cause === 'LEND' && !row.for_workload;
 
-/** A background job's limit follows the others' use. Its earlier changes would push all else away. */
-const isEarlierLoan = (row, all) => borrows(row) && row.outcome === 'COMPLETED'
-  && all.find((one) => borrows(one) && one.node === row.node && one.workload === row.workload) !== row;
+const isRoutine = (row) => borrows(row) || row.preallocation;
+
+/** Loans and preallocation follow the other workloads. Only the latest is listed, or they would hide all else. */
+const isEarlierRoutine = (row, all) => isRoutine(row) && row.outcome === 'COMPLETED'
+  && all.find((one) => isRoutine(one) && one.node === row.node && one.workload === row.workload) !== row;
 
 /** Those of which something was changed, or is to be; a refusal that repeats would push them away. */
-const scalings = () => past().filter((row, _, all) => (row.scaled || row.dry_run) && !isEarlierLoan(row, all)).slice(0, LISTED_MAX);
+const scalings = () => past().filter((row, _, all) => (row.scaled || row.dry_run) && !isEarlierRoutine(row, all)).slice(0, LISTED_MAX);
 
 /** All raises of an episode get the same verdict. Only the latest shows it. */
 function withOneVerdict(row, place, all) {
@@ -58,7 +60,7 @@ function updatePast(made, row) {
   set(made.button, 'data-level', row.level);
   set(made.button, 'aria-pressed', row.key === chosen);
   const ended = row.outcome === 'COMPLETED' ? '' : (row.outcome ?? 'under way');
-  const cause = row.for_workload && row.cause === 'RESTORE' ? '' : (CAUSES[row.cause] ?? row.cause);
+  const cause = row.preallocation || (row.for_workload && row.cause === 'RESTORE') ? '' : (CAUSES[row.cause] ?? row.cause);
   const parts = row.observed
     ? [row.node, row.text, row.outcome === 'REJECTED' && `but ${row.why}`]
     : [row.node, row.dry_run && 'dry run', row.text, ended, row.why, borrows(row) ? 'as background work' : cause];
@@ -72,7 +74,7 @@ function updatePast(made, row) {
 export function drawRefusals() {
   const groups = new Map();
   for (const row of past()) {
-    if (!row.reason || row.outcome === 'COMPLETED' || row.observed) continue;
+    if (!row.reason || row.outcome === 'COMPLETED' || row.observed || row.preallocation) continue;
     const group = groups.get(row.reason) ?? { ...row, times: 0, about: new Map() };
     groups.set(row.reason, group);
     group.times += 1;

@@ -101,6 +101,7 @@ function make(row) {
     pill: h('span', { class: 'pill' }),
     measured: h('span', { class: 'note' }),
     cpuNote: h('span', { class: 'note' }),
+    preallocated: h('span', { class: 'note' }),
     meters: rooms().map(meter),
     button: h('button', name, row.workload),
   };
@@ -108,7 +109,7 @@ function make(row) {
   const element = h(
     'tr', { role: 'row' },
     cell('Workload', parts.button, h('span', { class: 'sub', title: row.node }, middle(row.node, 26))),
-    cell('State', parts.pill, parts.measured),
+    cell('State', parts.pill, parts.measured, parts.preallocated),
     ...parts.meters.map(({ room, text, bar }) => cell(room.title, text, bar, room.name === CPU ? parts.cpuNote : null)),
   );
   return { ...parts, element };
@@ -126,6 +127,7 @@ function update(made, row) {
   setText(made.pill, row.plain_state);
   set(made.pill, 'title', row.trouble || null);
   setText(made.measured, row.holds || row.measured);
+  setText(made.preallocated, row.share.preallocated);
   setText(made.cpuNote, row.share.cpu_note);
   for (const { room, text, fill, bar } of made.meters) {
     const part = row.rooms[room.name];

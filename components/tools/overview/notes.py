@@ -1,0 +1,60 @@
+"""Notes on a workload. They need no attention and change no exit code, but they forbid saying "all is well"."""
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from components.common.labels import LABEL_OF
+from components.tools.overview.newest import Key
+from components.tools.overview.overview import Overview
+from schemas.labels import OwnPolicy
+from schemas.limits import MEMORY, ROOMS
+from schemas.metrics import ContainerUse
+
+THROTTLED: Final = "throttled and unwatched"
+LARGER_SHM: Final = "create it with a larger --shm-size"
+_NO_EFFECT_ALONE: Final = (
+    *("priority", "factor", "reclaim", "depends_on", "scale_unit", "probe", "prometheus", "metric"),
+    *("cpu_min", "cpu_max", "memory_min", "memory_max"),
+)
+"""These labels may look as if they switched scaling on, but none of them has the container watched."""
+
+
+class Note(NamedTuple):
+    """One note on a workload."""
+
+    text: str
+    why: str
+    """The text without names and numbers. Many notes with the same one are grouped."""
+
+
+def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
+    """All notes on a workload."""
+    state, health, use = overview.workloads.get(key), overview.health.get(key), overview.measures.uses.get(key)
+    if state is None or overview.measures.absence_of(key):
+        return
+    if health is not None and health.starving:
+        yield Note(_on_throttling(key[1], state.policy or OwnPolicy()), THROTTLED)
+    if isinstance(use, ContainerUse) and use.fills_default_shm:
+        text = (
+            f"it holds {MEMORY.words(use.memory_shared)} of shared memory, which fills a /dev/shm of the default "
+            f"size. If its processes die of SIGBUS or get ENOSPC, {LARGER_SHM}"
+        )
+        yield Note(text, "its /dev/shm may be full")
+    if overview.is_service(key) and state.actual is not None and ROOMS.keys().isdisjoint(state.actual.numbers):
+        text = (
+            "it is a service, but has no CPU or memory limit of its own, so there is no limit to raise. "
+            "To have its limits managed, create it with --cpus and --memory"
+        )
+        yield Note(text, "a service without a limit to raise")
+
+
+def _on_throttling(name: str, own: OwnPolicy) -> str:
+    """The limit may be meant to throttle the container, so this is only a note."""
+    if own.untouchable:
+        return "its CPU limit keeps it throttled, and it is protected"
+    idle = " and ".join(LABEL_OF[field] for field in _NO_EFFECT_ALONE if getattr(own, field) is not None)
+    return (
+        f"its CPU limit keeps it throttled, and {f'with only {idle} ' if idle else ''}nothing watches it. "
+        f'To have it scaled, add a [[policy]] with workload = "{own.name or name}" and class = "service", '
+        "and run `piriscale reload`. Or create it again with the label piriscale.class=service"
+    )
