@@ -48,11 +48,19 @@ class Up(NamedTuple):
 def up_of(release: Release, folder: Path, configured: dict[str, Any]) -> Iterator[Up]:
     """A release's `up` that is ready, with its own broker and Podman."""
     folder.mkdir()
-    with running_broker() as broker, PrivatePodman(folder / "podman") as podman:
+    with PrivatePodman(folder / "podman") as podman, up_on(podman, release, folder, configured) as up:
+        yield up
+
+
+@contextmanager
+def up_on(podman: PrivatePodman, release: Release, folder: Path, configured: dict[str, Any]) -> Iterator[Up]:
+    """A release's `up` that is ready, with its own broker, for the containers of this Podman."""
+    agent = {"node": NODE, "state_dir": str(folder / "agent"), "podman_url": podman.url}
+    with running_broker() as broker:
         body = {
             **configured,
             "broker": {"url": f"mqtt://127.0.0.1:{broker.port}"},
-            "node_agent": {"node": NODE, "state_dir": str(folder / "agent"), "podman_url": podman.url},
+            "node_agent": agent | configured.get("node_agent", {}),
             "metrics": {"port": 0},
         }
         for name in COMPONENTS[:3]:

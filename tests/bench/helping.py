@@ -14,7 +14,8 @@ import psutil
 from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.baselines import cpu_seconds
 from tests.bench.drive.contenders import Contender
-from tests.bench.drive.play import SETTLE_S, node_under, start_containers, users_of
+from tests.bench.drive.node import node_under
+from tests.bench.drive.play import SETTLE_S, start_containers, users_of
 from tests.bench.drive.scenarios import SCENARIOS
 from tests.bench.drive.services import page_kb_for
 from tests.bench.report import Report
@@ -94,8 +95,7 @@ def run(scale: Scale, progress: Progress) -> Report:
     )
     for workloads in progress.each((5,) if scale.short else (3, 30), "helping"):
         theirs, ours = (
-            measure(contender, workloads, seconds, page_kb)
-            for contender in (Contender.RELEASE, Contender.PIRISCALE)
+            measure(contender, workloads, seconds, page_kb) for contender in (Contender.V030, Contender.PIRISCALE)
         )
         if not (ours.scalings and theirs.scalings):
             report.wrong.append(f"{workloads} workloads: nothing was scaled")

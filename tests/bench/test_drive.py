@@ -77,12 +77,27 @@ def test_a_queue_counts_for_the_peak_that_left_it():
 def test_the_median_is_judged_against_a_rival_that_is_never_late_and_a_repeated_run_counts_once():
     ours = [run_of(seed=1, late_at=range(50)), run_of(seed=1, late_at=(3, 4), xz=1)]
     ours += [run_of(seed=2, late_at=(3, 21), xz=1.125), run_of(seed=3, late_at=(21, 22, 41))]
-    figures = report_of([*ours, run_of("weights")]).figures[:3]
+    figures = report_of([*ours, run_of("weights")]).figures[:5]
     assert [(one.value, one.worst, one.met) for one in figures] == [
         (0.25, 0.5, None),
         (0.25, 0.75, True),
+        (0.5, 0.75, None),
+        (0.5, 0.75, None),
         (1.125, 1, False),
     ]
+
+
+@pytest.mark.parametrize(("late_at", "met"), [((3,), True), ((3, 41), False)])
+def test_with_preallocation_all_peaks_together_are_judged_against_weights(late_at, met):
+    figures = report_of([run_of("preallocate", late_at=late_at), run_of("weights")]).figures
+    assert [(one.what, one.met) for one in figures if one.met is not None] == [
+        ("again, 5 ms, 54 s, preallocate: first late in all peaks", met)
+    ]
+
+
+def test_in_the_crowd_only_the_lowest_priority_has_peaks():
+    *calm, busy = ({load(at) for at in range(34)} for load in SCENARIOS["crowd"].loads(1))
+    assert calm == [{LEAST_CPUS}] * 7 and busy == {LEAST_CPUS, 0.6}
 
 
 def test_a_stored_run_gives_its_time_line_and_its_chart(tmp_path):

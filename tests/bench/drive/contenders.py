@@ -1,4 +1,4 @@
-"""The ways of limiting CPU that are compared, and how each creates its containers."""
+"""The ways of limiting containers that are compared, and how each creates its containers."""
 
 import os
 from enum import StrEnum
@@ -7,13 +7,24 @@ from typing import Any
 CPUS = os.cpu_count() or 1
 THRESHOLD_MS = 100
 CREATED_CPUS = 0.2
-PRIORITIES = {"first": 100, "second": 50, "third": 25}
-WEIGHTS = {100: 8192, 50: 1024, 25: 512, 0: 128}
+PRIORITIES = {
+    "first": 100,
+    "second": 50,
+    "third": 25,
+    "fourth": 20,
+    "fifth": 15,
+    "sixth": 10,
+    "seventh": 5,
+    "eighth": 1,
+}
+WEIGHTS = {100: 8192, 50: 1024, 25: 512, 20: 448, 15: 384, 10: 320, 5: 256, 1: 192, 0: 128}
 LOWEST_WEIGHT = 2
+AMPLE_FACTOR = 4
+"""Ample limits are this many times the created ones, which is also the default target of preallocation."""
 
 
 class Contender(StrEnum):
-    """All have the same memory limits."""
+    """In `drive`, all have the same memory limits at the start."""
 
     PIRISCALE = "piriscale"
     """This tree, with xz as background."""
@@ -21,8 +32,14 @@ class Contender(StrEnum):
     """This tree, with xz as an ordinary job."""
     OVERCOMMIT = "overcommit"
     """As the first, and limits may add up to twice the node."""
-    RELEASE = "release"
-    """The last release, with xz as an ordinary job."""
+    PREALLOCATE = "preallocate"
+    """As the first, with preallocation."""
+    PREALLOCATE_OVERCOMMIT = "preallocate-overcommit"
+    """With preallocation, and CPU limits may add up to twice the node."""
+    V030 = "0.3.0"
+    """That release, with xz as an ordinary job."""
+    V040 = "0.4.0"
+    """That release, with xz as background."""
     WEIGHTS = "weights"
     """Weights by priority, and no CPU limits."""
     PEAK = "peak"
@@ -31,27 +48,53 @@ class Contender(StrEnum):
     """Fixed limits sized for the peak. xz is limited to the rest."""
     FIXED = "fixed"
     """The limits with which piriscale starts."""
+    AMPLE = "ample"
+    """Fixed limits of four times those. xz has the lowest weight, and no limit."""
     CAPTAIN = "captain"
     """A controller for each container, after the Autothrottle paper."""
 
     @property
     def runs_up(self) -> bool:
-        return self in (Contender.PIRISCALE, Contender.JOB, Contender.OVERCOMMIT, Contender.RELEASE)
+        return self.has_background or self in (Contender.JOB, Contender.V030)
+
+    @property
+    def has_background(self) -> bool:
+        """Whether piriscale runs, and xz has the class background."""
+        return self.preallocates or self in (Contender.PIRISCALE, Contender.OVERCOMMIT, Contender.V040)
+
+    @property
+    def preallocates(self) -> bool:
+        return self in (Contender.PREALLOCATE, Contender.PREALLOCATE_OVERCOMMIT)
+
+    @property
+    def overcommit(self) -> float:
+        """CPU limits may add up to the node times this."""
+        return 2.0 if self in (Contender.OVERCOMMIT, Contender.PREALLOCATE_OVERCOMMIT) else 1.0
+
+    @property
+    def factor(self) -> int:
+        """Its containers are created with the usual limits times this."""
+        return AMPLE_FACTOR if self is Contender.AMPLE else 1
 
     def container(
-        self, priority: int, mib: int, peak_cpus: float = CREATED_CPUS, **labels: object
+        self,
+        priority: int,
+        mib: int,
+        peak_cpus: float = CREATED_CPUS,
+        created_cpus: float = CREATED_CPUS,
+        **labels: object,
     ) -> dict[str, Any]:
         """The arguments of `programs.program`."""
         if self is Contender.WEIGHTS:
             return {"memory_mib": mib, "options": [f"--cpu-shares={WEIGHTS[priority]}"]}
         labels = {f"piriscale.{name.replace('_', '-')}": value for name, value in labels.items()}
-        cpus = round(peak_cpus, 2) if self in (Contender.PEAK, Contender.PARTITION) else CREATED_CPUS
+        cpus = round(peak_cpus, 2) if self in (Contender.PEAK, Contender.PARTITION) else created_cpus * self.factor
         return {"cpus": cpus, "memory_mib": mib, "labels": {"piriscale.priority": priority, **labels}}
 
     def job(self, mib: int, rest_cpus: float) -> dict[str, Any]:
         """The same for xz. `rest_cpus` is what limits that are sized for the peak leave."""
-        if self is Contender.PEAK:
+        if self in (Contender.PEAK, Contender.AMPLE):
             return {"memory_mib": mib, "options": [f"--cpu-shares={LOWEST_WEIGHT}"]}
-        if self in (Contender.PIRISCALE, Contender.OVERCOMMIT):
+        if self.has_background:
             return self.container(0, mib) | {"labels": {"piriscale.class": "background"}}
         return self.container(0, mib, rest_cpus)

@@ -12,6 +12,7 @@ from tests.bench.drive.scenarios import SCENARIOS
 from tests.bench.report import Figure, Report
 
 LATE, FIRST, LATER = "late", "late in its first peak", "late in later peaks"
+ALL_PEAKS, SUMMED = "late in all peaks", "all services late"
 XZ, SCALINGS, UP = "xz used", "scalings", "up used"
 LONG_REQUEST_MS = 20
 
@@ -33,29 +34,41 @@ class Goal(NamedTuple):
 def goal_of(setup: Setup, contender: Contender, what: str) -> Goal | None:
     as_weights = Goal(Contender.WEIGHTS, plus=1 if setup.request_ms >= LONG_REQUEST_MS else 0.25)
     everywhere = {
-        FIRST: Goal(Contender.RELEASE),
+        FIRST: Goal(Contender.V030),
         XZ: Goal(Contender.WEIGHTS, 0.8),
-        UP: Goal(Contender.RELEASE, 0.75),
+        UP: Goal(Contender.V030, 0.75),
     }
+    like_weights = dict.fromkeys((ALL_PEAKS, LATE), Goal(Contender.WEIGHTS, plus=0.25))
     goals = {
-        ("again", Contender.PIRISCALE): everywhere | {LATER: as_weights, SCALINGS: Goal(Contender.RELEASE, 0.4)},
+        ("again", Contender.PREALLOCATE): like_weights,
+        ("turns", Contender.PREALLOCATE_OVERCOMMIT): like_weights,
+        ("heavy", Contender.PREALLOCATE): {SUMMED: Goal(Contender.V040)},
+        ("turns", Contender.PREALLOCATE): {SUMMED: Goal(Contender.V040)},
+        ("crowd", Contender.PREALLOCATE): {SUMMED: Goal(Contender.V040, plus=0.5)},
+        ("again", Contender.PIRISCALE): everywhere | {LATER: as_weights, SCALINGS: Goal(Contender.V030, 0.4)},
         ("again", Contender.JOB): {LATER: as_weights},
         ("heavy", Contender.PIRISCALE): everywhere | {LATER: as_weights},
-        ("turns", Contender.PIRISCALE): everywhere | {LATER: Goal(Contender.RELEASE, 0.5)},
+        ("turns", Contender.PIRISCALE): everywhere | {LATER: Goal(Contender.V030, 0.5)},
         ("turns", Contender.OVERCOMMIT): {LATER: as_weights},
-        ("two-heavy", Contender.PIRISCALE): everywhere | {LATE: Goal(Contender.RELEASE)},
-        ("traces", Contender.PIRISCALE): everywhere | {LATE: Goal(Contender.RELEASE)},
+        ("two-heavy", Contender.PIRISCALE): everywhere | {LATE: Goal(Contender.V030)},
+        ("traces", Contender.PIRISCALE): everywhere | {LATE: Goal(Contender.V030)},
     }
     return goals.get((setup.scenario, contender), {}).get(what)
 
 
 def measures(run: Run) -> dict[Measure, float]:
     found, scenario = {}, SCENARIOS[run.setup.scenario]
-    for service in run.peaks:
+    for service, peaks in run.peaks.items():
+        if not peaks and any(run.peaks.values()):
+            continue  # a calm neighbour counts only in the sum
         first, *later = run.late_s(service)
         found[Measure(FIRST if later else LATE, "s", service)] = first
         if later:
             found[Measure(LATER, "s", service)] = sum(later)
+            found[Measure(ALL_PEAKS, "s", service)] = first + sum(later)
+    found[Measure(SUMMED, "s")] = sum(sum(run.late_s(service)) for service in run.peaks)
+    if run.setup.scenario == "crowd" and run.contender.preallocates:
+        found[Measure("CPU limit before its first peak", "CPU", "eighth")] = run.slots["eighth"][0].limit_cpus
     found[Measure(XZ, "CPU")] = run.used_cpus("xz")
     if run.contender.runs_up:
         found |= {Measure(SCALINGS, ""): run.scalings, Measure(UP, "%"): 100 * run.up_cpus}

@@ -2,24 +2,23 @@
 
 import math
 import os
-import tempfile
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
-from pathlib import Path
+from contextlib import ExitStack
 from random import Random
-from typing import Any
 
 import psutil
 
 from components.tools.cli.demo.private_podman import PrivatePodman
-from tests.bench.against_release import Up, up_of
+from tests.bench.against_release import Up
 from tests.bench.baselines import cpu_seconds
 from tests.bench.drive import services
 from tests.bench.drive.contenders import CPUS, CREATED_CPUS, PRIORITIES, THRESHOLD_MS, Contender
 from tests.bench.drive.counters import Counters, memory_mib, read_counters
 from tests.bench.drive.load import SLOT_S, Users
+from tests.bench.drive.node import await_preallocation
+from tests.bench.drive.node import node_under as node_under
 from tests.bench.drive.results import Run, Setup, Slot
 from tests.bench.drive.scenarios import SCENARIOS, Load, Scenario
 from tests.bench.drive.timeline import TOPICS, Messages
@@ -28,7 +27,6 @@ from tests.fixtures import programs
 from tests.fixtures.broker import free_port
 from tests.fixtures.plain import PlainClient
 from tests.fixtures.podman import Box
-from tests.releases.release import FOURTH, OURS, install
 
 PEAK_HEADROOM = 1.4
 CAPACITY_CPUS = 0.9 * CPUS
@@ -63,27 +61,6 @@ class RequestCost:
             self._before = now, answered
 
 
-@contextmanager
-def node_under(contender: Contender, **sections: Any) -> Iterator[tuple[PrivatePodman, Up | None]]:
-    """A Podman, with piriscale if the contender has it."""
-    with tempfile.TemporaryDirectory(prefix="ps-bench-", dir="/tmp") as name:
-        folder = Path(name)
-        if not contender.runs_up:
-            with PrivatePodman(folder / "p") as podman:
-                yield podman, None
-            return
-        jobs = ("xz", "leak") if contender in (Contender.JOB, Contender.RELEASE) else ("leak",)
-        sections = {
-            "monitoring": {"thresholds": [{"workload": job} for job in jobs]},
-            "resource_manager": {"overcommit": {"cpu": 2.0 if contender is Contender.OVERCOMMIT else 1.0}},
-            "dashboard": {"port": 0},
-            **sections,
-        }
-        release = install(FOURTH, folder / "release") if contender is Contender.RELEASE else OURS
-        with up_of(release, folder / "up", sections) as up:
-            yield up.podman, up
-
-
 def start_containers(
     podman: PrivatePodman, scenario: Scenario, contender: Contender, ports: dict[str, int], page_kb: int
 ) -> list[Box]:
@@ -95,11 +72,8 @@ def start_containers(
         port, priority, mib = ports[name], PRIORITIES[name], services.MEMORY_MIB[program]
         watched = {"latency_ms": THRESHOLD_MS, "probe": f":{port}/health"}
         if program != "proxied":
-            return [
-                services.SERVERS[program](
-                    podman, name, port, page_kb=page_kb, **contender.container(priority, mib, sized, **watched)
-                )
-            ]
+            how = contender.container(priority, mib, sized, scenario.created_cpus, **watched)
+            return [services.SERVERS[program](podman, name, port, page_kb=page_kb, **how)]
         upstream, unlabelled = free_port(), contender.container(priority, mib, sized) | {"labels": {}}
         server = programs.nginx(podman, "server", upstream, page_kb=page_kb, **unlabelled)
         front = contender.container(priority, mib, depends_on="server", **watched)
@@ -139,6 +113,8 @@ def play(setup: Setup, contender: Contender, seed: int, page_kb: int, traces: Se
         if up:
             stack.enter_context(PlainClient("127.0.0.1", up.port, "timeline", messages.record, TOPICS))
         boxes = start_containers(podman, scenario, contender, ports, page_kb)
+        if contender.preallocates:
+            await_preallocation(up)
         captains = {box.name: ThrottleRatio() for box in boxes if contender is Contender.CAPTAIN}
         list(_sample(boxes, captains, time.monotonic() + (SETTLE_S if up or captains else 0), time.monotonic()))
         leak = programs.python(podman, "leak", LEAK, **contender.container(0, 64)) if scenario.leak else None

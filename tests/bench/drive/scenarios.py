@@ -7,6 +7,8 @@ from pathlib import Path
 from random import Random
 from statistics import fmean
 
+from tests.bench.drive.contenders import CREATED_CPUS
+
 CALM_CPUS = 0.06
 LEAST_CPUS = 0.02
 """Even in a silent part of a trace, somebody must ask to see whether the service is late."""
@@ -51,6 +53,11 @@ def overlapping_peaks(chance: Random) -> list[Peaks]:
     return [[(start, start + chance.uniform(18, 24))] for start in starts]
 
 
+def peaks_of_the_last(chance: Random) -> list[Peaks]:
+    """Eight services, of which only the one with the lowest priority has peaks: two in 34 s."""
+    return [*([] for _ in range(7)), peaks_together(chance)[0][:2]]
+
+
 def one_step(chance: Random) -> list[Peaks]:
     """One peak that outlasts a run of 25 s."""
     return [[(chance.uniform(3, 7), 30)]]
@@ -66,6 +73,8 @@ class Scenario:
     peaks: Callable[[Random], list[Peaks]] | None
     """None: it plays traces."""
     leak: bool = False
+    created_cpus: float = CREATED_CPUS
+    calm_cpus: float = CALM_CPUS
 
     def loads(self, seed: int, traces: Sequence[list[float]] = ()) -> list[Load]:
         """The load of each service."""
@@ -74,7 +83,7 @@ class Scenario:
         return [self._peaked(peaks) for peaks in self.peaks(Random(seed))]
 
     def _peaked(self, peaks: Peaks) -> Load:
-        return lambda at: self.peak_cpus if any(start <= at < end for start, end in peaks) else CALM_CPUS
+        return lambda at: self.peak_cpus if any(start <= at < end for start, end in peaks) else self.calm_cpus
 
     def _traced(self, trace: list[float]) -> Load:
         """The whole trace within one run, with `peak_cpus` as its highest step."""
@@ -88,6 +97,7 @@ SCENARIOS = {
     "again": Scenario(("nginx", "nginx"), 54, 0.5, peaks_together),
     "heavy": Scenario(("nginx", "nginx"), 54, 0.65, peaks_together),
     "turns": Scenario(("nginx", "nginx", "nginx"), 54, 0.7, peaks_in_turns),
+    "crowd": Scenario(("nginx",) * 8, 34, 0.6, peaks_of_the_last, created_cpus=0.1, calm_cpus=LEAST_CPUS),
     "two": Scenario(("nginx", "nginx"), 40, 0.5, overlapping_peaks),
     "two-heavy": Scenario(("nginx", "nginx"), 40, 0.65, overlapping_peaks),
     "traces": Scenario(("nginx", "nginx"), 60, 0.55, None),

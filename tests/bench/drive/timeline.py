@@ -21,7 +21,19 @@ _FIELDS = {
     "perf/effect": ("helped", "verdict", "message"),
     "scaling/action": ("target", "cause"),
     "scaling/status": ("outcome", "target", "reason"),
-    "scaling/demand": ("phase", "need", "peak_need", "demand", "given", "borrowed", "not_borrowing", "message"),
+    "scaling/demand": (
+        "phase",
+        "need",
+        "peak_need",
+        "demand",
+        "given",
+        "borrowed",
+        "not_borrowing",
+        "preallocated",
+        "not_preallocated",
+        "message",
+        "attention",
+    ),
 }
 _LEGEND = "second | NAME [offered CPUs, longest wait] used/limit, T if throttled, weight"
 

@@ -1,0 +1,184 @@
+"""Real programs that wait in their containers, and then need much more memory at once."""
+
+import contextlib
+import functools
+import json
+import os
+import select
+import shlex
+import socket
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import NamedTuple
+
+from tests.bench.drive.counters import CGROUP_V1
+from tests.fixtures import programs
+from tests.fixtures.vehicle_programs import Redis, installed
+
+PYTHON = "/usr/bin/python3"
+ENDS_WITHIN_S = 120
+KILLED_CODE = 137
+"""A shell's exit code for a command that got SIGKILL."""
+
+GROWS = """
+import sys, time
+rate, until, kept, began = float(sys.argv[1]), int(sys.argv[2]), [], time.monotonic()
+while len(kept) < until:
+    kept.append(b"x" * (1 << 20))
+    time.sleep(max(0, began + len(kept) / rate - time.monotonic()))
+time.sleep(float(sys.argv[3]))
+"""
+
+
+class Ending(NamedTuple):
+    killed: bool
+    took_s: float
+
+
+class Command(contextlib.ExitStack):
+    """A container whose shell runs one command when it is told to. The container stays after the command's end."""
+
+    def __init__(self, podman, name, command, *, options=(), **how):
+        super().__init__()
+        folder, self._pipes = Path(tempfile.mkdtemp(dir=podman.directory)), {}
+        for end in ("go", "done"):
+            os.mkfifo(folder / end)
+            self._pipes[end] = os.open(folder / end, os.O_RDWR)
+            self.callback(os.close, self._pipes[end])
+        script = f"read _ </pipes/go; {command}; echo $? >/pipes/done; read _ </pipes/go"
+        options = [f"--volume={folder}:/pipes", "--network=none", "--shm-size=512m", *options]
+        self.box = programs.program(podman, name, "/bin/busybox", "sh", "-c", script, options=options, **how)
+        self.box.directory("memory")  # it cannot be found after the container's end
+        self._shell = os.pidfd_open(self.box.pid)
+        self.callback(os.close, self._shell)
+
+    def begin(self):
+        self._began = time.monotonic()
+        os.write(self._pipes["go"], b"\n")
+
+    def ending(self, within_s):
+        """How the command ended, or None if it still runs after this time. Ask no more after its end."""
+        ready = select.select([self._pipes["done"], self._shell], [], [], within_s)[0]
+        if not ready:
+            return None
+        took_s = time.monotonic() - self._began
+        code = int(os.read(self._pipes["done"], 16)) if self._pipes["done"] in ready else KILLED_CODE
+        assert code in (0, KILLED_CODE), f"exit code {code}: {self.box.podman.command('logs', self.box.name)}"
+        return Ending(code == KILLED_CODE, took_s)
+
+    def peak(self):
+        self.begin()
+        ending = self.ending(ENDS_WITHIN_S)
+        assert ending, f"{self.box.name} did not end within {ENDS_WITHIN_S} s"
+        return ending
+
+
+class FilledRedis(Redis):
+    """Redis takes 30,000 values of 4 kB from a client outside its container, 100 at a time."""
+
+    def __init__(self, podman, name, **how):
+        super().__init__(podman, name, **how)
+        self.box.directory("memory")
+
+    def peak(self):
+        request = b"*3\r\n$3\r\nSET\r\n$5\r\n%05d\r\n$4000\r\n" + b"x" * 4000 + b"\r\n"
+        began, answers = time.monotonic(), b"+OK\r\n" * 100
+        with (
+            socket.create_connection(("127.0.0.1", self.port), ENDS_WITHIN_S) as client,
+            client.makefile("rb") as reader,
+        ):
+            try:
+                for first in range(0, 30_000, 100):
+                    client.sendall(b"".join(request % key for key in range(first, first + 100)))
+                    if reader.read(len(answers)) != answers:
+                        raise ConnectionResetError
+            except ConnectionError:
+                return Ending(True, time.monotonic() - began)
+        return Ending(False, time.monotonic() - began)
+
+
+def highest_mib(box):
+    """The most memory that the container has used; None if it has ended."""
+    with contextlib.suppress(OSError):
+        return int(box.value("memory", "memory.max_usage_in_bytes" if CGROUP_V1 else "memory.peak")) / 2**20
+    return None
+
+
+def grows(mib_per_s, until_mib, hold_s):
+    """The command of a Python that takes memory at a steady rate, holds it for a while, and ends."""
+    return shlex.join([PYTHON, "-c", GROWS, *map(str, (mib_per_s, until_mib, hold_s))])
+
+
+def one_read(mib):
+    """The command that fills this much memory with a single system call."""
+    return f"{installed('dd', 'coreutils')} if=/dev/zero of=/dev/null bs={mib}M count=1"
+
+
+@functools.cache
+def _places():
+    places = ({"id": n, "name": f"place {n}", "lat": n / 7, "lon": n / 9} for n in range(400_000))
+    return json.dumps(list(places))
+
+
+def _cached(command, package, *arguments):
+    """A program's path. It runs once here, or the first container would pay for the page cache of its files."""
+    subprocess.run([path := installed(command, package), *arguments], check=True, capture_output=True, timeout=60)
+    return path
+
+
+def _ffmpeg(podman, name, **how):
+    ffmpeg = _cached("ffmpeg", "ffmpeg", "-version")
+    source = "-f lavfi -i testsrc2=s=1920x1080:r=30 -frames:v 30"
+    command = f"{ffmpeg} -nostdin -v error {source} -c:v libx264 -preset veryfast -f null -"
+    return Command(podman, name, command, **how)
+
+
+def _python(podman, name, **how):
+    command = shlex.join([PYTHON, "-c", "import json; json.load(open('/srv/places.json'))"])
+    return Command(podman, name, command, files={"places.json": _places()}, **how)
+
+
+def _node(podman, name, **how):
+    script = "Array.from({length: 16}, () => Buffer.alloc(1920 * 1080 * 4, 1))"
+    return Command(podman, name, shlex.join([_cached("node", "nodejs", "-e", "0"), "-e", script]), **how)
+
+
+def _sqlite(podman, name, **how):
+    table = "CREATE TABLE tiles AS SELECT value, randomblob(1000) FROM generate_series(1, 120000)"
+    return Command(podman, name, shlex.join([installed("sqlite3", "sqlite3"), ":memory:", table]), **how)
+
+
+def _xz(podman, name, **how):
+    command = f"{installed('xz', 'xz-utils')} -6 -T1 </srv/input >/dev/null"
+    return Command(podman, name, command, files={"input": os.urandom(6_000_000)}, **how)
+
+
+def _read(podman, name, **how):
+    return Command(podman, name, one_read(120), **how)
+
+
+def _cp(podman, name, **how):
+    command = f"{installed('cp', 'coreutils')} /srv/input /dev/shm/copy"
+    return Command(podman, name, command, files={"input": b"x" * (120 << 20)}, **how)
+
+
+class Program(NamedTuple):
+    start: Callable
+    """Takes the arguments of `programs.program` without a command. Its result has `box` and `peak()`."""
+    created_mib: int
+    """About half of what its peak needs."""
+
+
+PROGRAMS = {
+    "redis": Program(FilledRedis, 80),
+    "ffmpeg": Program(_ffmpeg, 128),
+    "python": Program(_python, 80),
+    "node": Program(_node, 64),
+    "sqlite": Program(_sqlite, 64),
+    "xz": Program(_xz, 48),
+    "read": Program(_read, 64),
+    "cp": Program(_cp, 64),
+}
