@@ -8,12 +8,13 @@ from the kernel's counters, `identity` finds a container's stable name and setti
 import time
 from collections.abc import Callable
 from functools import partial
+from pathlib import Path
 
 from components.common.component import Component
 from components.common.pullpiri.labels import with_model_labels
 from components.common.settings import Settings, state_directory
 from components.node_agent.agent import NodeAgent
-from components.node_agent.identity import scales_unit
+from components.node_agent.identity import is_service, scales_unit
 from components.node_agent.moved import MOVED_MODULES
 from components.node_agent.observing.telemetry import MachineUse
 from components.node_agent.runtime import ContainerRuntime
@@ -31,8 +32,9 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     ValueError for an unusable Podman URL. Podman itself need not be there yet.
     """
     mine = settings.node_agent
-    store = FileStore(mine.state_dir or state_directory() / f"agent-{mine.node}")
-    runtime, node_use = _runtime(with_model_labels(settings))
+    state_dir = mine.state_dir or state_directory() / f"agent-{mine.node}"
+    store = FileStore(state_dir)
+    runtime, node_use = _runtime(with_model_labels(settings), state_dir)
 
     def release() -> None:
         runtime.close()
@@ -53,7 +55,7 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     )
 
 
-def _runtime(settings: Settings) -> tuple[ContainerRuntime, Callable[[str], NodeMetrics]]:
+def _runtime(settings: Settings, state_dir: Path) -> tuple[ContainerRuntime, Callable[[str], NodeMetrics]]:
     """Loads only the runtime that is used: Podman's library takes megabytes."""
     mine = settings.node_agent
     if mine.runtime == "simulated":
@@ -70,5 +72,7 @@ def _runtime(settings: Settings) -> tuple[ContainerRuntime, Callable[[str], Node
         model_labels=settings.model_labels,
         capacity=mine.capacity,
         scales_unit=partial(scales_unit, settings),
+        is_service=partial(is_service, settings),
+        state_dir=state_dir,
     )
     return runtime, MachineUse()

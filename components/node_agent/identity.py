@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from components.common.label_scope import combine
-from components.common.labelled import policy_for
+from components.common.labelled import policy_for, thresholds_for
 from components.common.labels import LABELS_MAX, LENGTH_MAX, own_policy
 from components.common.settings import Settings
 from components.node_agent.runtime import Container
@@ -35,6 +35,13 @@ def labelled_policy(container: Container) -> OwnPolicy | None:
 def scales_unit(settings: Settings, container: Container) -> bool:
     """Whether labels or the configuration ask to scale the container's systemd unit too."""
     return policy_for(settings, container.name, labelled_policy(container)).scale_unit
+
+
+def is_service(settings: Settings, container: Container) -> bool:
+    """Whether piriscale watches the container's performance, and it is not a background job."""
+    own = labelled_policy(container)
+    watched = not container.infra and thresholds_for(settings, container.name, own) is not None
+    return watched and not policy_for(settings, container.name, own).background
 
 
 def group_of(container: Container) -> str | None:

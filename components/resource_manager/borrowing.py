@@ -3,6 +3,7 @@
 PolicyManager's plan names the baseline. What agents report decides whether it counts, anew in each unit of work.
 """
 
+from itertools import takewhile
 from typing import Final
 
 from components.common.labelled import thresholds_for
@@ -75,14 +76,22 @@ def _why_not(work: UnitOfWork, job: WorkloadRecord) -> str | None:
 
 
 def _why_not_first(other: WorkloadRecord, place: CpuPlace) -> str | None:
-    """Why the kernel does not prefer a container to a job at `place`. A weight counts only among siblings."""
-    there = other.cpu_place
-    if there is None or not f"{there.path}/".startswith(f"{place.path}/"):
+    """Why the kernel does not prefer a container to a job that has the lowest weight at `place`; None if it does.
+
+    The kernel compares only sibling cgroups. So the two weights that decide are those right below the cgroup where
+    the paths of the two containers part. For a job in /machine.slice/pod-a and a service in /machine.slice/pod-b,
+    these are the weights of the two pods.
+    """
+    if (there := other.cpu_place) is None:
+        return f"the place of {other.name} among the cgroups is not known"
+    ours, theirs = place.path.split("/")[1:], there.path.split("/")[1:]
+    depth = len(list(takewhile(lambda names: names[0] == names[1], zip(ours, theirs, strict=False))))
+    if depth < len(ours) and not is_lowest_weight(next(iter(place.shares[depth:]), None)):
         return (
-            f"its weight counts only inside {place.path or '/'}, and {other.name} runs outside; "
-            "start it without a pod, in the slice of the services"
+            f"its weight counts only inside {place.path}, and {other.name} runs outside; run the job in a pod "
+            "of its own or in none, and in the same slice as the services"
         )
-    weight = next(iter(there.shares[len(place.shares) :]), other.in_force.cpu_shares) or 0
+    weight = next(iter(there.shares[depth:]), other.in_force.cpu_shares) or 0
     if weight < OUTWEIGHS_FROM:
         return f"{other.name}, or its pod or slice, has only {weight} shares; give that at least {OUTWEIGHS_FROM}"
     return None

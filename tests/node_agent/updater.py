@@ -3,6 +3,7 @@
 import itertools
 import time
 from collections.abc import Callable
+from pathlib import Path
 
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.runtime import Container
@@ -18,8 +19,8 @@ MARGIN_MIB = 32
 class Updater:
     """Updates containers of a real Podman."""
 
-    def __init__(self, url: str, timeout_s: float = TIMEOUT_S) -> None:
-        self.runtime = self.disturbed = Disturbed(url, timeout_s)
+    def __init__(self, url: str, timeout_s: float = TIMEOUT_S, state_dir: Path | None = None) -> None:
+        self.runtime = self.disturbed = Disturbed(url, timeout_s, state_dir)
         self.intents = MemoryStore()
         self._procedure = UpdateProcedure(
             self.disturbed, self.intents, itertools.count(1).__next__, margin_mib=MARGIN_MIB, clock=time.monotonic
@@ -49,8 +50,8 @@ class Disturbed(PodmanRuntime):
     before: Callable[[], object] = staticmethod(lambda: None)
     after: Callable[[], object] = staticmethod(lambda: None)
 
-    def __init__(self, url: str, timeout_s: float) -> None:
-        super().__init__(url, timeout_s)
+    def __init__(self, url: str, timeout_s: float, state_dir: Path | None = None) -> None:
+        super().__init__(url, timeout_s, state_dir=state_dir)
         self.calls: list[Limits] = []
 
     def update(self, container: Container, changes: Limits) -> None:

@@ -83,6 +83,20 @@ def test_a_pod_beside_it_and_those_that_were_promised_nothing_are_not_in_the_way
     assert lent.state().cpu_baseline == 200
 
 
+@pytest.mark.parametrize(
+    ("place", "why"),
+    [
+        pytest.param(SLICE, None, id="no pod"),
+        pytest.param(POD, None, id="another pod"),
+        pytest.param(CpuPlace(path=POD.path, shares=(1024, 20)), "only 20 shares", id="a light pod"),
+        pytest.param(ELSEWHERE, "nav runs outside", id="another slice"),
+    ],
+)
+def test_a_job_in_a_pod_of_the_lowest_weight_yields_to_all_in_the_same_slice(lent, place, why):
+    lent.snapshot(job(place=CpuPlace(path="/machine.slice/jobs", shares=(1024, 2))), nav(place=place))
+    assert (why in lent.state().not_borrowing) if why else lent.state().cpu_baseline == 200
+
+
 @pytest.mark.parametrize("end", [Cleared(WorkloadDemand, JOB), plan().model_copy(update={"borrowed": None})])
 def test_nothing_is_borrowed_unless_policy_manager_plans_it(lent, end):
     lent.deliver(end)

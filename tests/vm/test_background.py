@@ -1,4 +1,9 @@
-"""Under cgroup v2, quadlets of the class background yield to a service's. Each test goes on from the last."""
+"""Under systemd and cgroup v2, a service is raised and background jobs yield: as quadlets, then in pods.
+
+Each test goes on from the last.
+"""
+
+import json
 
 import pytest
 
@@ -19,10 +24,13 @@ def owner(tmp_path_factory):
     yield from booted(tmp_path_factory.mktemp("background"), "root")
 
 
-def only_busy(owner, *names):
-    for name in QUADLETS:
-        pid = f"$(pgrep -of '^busybox sh .* {name}$')"
-        owner.do(f"kill -USR1 {pid}; kill -{'CONT' if name in names else 'STOP'} {pid}")
+def pid(name):
+    return f"$(pgrep -of '^busybox sh .* {name}$')"
+
+
+def only_busy(owner, *names, among=QUADLETS):
+    for name in among:
+        owner.do(f"kill -USR1 {pid(name)}; kill -{'CONT' if name in names else 'STOP'} {pid(name)}")
 
 
 def shares(owner):
@@ -59,6 +67,15 @@ def test_the_service_gets_the_processor_when_it_wants_it(owner):
     assert shares(owner)["navigation"] > 0.93
 
 
+def test_the_unit_of_a_service_that_waits_behind_an_unlabelled_quadlet_gets_more_weight(owner):
+    owner.write(f"{owner.quadlets}/rival.container", container("rival", script=BUSY_AFTER_SIGNAL))
+    owner.systemctl("daemon-reload")
+    owner.systemctl("start rival")
+    only_busy(owner, "navigation", "rival", among=("navigation", "rival"))
+    owner.until("test $(cat /sys/fs/cgroup/system.slice/navigation.service/cpu.weight) -gt 150")
+    only_busy(owner, among=("navigation", "rival"))
+
+
 def test_without_its_label_a_job_has_its_own_limit_and_weight_again(owner):
     owner.write(f"{owner.quadlets}/capped-job.container", container("capped-job", "CPUQuota=20%"))
     owner.systemctl("daemon-reload")
@@ -66,3 +83,60 @@ def test_without_its_label_a_job_has_its_own_limit_and_weight_again(owner):
     owner.eventually(owner.cpu, {"capped-job": 200})
     owner.eventually(lambda: owner.kernel("cpu.weight"), {"capped-job": 100})
     owner.until(f"sleep 15; ! grep '^[A-Z]' {owner.control}/capped-job.service.d/*")
+
+
+def deployment(name, kind, cpu):
+    command = ["busybox", "sh", "-c", BUSY_AFTER_SIGNAL, name]
+    app = {"name": "app", "image": "localhost/busybox", "imagePullPolicy": "Never", "command": command}
+    app["resources"] = {"limits": {"cpu": cpu}}
+    pod = {
+        "metadata": {"labels": {"app": name, "piriscale.class": kind}},
+        "spec": {"hostNetwork": True, "terminationGracePeriodSeconds": 0, "containers": [app]},
+    }
+    spec = {"selector": {"matchLabels": {"app": name}}, "template": pod}
+    return json.dumps({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec})
+
+
+def pod_slice(name):
+    return f"$(grep -o 'machine-libpod_pod_[0-9a-f]*.slice' /proc/{pid(name)}/cgroup)"
+
+
+def await_pod_weight(owner, name, condition):
+    owner.until(f"test $(cat /sys/fs/cgroup/machine.slice/{pod_slice(name)}/cpu.weight) {condition}")
+
+
+def test_under_kube_play_the_pod_of_a_job_gets_the_lowest_weight_and_the_job_borrows(owner):
+    owner.systemctl("stop rival", *QUADLETS)
+    pods = (deployment("web", "service", "1"), deployment("packer", "background", "200m"))
+    owner.write("/root/shop.yaml", "\n---\n".join(pods))
+    owner.do("podman kube play /root/shop.yaml")
+    await_pod_weight(owner, "packer", "-eq 1")
+    only_busy(owner, "packer", among=["packer"])
+    owner.eventually(lambda: {"borrows": owner.cpu()["packer"] > 500}, {"borrows": True})
+    only_busy(owner, among=["packer"])
+
+
+def test_the_weight_of_a_pod_is_corrected_as_drift(owner):
+    owner.systemctl(f"set-property --runtime {pod_slice('packer')} CPUWeight=100")
+    await_pod_weight(owner, "packer", "-eq 1")
+
+
+def test_a_pod_gets_its_own_weight_back_while_it_has_another_member(owner):
+    owner.do("podman create --name newcomer --pod packer-pod localhost/busybox busybox true")
+    await_pod_weight(owner, "packer", "-eq 100")
+    owner.do("podman rm newcomer")
+    await_pod_weight(owner, "packer", "-eq 1")
+
+
+def test_a_pod_gets_the_weight_again_after_it_was_stopped(owner):
+    owner.do("podman pod stop --time 0 packer-pod; podman pod start packer-pod")
+    await_pod_weight(owner, "packer", "-eq 1")
+
+
+def test_the_pod_of_a_service_that_waits_gets_more_weight(owner):
+    owner.do(
+        f'podman run -d --name other --network none localhost/busybox busybox sh -c "{BUSY_AFTER_SIGNAL}" other'
+    )
+    only_busy(owner, "web", "other", among=("web", "other"))
+    await_pod_weight(owner, "web", "-gt 150")
+    only_busy(owner, among=("web", "other"))

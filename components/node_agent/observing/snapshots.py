@@ -96,14 +96,7 @@ class Snapshots:
         living = {sample.container.id for sample in seen.samples if sample.reading is not None}
         if whole and living != {key for key, actual in reported.items() if actual is not None}:
             return self.want(SnapshotTrigger.CONTAINER, now, after_s=DEBOUNCE_S, fresh=False)
-        labels = seen.member_labels
-        if any(labels[one.runtime_id] != one.policy for one in self.last.containers if one.runtime_id in labels):
-            return self.want(SnapshotTrigger.UPDATE, now, fresh=False)
-        for sample in seen.samples:
-            limits = None if sample.reading is None else sample.reading.limits
-            if sample.container.id in reported and reported[sample.container.id] != limits:
-                return self.want(SnapshotTrigger.UPDATE, now, fresh=False)
-        return []
+        return self.want(SnapshotTrigger.UPDATE, now, fresh=False) if _is_outdated(self.last, seen) else []
 
     def _begin(self, now: Instant) -> list[Output]:
         if not self._started or self._wanted is None or not self._poller.due(now):
@@ -142,6 +135,20 @@ class Snapshots:
             _log.warning("no snapshot: %s", text)
         self.problem = text
         return [*self.want(trigger, now, after_s=RETRY_S), *self._unseen(text)]
+
+
+def _is_outdated(snapshot: NodeSnapshot, seen: Observation) -> bool:
+    """Whether a container has other labels or limits by now, or the cgroups above it have other weights."""
+    readings = {sample.container.id: sample.reading for sample in seen.samples}
+    for report in snapshot.containers:
+        if seen.member_labels.get(report.runtime_id, report.policy) != report.policy:
+            return True
+        if report.runtime_id in readings:
+            reading = readings[report.runtime_id]
+            in_force = (reading.limits, reading.cpu_place) if reading else (None, None)
+            if in_force != (report.actual, report.cpu_place):
+                return True
+    return False
 
 
 class StatusRequests:

@@ -27,6 +27,7 @@ from components.node_agent.podman.cgroup.reading import no_file
 from components.node_agent.podman.cgroup.sockets import listening_ports
 from components.node_agent.podman.oom.causes import Machine
 from components.node_agent.podman.oom.kills import OomDeaths
+from components.node_agent.podman.pods.weights import PodWeights
 from components.node_agent.podman.quadlet.unit_updates import UnitUpdates
 from components.node_agent.runtime import (
     NO_LIMITS,
@@ -74,6 +75,8 @@ class PodmanRuntime(ContainerRuntime):
         *,
         capacity: Limits = NO_LIMITS,
         scales_unit: Callable[[Container], bool] = lambda _container: False,
+        is_service: Callable[[Container], bool] = lambda _container: False,
+        state_dir: Path | None = None,
     ) -> None:
         """Raises ValueError for an unusable URL, QueryFailedError when no cgroups are mounted below `root`."""
         self._rest = PodmanRest(url, timeout_s)
@@ -84,6 +87,8 @@ class PodmanRuntime(ContainerRuntime):
         self._machine = Machine(self._kernel.cgroups, root)
         self._deaths = OomDeaths(self._machine.oom_kills, witness=self._machine.witness)
         self._catalog = Catalog(self._rest, model_labels)
+        listed = partial(self._catalog.listed, fresh=False)
+        self._pods = PodWeights(self._kernel, listed, is_service, state_dir, timeout_s)
         self._proc = root / "proc"
         self._watcher: EventWatcher | None = None
 
@@ -110,14 +115,19 @@ class PodmanRuntime(ContainerRuntime):
 
     def refuse_changes(self, container: Container, changes: Limits) -> Refusal | None:
         """Refuse limits below those of a cgroup inside the container, and changes that could have no effect."""
-        others = partial(self._catalog.listed, fresh=False)
-        if changes.cpu_shares and (refusal := self._kernel.refuse_weight(container, others)):
+        if changes.cpu_shares and (
+            refusal := self._kernel.refuse_weight(container) or self._pods.refuse(container)
+        ):
             return refusal
         return self._kernel.refuse_changes(container, changes) or self._units.refuse(container, changes)
 
     def update(self, container: Container, changes: Limits) -> None:
         """Raise the CPU limit in the kernel, make one REST call, then write the limits that Podman lacks."""
-        with self._kernel.updating(container), self._units.applying(container, changes) as own:
+        with (
+            self._kernel.updating(container),
+            self._pods.following(container, changes),
+            self._units.applying(container, changes) as own,
+        ):
             known = own.only([name for name, kind in CGROUP_KINDS.items() if kind.oci])
             if not known.empty:
                 self._update_through_podman(container, known)
@@ -255,6 +265,7 @@ class PodmanRuntime(ContainerRuntime):
         containers = self._catalog.listed(fresh=fresh)
         self._kernel.keep_only(containers)
         self._kernel.locate(containers)
+        self._pods.review(containers, fresh=fresh)
         if fresh:
             self._kernel.watch_starts()
             self._units.keep_only({one.id for one in containers})
@@ -280,7 +291,7 @@ class PodmanRuntime(ContainerRuntime):
 
     def read(self, container: Container) -> Enforced:
         """What the kernel enforces on the container."""
-        reading = self._kernel.read(container)
+        reading = self._pods.read_back(container, self._kernel.read(container))
         self._deaths.read(container, reading)
         return reading
 
@@ -290,7 +301,7 @@ class PodmanRuntime(ContainerRuntime):
 
     def sample(self, container: Container) -> Enforced:
         """The same, without reading what is known to be unchanged."""
-        reading = self._kernel.read(container, exact=False)
+        reading = self._pods.read_back(container, self._kernel.read(container, exact=False))
         self._deaths.read(container, reading)
         return reading
 

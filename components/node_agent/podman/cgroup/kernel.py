@@ -16,6 +16,7 @@ from components.node_agent.podman.cgroup.enclosure import Enclosure
 from components.node_agent.podman.cgroup.formats import V1, V2, Format, number
 from components.node_agent.podman.cgroup.kinds import CGROUP_KINDS, CONTROLLERS, OwnValues, Resources
 from components.node_agent.podman.cgroup.paths import Cgroups, Placement, read_text
+from components.node_agent.podman.cgroup.pods import PodCgroup
 from components.node_agent.podman.cgroup.reading import NO_CGROUP, RunReader, Surroundings
 from components.node_agent.podman.cgroup.units import (
     WEIGHT,
@@ -244,22 +245,24 @@ class Kernel:
                         return Refusal(Reason.UNSUPPORTED, f"{container.name}: {text}")
         return None
 
-    def refuse_weight(self, container: Container, others: Callable[[], Iterable[Container]]) -> Refusal | None:
-        """Refuse a CPU weight that would have no effect, or that could not be taken back."""
+    def refuse_weight(self, container: Container) -> Refusal | None:
+        """Refuse a CPU weight that could not be taken back."""
         placement = self.cgroups.of(container)
-        parent = placement.levels["cpu"].above[0]
         with suppress(OSError, ValueError):
-            if (unit := unit_of(placement)) and number(f"{parent}/cpu.idle"):
+            if (unit := unit_of(placement)) and number(f"{unit_directory(placement, WEIGHT)}/cpu.idle"):
                 text = f"{unit.name} has CPUWeight=idle, which a weight would end; give the unit a number first"
                 return Refusal(Reason.UNSUPPORTED, text)
-        if not container.pod or container.pod not in Path(parent).name:
-            return None
-        if any(one.pod == container.pod and one.id != container.id and not one.infra for one in others()):
-            return None
-        text = f"a weight counts only among the members of a pod, and {container.name} is alone in its pod"
-        return Refusal(
-            Reason.UNSUPPORTED, f"{text}; use --cpu-shares or --share-parent=false of podman pod create"
-        )
+        return None
+
+    def pod_cgroup(self, container: Container) -> PodCgroup | None:
+        """The cgroup of the container's pod; None if it has no pod, or runs outside of the pod's cgroup."""
+        above = self.cgroups.of(container).levels["cpu"].above
+        inside = container.pod and container.pod in Path(above[0]).name
+        return self.pod_cgroup_at(above[0].removeprefix(above[-1])) if inside else None
+
+    def pod_cgroup_at(self, path: str) -> PodCgroup:
+        """The cgroup of a pod, by its path from the top of the hierarchy."""
+        return PodCgroup(self._form, self.cgroups.root_directory("cpu") or "", path)
 
     # Writing.
 

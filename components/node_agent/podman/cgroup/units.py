@@ -1,7 +1,7 @@
 """The systemd unit that holds one container alone, as a quadlet's does, and which changes belong to that unit.
 
 A CPU weight counts only among siblings, so the unit's weight is the workload's. The unit's limits of CPU and
-memory are a ceiling, unless the workload has `scale_unit`. Slices and shared units are never changed.
+memory are a ceiling, unless the workload has `scale_unit`. Shared units are never changed.
 """
 
 import os
@@ -33,7 +33,7 @@ Properties = dict[str, int]
 
 @dataclass(frozen=True, slots=True)
 class Unit:
-    """A service of systemd."""
+    """A service of systemd, or the slice of a pod."""
 
     cgroup: str
     """The unit's path from the top of the hierarchy."""
@@ -104,6 +104,11 @@ class UnitCounters:
         return replace(own, **merged)
 
 
+def weight_properties(form: Format, shares: int) -> Properties:
+    """The properties that give a unit the weight which a container with these shares would have."""
+    return {"CPUWeight": form.weights.weight(shares) if isinstance(form, V2) else systemd_weight(shares)}
+
+
 def _cpu_properties(_form: Format, _directory: str, millicores: int) -> Properties:
     """The quota in whole percents, since an older systemd stores no fraction for its next reload."""
     return {"CPUQuotaPerSecUSec": -(-millicores // MILLICORES_PER_PERCENT) * US_PER_PERCENT}
@@ -144,7 +149,7 @@ def plan_update(
     """
     before, after, of_container = Properties(), Properties(), changes.by_name.keys() - {WEIGHT}
     if shares := changes.cpu_shares:
-        before["CPUWeight"] = form.weights.weight(shares) if isinstance(form, V2) else systemd_weight(shares)
+        before |= weight_properties(form, shares)
     for name, wanted in changes.only(UNIT_LIMITS if scale_unit else ()).numbers.items():
         kind, directory = CGROUP_KINDS[name], unit_directory(placement, name)
         outer, inner = kind.read(form, directory), least(kind.read(form, one) for one in kind.own(placement))

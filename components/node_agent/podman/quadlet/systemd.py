@@ -125,7 +125,8 @@ def _find(bus: _Connection, unit: Unit) -> Any:
 
 def _identify(bus: _Connection, unit: Unit) -> None:
     """Another systemd, such as the one outside of QM, may have a unit of the same name."""
-    if bus.get(_find(bus, unit), "Service", "ControlGroup") != unit.cgroup:
+    interface = "Slice" if unit.name.endswith(".slice") else "Service"
+    if bus.get(_find(bus, unit), interface, "ControlGroup") != unit.cgroup:
         raise ValueError(f"its unit of that name is not the cgroup {unit.cgroup}")
 
 

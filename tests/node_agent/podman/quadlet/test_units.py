@@ -78,7 +78,7 @@ def test_a_reading_tells_which_shares_are_the_default(tmp_path):
 
 
 def test_an_idle_unit_gets_no_weight(tmp_path):
-    assert "CPUWeight=idle" in quadlet(tmp_path, {"cpu__idle": "1"}).refuse_weight(CONTAINER, list).message
+    assert "CPUWeight=idle" in quadlet(tmp_path, {"cpu__idle": "1"}).refuse_weight(CONTAINER).message
 
 
 @pytest.mark.parametrize(
@@ -226,13 +226,6 @@ def test_a_change_that_systemd_did_not_answer_may_still_come(in_unit, update, mo
     monkeypatch.setattr(systemd, "set_properties", hang)
     assert update(app, cpu_shares=8192).broken
     assert not update.runtime.has_ended(app.id)
-
-
-def test_a_weight_needs_a_second_member_in_a_pod(pod, box, update):
-    member = pod.member(cpus=0.2, memory_mib=64)
-    assert update(member, cpu_shares=4096).reason is Reason.UNSUPPORTED
-    box(options=["--pod", "pod"])
-    assert update(member, cpu_shares=4096).success
 
 
 def test_a_reconcile_restores_the_limits_beside_a_refused_weight(in_unit, tmp_path: Path) -> None:

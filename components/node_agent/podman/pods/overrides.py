@@ -1,0 +1,62 @@
+"""Remembers which pods' weights the agent has changed, so that a later agent can still restore them.
+
+A container's weight ends with the container. A pod's weight does not: without this file, a service that replaces
+a background job in its pod would inherit the lowest weight.
+"""
+
+import logging
+import os
+from pathlib import Path
+from typing import Final, Literal
+
+from pydantic import BaseModel, ValidationError
+
+from schemas.limits import Shares
+
+_log = logging.getLogger(__name__)
+
+FILE_NAME: Final = "pods.json"
+
+
+class Override(BaseModel, frozen=True):
+    """What the agent has changed in one pod. All weights are in CPU shares."""
+
+    cgroup: str
+    """The path of the pod's cgroup, from the top of the hierarchy."""
+    originals: dict[str, Shares] = {}
+    """The weight that each changed member had before, by container id."""
+    own: Shares | None = None
+    """The weight that the pod had before. None while the pod still has it."""
+    given: Shares | None = None
+    """The weight that the agent gave the pod. None while the pod has its own."""
+
+
+class _File(BaseModel):
+    version: Literal[1] = 1
+    pods: dict[str, Override] = {}
+
+
+class Overrides:
+    """The overrides of all pods, by pod id. Any thread may read `pods`; only one at a time may change it."""
+
+    def __init__(self, directory: Path | None) -> None:
+        """Without a `directory`, nothing outlives this process."""
+        self._path = None if directory is None else directory / FILE_NAME
+        self.pods: dict[str, Override] = {}
+        try:
+            if self._path is not None and self._path.exists():
+                self.pods = _File.model_validate_json(self._path.read_bytes()).pods
+        except (OSError, ValidationError) as error:
+            _log.warning("%s is unreadable, so pods keep their present weights: %s", self._path, error)
+
+    def put(self, pod: str, override: Override) -> None:
+        """Store an override, or forget it if nothing is changed any more. Raises OSError, and keeps the old."""
+        pods = {key: one for key, one in (self.pods | {pod: override}).items() if one.originals or one.given}
+        if self._path is not None and pods != self.pods:
+            fresh = self._path.with_suffix(".new")
+            with fresh.open("w", encoding="utf-8") as file:
+                file.write(_File(pods=pods).model_dump_json())
+                file.flush()
+                os.fsync(file.fileno())
+            fresh.replace(self._path)
+        self.pods = pods
