@@ -11,6 +11,8 @@ from schemas.limits import KINDS, read_limits
 from schemas.message import Message
 from schemas.scaling import PRIORITY_MAX, Cause, ScalingAction, ScalingStatus
 
+RESTORE_ID: Final = "cli-restore-"
+"""Id prefix of the actions that undo automatic scaling. Unlike other manual actions, they set no new baseline."""
 _NAME: Final = "letters, digits, '.', '_' and '-', at most 128"
 _FIELDS: Final = {
     "node": ("node", _NAME),

@@ -28,6 +28,7 @@ from components.common.settings_file import explain, read_toml
 from components.common.settings_file import keys_of as keys_of
 from components.common.settings_fingerprint import fingerprint
 from components.common.settings_lookup import first_match, in_force
+from components.common.settings_unreachable import POLICIES, THRESHOLDS, unreachable
 from components.common.source_settings import SourceSettings
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits
@@ -139,6 +140,7 @@ class Settings(Section):
     """The mode of the vehicle, until `control/mode` says another."""
     _warnings: tuple[str, ...] = ()
     _notes: tuple[str, ...] = ()
+    _unreachable: tuple[str, ...] = ()
     _model_warnings: tuple[str, ...] = ()
     _model_labels: Mapping[str, OwnPolicy] = PrivateAttr(default_factory=dict)
 
@@ -193,7 +195,12 @@ class Settings(Section):
     @property
     def notes(self) -> tuple[str, ...]:
         """Doubts that change no exit code, because a release has taken the same file without any."""
-        return self._notes
+        return (*self._unreachable, *self._notes)
+
+    @property
+    def unreachable(self) -> tuple[str, ...]:
+        """Those of the `notes` that name a policy or thresholds of the file which can never match."""
+        return self._unreachable
 
     def warned(self, warnings: Iterable[str], notes: Iterable[str] = ()) -> "Settings":
         """A copy with these warnings and notes added."""
@@ -257,6 +264,10 @@ def load_settings(path: Path | None) -> Settings:
         raise SettingsError(f"{path}: {error}") from error
     try:
         settings = Settings.model_validate(body)
+        settings._unreachable = (  # noqa: SLF001 - same module
+            *unreachable(POLICIES, settings.policy),
+            *unreachable(THRESHOLDS, settings.monitoring.thresholds),
+        )
         return settings.warned(warnings_in(body), doubts_about_keep(body.get("history", {}).get("keep")))
     except ValidationError as error:
         raise SettingsError(f"{path}: {explain(error, Settings)}") from error

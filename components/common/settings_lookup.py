@@ -21,6 +21,11 @@ def in_force(entries: Iterable[Entry], mode: str | None) -> list[Entry]:
     return sorted((one for one in entries if one.mode in (None, mode)), key=lambda one: one.mode is None)
 
 
+def literal_start(pattern: str) -> str:
+    """The text before the first wildcard. Every name that the pattern matches begins with it."""
+    return _WILDCARD.split(pattern, 1)[0]
+
+
 def names_workload(pattern: str, workload: str, stable_name: str | None = None) -> bool:
     """Whether a name or glob means the workload, by its container's name or by its stable name."""
     return any(
@@ -58,7 +63,7 @@ class _Index:
         self._entries = entries
         self._ranks: dict[str, list[int]] = {}
         for rank, entry in enumerate(entries):
-            self._ranks.setdefault(_WILDCARD.split(entry.workload, 1)[0], []).append(rank)
+            self._ranks.setdefault(literal_start(entry.workload), []).append(rank)
         self.first = lru_cache(NAMES_REMEMBERED)(self._search)
 
     def _search(self, name: str, stable_name: str | None) -> Any:

@@ -1,6 +1,9 @@
 """What ends a command early, and with which exit code. Imports nothing of ours, so that `--help` stays quick."""
 
+import contextlib
 import os
+import sys
+from collections.abc import Iterator
 from typing import Final, TextIO
 
 EXIT_OK: Final = 0
@@ -32,3 +35,12 @@ class UsageError(CliError):
 def discard(stream: TextIO) -> None:
     """Send further output on this stream to /dev/null: its reader has gone, or its disk is full."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
+
+
+@contextlib.contextmanager
+def ignore_broken_pipe() -> Iterator[None]:
+    """If the reader closes the pipe, go on without output: the exit code still counts."""
+    try:
+        yield
+    except BrokenPipeError:
+        discard(sys.stdout)

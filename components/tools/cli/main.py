@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 COMMANDS: Final = {
     "up": ("commands.up", "Run all components, and a broker if none is configured."),
     "run": ("commands.up", "Run one component on the configured broker."),
-    "reload": ("commands.up", "Bring a changed configuration into force."),
+    "check": ("commands.check", "Check a configuration, and show what applies to each container."),
+    "reload": ("commands.reload", "Bring a changed configuration into force."),
     "scale": ("commands.scale", "Change the limits of a running container."),
     "status": ("commands.status", "Show what needs attention, and everything at a glance."),
     "watch": ("watch", "Watch the whole system live."),
@@ -38,6 +39,7 @@ COMMANDS: Final = {
     "sources": ("commands.sources", "Show where metrics are read, or what a URL offers."),
     "pause": ("commands.control", "Pause automatic scaling. By hand it still works."),
     "resume": ("commands.control", "Resume automatic scaling."),
+    "restore": ("commands.restore", "Pause automatic scaling, and return limits to their baselines."),
     "release": ("commands.control", "Forget the desired limits of a workload."),
     "own": ("commands.scale", "Apply the desired limits of a workload again."),
     "forget-node": ("commands.control", "Forget a node that is gone for good."),
@@ -76,7 +78,10 @@ class _Commands(TyperGroup):
             code = super().invoke(ctx) or EXIT_OK
             sys.stdout.flush()
         except CliError as error:
-            print(f"piriscale: {error}", file=sys.stderr)
+            from components.tools.cli.screen import printable  # loads rich
+
+            lines = f"piriscale: {error}".split("\n")  # they may quote what others have published
+            print(*map(printable, lines), sep="\n", file=sys.stderr)
             code = error.code
         except KeyboardInterrupt:
             code = EXIT_INTERRUPTED

@@ -30,6 +30,13 @@ def load_if_there(context: typer.Context, path: Path | None = None) -> Settings:
     return load(context, path)
 
 
+def one_workload(bare: str | None, flag: str | None) -> str | None:
+    """The workload that a `OneWorkload` argument or `--workload` names. Raises UsageError if the two differ."""
+    if bare is not None and flag not in (None, bare):
+        raise UsageError(f"name one workload, not both {bare} and {flag}")
+    return flag if bare is None else bare
+
+
 _config = partial(
     typer.Option,
     "--config",
@@ -47,6 +54,9 @@ Scope = Annotated[str | None, typer.Option(help="Only this one.")]
 Node = Annotated[str | None, typer.Option("--node", "-n", help="Its node. Needed only if there are several.")]
 Needs = Annotated[bool, typer.Option("--needs", help="Only what needs attention.")]
 Workload = Annotated[str, typer.Argument(help="Exact name of the container, or its full id.")]
+OneWorkload = Annotated[
+    str | None, typer.Argument(metavar="WORKLOAD", help="Only this workload. The same as --workload.")
+]
 Data = Annotated[
     Path | None,
     typer.Option(

@@ -12,14 +12,14 @@ from broker.client import MqttBus
 from broker.options import BrokerOptions
 from components.common.pauses import PAUSES_MAX
 from schemas.codec import Frame, decode, encode
-from schemas.enums import ConnectionState, SyncState
+from schemas.enums import ConnectionState, SnapshotTrigger, SyncState
 from schemas.limits import Amount, Limits
 from schemas.message import Message
-from schemas.node import NodeInfo, NodeSnapshot
+from schemas.node import ContainerReport, NodeInfo, NodeSnapshot, UnitReport
 from schemas.operations import ComponentStatus
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import ScalingControl
-from tests.cli.system import NODE, Configuration, configuration, get, status, until, workload
+from tests.cli.system import NODE, Configuration, configuration, get, retained, status, until, workload
 from tests.fixtures.broker import RunningBroker
 from tests.fixtures.plain import PlainClient
 
@@ -99,6 +99,45 @@ def test_a_pause_that_does_not_fit_any_more_is_not_called_one(system: Configurat
     assert system.cli("resume").exit_code == 0
     assert system.cli("pause", "--node", NODE).exit_code == 0
     assert system.cli("resume").exit_code == 0
+
+
+@pytest.mark.parametrize(
+    ("arguments", "warning"),
+    [
+        (["sim-1"], None),
+        (["--workload", "sim1"], "no workload is named sim1 now; this applies if one appears. Is sim-1 meant?"),
+        (["sim-1", "--node", "gateway"], "no node is named gateway"),
+    ],
+)
+def test_pause_takes_a_bare_name_and_warns_if_nothing_matches(system: Configuration, arguments, warning) -> None:
+    paused = system.cli("pause", *arguments)
+    resumed = system.cli("resume", *arguments)
+
+    assert (paused.exit_code, resumed.exit_code) == (0, 0)
+    assert paused.stdout.startswith("automatic scaling is paused on workload sim")
+    assert warning in paused.stderr if warning else not paused.stderr
+
+
+def test_release_escapes_what_a_node_reports(alone: Configuration, broker: RunningBroker) -> None:
+    unit = UnitReport(name="nav\x1b[2J\n.service", overrides={"/run/\x9b0m.conf": "cpu_limit"})
+    containers = (ContainerReport(workload_id="nav", unit=unit),)
+    with retained(
+        broker.port,
+        NodeSnapshot(node="n", boot_id=1, seq=1, trigger=SnapshotTrigger.START, containers=containers),
+        ResourceState(node="n", workload_id="nav", sync_state=SyncState.UNKNOWN),
+    ):
+        result = alone.cli("release", "nav", "--node", "n")
+
+    assert "nav\\x1b[2J\\n.service" in result.stdout
+    assert result.stdout.replace("\n", "").isprintable()
+
+
+def test_an_error_escapes_what_a_component_reports(alone: Configuration, broker: RunningBroker) -> None:
+    agent = ComponentStatus(component="node_agent", instance="n", state="ready", boot_id=1, problem="bad\x1b[2J")
+    with retained(broker.port, agent):
+        result = alone.cli("scale", "nav", "--cpu", "1")
+
+    assert result.stderr.endswith("bad\\x1b[2J\n")
 
 
 def test_pause_says_when_nobody_is_there_to_heed_it(alone: Configuration, broker: RunningBroker) -> None:

@@ -1,11 +1,13 @@
 """`reload` signals the processes that run with its configuration, and no other: a SIGHUP ends most programs."""
 
+import os
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
+from components.tools.cli.commands.reload import _remedy
 from tests.cli.system import Configuration
 
 
@@ -38,5 +40,14 @@ def test_who_is_told(tmp_path: Path, command: str, meant: bool) -> None:
             else:
                 assert result.exit_code == 1
                 assert "no component" in result.stderr
+                assert (f"`piriscale reload -c {tmp_path}/other.toml`" in result.stderr) == ("other" in command)
+                assert "sudo" not in result.stderr or os.geteuid() != 0
         finally:
             process.kill()
+
+
+def test_without_a_file_it_names_the_one_that_runs(tmp_path: Path) -> None:
+    """The advice is tested apart from the search, which would signal every `up` that runs without a file."""
+    assert _remedy({tmp_path / "a.toml"}, try_sudo=False).endswith(f"`piriscale reload -c {tmp_path}/a.toml`")
+    assert "sudo" not in _remedy(set(), try_sudo=False)
+    assert "sudo" in _remedy(set(), try_sudo=True)

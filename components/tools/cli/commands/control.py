@@ -1,31 +1,31 @@
 """`pause`, `resume`, `release` and `forget-node`: each changes retained topics, and waits for the confirmation."""
 
+import sys
 import time
 from collections.abc import Iterable, Sequence
 from typing import Annotated, Final
 
 import typer
-from pydantic import ValidationError
 
-from broker.bus import Delivery
+from components.common.labelled import stable_name
 from components.common.presence import away
 from components.common.settings import Settings
 from components.tools.cli.connection import Session, state_of, subscriptions_to
 from components.tools.cli.errors import CliError, UsageError
-from components.tools.cli.options import Configured, Node, Scope, Workload
+from components.tools.cli.options import Configured, Node, OneWorkload, Scope, Workload, one_workload
+from components.tools.cli.pausing import FOR_PAUSING, control_of, policy_manager_ready, scope_of, switch
+from components.tools.cli.screen import printable
+from components.tools.overview.overview import Overview
 from components.tools.overview.words import joined, listed
-from schemas.codec import HEAD_BYTES, Cleared, Decoded
-from schemas.enums import ConnectionState
-from schemas.message import Message, is_name
+from schemas.codec import Cleared, Decoded
+from schemas.message import Message, is_name, nearest
 from schemas.node import NodeInfo, NodeSnapshot
-from schemas.operations import ComponentStatus, DeadLetter
+from schemas.operations import ComponentStatus
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import ScalingControl
 from schemas.topics import TOPICS, Role, topic_of
 from schemas.wording import describe, describe_actual, override_remedy
 
-ECHO_WITHIN_S: Final = 5.0
-REFUSAL_WITHIN_S: Final = 0.5
 ANSWER_WITHIN_S: Final = 10.0
 AGAIN_S: Final = 0.5
 REPUBLISH_WITHIN_S: Final = 1.0
@@ -37,47 +37,38 @@ _RETAINED_OF_A_NODE: Final[tuple[type[Message], ...]] = (
 """In the order of deletion. After the first ones the components forget the node, and do not publish it again."""
 
 
-def pause(settings: Configured, node: Scope = None, workload: Scope = None) -> None:
+def pause(settings: Configured, name: OneWorkload = None, node: Scope = None, workload: Scope = None) -> None:
     """Pause automatic scaling. By hand it still works."""
-    _control(settings, node, workload, paused=True)
+    _control(settings, control_of(node, one_workload(name, workload), paused=True))
 
 
-def resume(settings: Configured, node: Scope = None, workload: Scope = None) -> None:
+def resume(settings: Configured, name: OneWorkload = None, node: Scope = None, workload: Scope = None) -> None:
     """Resume automatic scaling."""
-    _control(settings, node, workload, paused=False)
+    _control(settings, control_of(node, one_workload(name, workload), paused=False))
 
 
-def _control(settings: Settings, node: str | None, workload: str | None, *, paused: bool) -> None:
-    """Publish the retained `control/scaling`, and see that the broker and PolicyManager take it."""
-    try:
-        wanted = ScalingControl(paused=paused, node=node, workload=workload, id=f"cli-{time.time_ns()}")
-    except ValidationError as error:
-        raise UsageError("; ".join(f"{m['loc'][-1]}: {m['msg']}" for m in error.errors())) from error
-    with Session(settings.broker, subscriptions_to(ScalingControl, ComponentStatus, DeadLetter)) as session:
-        present = session.overview().components.values()
-        session.publish(wanted)
-        _await_refusal(session, _await_echo(session, wanted))
-    scope = (workload and f"on workload {workload}", node and f"on node {node}")
-    print(joined("automatic scaling is", "paused" if paused else "resumed", *scope))
-    if not any(one.component == Role.POLICY_MANAGER and one.state is ConnectionState.READY for one in present):
+def _control(settings: Settings, wanted: ScalingControl) -> None:
+    named = (NodeInfo, NodeCapacity, ResourceState) if wanted.node or wanted.workload else ()
+    with Session(settings.broker, subscriptions_to(*FOR_PAUSING, *named)) as session:
+        overview = session.overview()
+        switch(session, overview, wanted)
+    print(joined("automatic scaling is", "paused" if wanted.paused else "resumed", scope_of(wanted)))
+    if not policy_manager_ready(overview):
         print("policy_manager is not ready now; this takes effect when it starts")
+    if warning := _unmatched(overview, wanted):
+        print(f"piriscale: warning: {warning}", file=sys.stderr)
 
 
-def _await_echo(session: Session, wanted: ScalingControl) -> Delivery:
-    """The broker sends an accepted message back to us, as to every subscriber."""
-    for delivery in session.until(time.monotonic() + ECHO_WITHIN_S):
-        message = delivery.decoded
-        if isinstance(message, ScalingControl) and message.id == wanted.id:
-            return delivery
-    raise CliError("the broker did not accept it; this user may not be allowed to write control/scaling")
-
-
-def _await_refusal(session: Session, echo: Delivery) -> None:
-    """Raises CliError if PolicyManager refuses it. It does so at once, with a dead letter."""
-    for delivery in session.until(time.monotonic() + REFUSAL_WITHIN_S):
-        letter = delivery.decoded
-        if isinstance(letter, DeadLetter) and letter.head == echo.payload[:HEAD_BYTES].hex():
-            raise CliError(f"nothing has changed: {letter.message}")
+def _unmatched(overview: Overview, wanted: ScalingControl) -> str | None:
+    """A warning if the node or the workload is not known. That is no error, because it may appear later."""
+    nodes = overview.nodes.keys() | overview.infos.keys() | {node for node, _ in overview.workloads}
+    states = (state for state in overview.workloads.values() if wanted.node in (None, state.node))
+    names = {name for state in states for name in (state.workload_id, stable_name(state.policy)) if name}
+    for what, name, known in (("node", wanted.node, nodes), ("workload", wanted.workload, names)):
+        if name is not None and name not in known:
+            hint = f"Is {near} meant?" if (near := nearest(name, sorted(known))) else "See `piriscale status`"
+            return f"nothing matches, because no {what} is named {name} now; this applies if one appears. {hint}"
+    return None
 
 
 def release(settings: Configured, workload: Workload, node: Node = None) -> None:
@@ -92,7 +83,7 @@ def release(settings: Configured, workload: Workload, node: Node = None) -> None
         state = state_of(overview, node, workload)
         node, workload = state.node, state.workload_id
         unit = overview.measures.unit_of((node, workload))
-        hidden = f"\n{override_remedy(unit, None)}" if unit and unit.overrides else ""
+        hidden = f"\n{printable(override_remedy(unit, None))}" if unit and unit.overrides else ""
         if state.desired is None:
             print(f"{workload} on {node} has no desired limits; nothing to release{hidden}")
             return

@@ -1,11 +1,10 @@
 """`scale` and `own`: publish one action, and show its phases until it ends."""
 
-import contextlib
 import inspect
 import sys
 import time
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Annotated, Final
 
 import typer
@@ -19,7 +18,7 @@ from components.tools.cli.errors import (
     EXIT_TIMED_OUT,
     CliError,
     UsageError,
-    discard,
+    ignore_broken_pipe,
 )
 from components.tools.cli.options import Configured, Json, Node, Workload
 from components.tools.cli.screen import console, styled
@@ -140,7 +139,7 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
     last, controller = None, "was never seen"
 
     def show(text: str, style: str = "") -> None:
-        with _ignore_broken_pipe():
+        with ignore_broken_pipe():
             screen.print(text, style=style)
 
     screen.quiet = as_json
@@ -156,7 +155,7 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
             if status.final:
                 show(joined(status.outcome, status.reason, status.message), styled(str(status.outcome)))
                 if as_json:
-                    with _ignore_broken_pipe():
+                    with ignore_broken_pipe():
                         print(status.model_dump_json(exclude_none=True), flush=True)
                 elif status.actual is not None and not status.dry_run:
                     show(f"  in force: {describe_actual(status.actual, action.target)}, after {elapsed_ms} ms")
@@ -168,15 +167,6 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
         print(f"piriscale: the action {action.action_id} goes on; see `piriscale status`", file=sys.stderr)
         raise
     raise CliError(_timeout_text(session, action, wait_s, last[0] if last else None, controller), EXIT_TIMED_OUT)
-
-
-@contextlib.contextmanager
-def _ignore_broken_pipe() -> Iterator[None]:
-    """If the reader closes the pipe, go on without output: the exit code still counts."""
-    try:
-        yield
-    except BrokenPipeError:
-        discard(sys.stdout)
 
 
 def _timeout_text(

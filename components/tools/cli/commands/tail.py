@@ -57,7 +57,7 @@ def _follow(session: Session, pattern: str, *, as_json: bool) -> None:
         delivery = session.receive(WAIT_S)
         if session.connected != connected:
             connected = session.connected
-            print(f"piriscale: {'connected again' if connected else session.problem}", file=sys.stderr)
+            print(f"piriscale: {'connected again' if connected else printable(session.problem)}", file=sys.stderr)
         if delivery is None or (delivery.topic.startswith(DEBUG_PREFIX) and not wants_debug):
             continue
         if as_json:

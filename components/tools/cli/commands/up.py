@@ -1,9 +1,10 @@
-"""`up` and `run` run components in this process, until a signal or a fatal error. `reload` restarts them."""
+"""`up` and `run` run components in this process, until a signal or a fatal error. SIGHUP restarts them."""
 
 import contextlib
 import logging
 import os
 import signal
+import sys
 from collections import OrderedDict
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -36,8 +37,6 @@ from schemas.resources import ResourceState
 from schemas.topics import Role
 
 if TYPE_CHECKING:
-    import psutil
-
     from broker.mosquitto import ManagedBroker
 
 _log = logging.getLogger(__name__)
@@ -57,7 +56,10 @@ LogJson = Annotated[bool, typer.Option("--log-json", help="Log JSON, one object 
 def up(
     context: typer.Context,
     settings: Configured,
-    temporary: Annotated[bool, typer.Option("--temporary", help="Remember nothing after Ctrl-C.")] = False,
+    temporary: Annotated[
+        bool,
+        typer.Option("--temporary", help="Give back loans and preallocation at Ctrl-C, and remember nothing."),
+    ] = False,
     log_level: LogLevel = "info",
     log_json: LogJson = False,
     observe: Annotated[
@@ -86,7 +88,8 @@ def up(
         if settings.broker.url is None:
             managed = _managed_broker(settings)
             cleanup.callback(managed.stop)
-        return _serve(context, settings, roles_of(settings), settings.metrics.port, managed, announce=not log_json)
+        roles, port = roles_of(settings), settings.metrics.port
+        return _serve(context, settings, roles, port, managed, announce=not log_json, temporary=temporary)
 
 
 def run(
@@ -156,6 +159,7 @@ def _serve(
     managed: "ManagedBroker | None",
     *,
     announce: bool,
+    temporary: bool = False,
 ) -> int:
     """Build the components, start them, wait for the end, and stop them. Returns the exit code."""
     for warning in (*settings.warnings, *settings.notes):
@@ -191,12 +195,41 @@ def _serve(
         process.start()
         why = process.wait()
         _log.info("ending: %s", why or "on request")
-        clean = process.stop()
+        try:
+            if temporary:  # also before a reload, since the restarted process begins with a new folder
+                _give_back(settings, in_log=not announce)
+        finally:
+            clean = process.stop()
     if why == _RELOAD:
         return RESTART
     if why is not None:
         raise CliError(why)
     return EXIT_OK if clean else EXIT_FAILURE
+
+
+def _give_back(settings: Settings, *, in_log: bool) -> None:
+    """End loans and preallocation while the components still run. Ctrl-C or SIGTERM skips what is left of that."""
+    from components.tools.cli.screen import printable  # loads rich
+
+    def tell(text: str) -> None:
+        if in_log:
+            _log.warning("%s", text)
+        else:
+            print(printable(f"piriscale: {text}"), file=sys.stderr)
+
+    remedy = "containers may keep borrowed or preallocated limits; re-create them, or use `piriscale scale`"
+    before = {number: signal.signal(number, signal.default_int_handler) for number in _SIGNALS}
+    try:
+        from components.tools.cli.restoring.temporary import give_back  # it would stay in memory for the whole run
+
+        give_back(settings.broker, tell)
+    except KeyboardInterrupt:
+        tell(f"skipped, so {remedy}")
+    except CliError as error:
+        tell(f"{error}. So {remedy}")
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
 
 
 class EventLog:
@@ -314,44 +347,3 @@ def _announce(
     width = max(len(name) for name, _ in rows)
     lines = (f"{name:{width}}  {place}" for name, place in rows)
     print(f"piriscale {version()}", *lines, "Ctrl-C ends it.", sep="\n", flush=True)
-
-
-def reload(context: typer.Context, _checked: Configured) -> None:
-    """Bring a changed configuration into force.
-
-    Restarts all components on this machine that run with this file. Limits stay in force. If the file has a
-    mistake, nothing changes.
-    """
-    import psutil
-
-    signalled = []
-    for process in psutil.process_iter():
-        with contextlib.suppress(psutil.Error):  # it ended, is ending, or is not ours
-            words = _arguments(process.cmdline())
-            if words and _runs_with(context.obj, process, words):
-                process.send_signal(signal.SIGHUP)
-                signalled.append(f"piriscale {' '.join(words)} (process {process.pid})")
-    if not signalled:
-        raise CliError(f"no component of this user runs with {context.obj or 'the defaults'}; try it with sudo")
-    print("restarting:", *signalled, sep="\n  ")
-
-
-def _arguments(command: Sequence[str]) -> Sequence[str]:
-    """The arguments of `piriscale`, if this is its Python process. A `sudo` that started it has none."""
-    names = [Path(word).name for word in command[:3]]
-    ours = "piriscale" in names and names[0].startswith("python")
-    return command[names.index("piriscale") + 1 :] if ours else ()
-
-
-def _runs_with(file: Path | None, process: "psutil.Process", words: Sequence[str]) -> bool:
-    """Whether a piriscale process runs components, and with this configuration."""
-    import argparse  # not for `up` and `run`, in whose memory it would stay
-
-    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False, exit_on_error=False)
-    parser.add_argument("-c", "--config", default=process.environ().get("PIRISCALE_CONFIG"))
-    try:
-        named, rest = parser.parse_known_args(words)
-    except argparse.ArgumentError:
-        return False
-    its = Path(process.cwd(), named.config).resolve() if named.config else None
-    return rest[:1] in (["up"], ["run"]) and its == (file and file.resolve())

@@ -1,0 +1,190 @@
+"""`check`: validates a configuration without a broker, and shows what it means for this machine's containers."""
+
+import json
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing, suppress
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Annotated, Final
+
+import typer
+
+from components.common.label_scope import scope_to_member
+from components.common.labelled import stable_name, thresholds_for
+from components.common.lifted import lifted
+from components.common.pullpiri.models import ModelError
+from components.common.pullpiri.policies import with_models
+from components.common.settings import Settings
+from components.common.settings_lookup import Entry, first_match
+from components.node_agent.identity import group_of, labelled_policy
+from components.node_agent.podman.api.catalog import Catalog
+from components.node_agent.podman.api.rest import PodmanRest, default_url
+from components.node_agent.runtime import Container, ContainerRuntimeError, UnknownContainerError
+from components.node_agent.simulated import populated
+from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, UsageError
+from components.tools.cli.options import Json, load
+from components.tools.cli.screen import console, show_table
+from components.tools.overview.words import listed, natural
+from schemas.labels import OwnPolicy
+from schemas.limits import KINDS, SETTINGS
+
+ANSWER_WITHIN_S: Final = 6.0
+"""How long Podman may take for each question."""
+_NO_LABELS: Final = {"from_model", "unreadable", "warnings"}
+_UNITS: Final = {"startup_cpu": KINDS["cpu_limit"].unit} | {
+    f"{setting.key}_{end}": KINDS[name].unit for name, setting in SETTINGS.items() for end in ("min", "max")
+}
+
+
+@dataclass(frozen=True)
+class Match:
+    """An entry of the file. The first entry of a section has the number 1."""
+
+    number: int
+    workload: str
+
+    def __str__(self) -> str:
+        return f"no. {self.number} ({self.workload!r})"
+
+
+@dataclass(frozen=True)
+class Applied:
+    """The entries and labels that apply to one container."""
+
+    workload_id: str
+    policy: Match | None
+    thresholds: Match | None
+    labels: dict[str, str]
+    watched: bool
+    """Whether piriscale judges the container, and so may scale it automatically."""
+    remarks: list[str]
+
+
+def check(
+    context: typer.Context,
+    file: Annotated[Path | None, typer.Argument(help="The configuration. By default, that of -c.")] = None,
+    config: Annotated[
+        Path | None, typer.Option("--config", "-c", metavar="FILE", help="Configuration (TOML).")
+    ] = None,
+    as_json: Json = False,
+) -> int:
+    """Check a configuration, and show what applies to each container.
+
+    It needs no broker, and changes nothing. Exit code: 0 valid; 1 valid, but with a warning, such as an entry that
+    can never match; 2 not valid.
+    """
+    if file and config and file != config:
+        raise UsageError(f"name one configuration, not both {file} and {config}")
+    written = load(context, file or config)
+    try:
+        settings = with_models(written)
+    except ModelError as error:
+        raise UsageError(f"{context.obj}: pullpiri.models: {error}") from error
+    warnings = [*settings.unreachable, *settings.warnings]
+    notes = [note for note in settings.notes if note not in warnings]
+    try:
+        labels = _labels_by_name(_containers(settings))
+        applied = [_applied(written, settings, name, labels[name]) for name in sorted(labels, key=natural)]
+    except (ContainerRuntimeError, ValueError) as error:
+        applied = None
+        notes.append(f"the containers are not shown, because Podman did not list them: {error}")
+    if as_json:
+        containers = {} if applied is None else {"containers": [asdict(one) for one in applied]}
+        print(json.dumps({"warnings": warnings, "notes": notes} | containers))
+    else:
+        _report(context.obj, settings, applied, warnings, notes)
+    return EXIT_FAILURE if warnings else EXIT_OK
+
+
+def _containers(settings: Settings) -> Sequence[Container]:
+    """The containers as the agent would see them. Raises ContainerRuntimeError, or ValueError for a wrong URL."""
+    agent = settings.node_agent
+    if agent.runtime == "simulated":
+        return populated(agent.simulated_containers, agent.capacity).containers(fresh=True)
+    with closing(PodmanRest(agent.podman_url or default_url(), ANSWER_WITHIN_S)) as rest:
+        rest.version()
+        catalog, found = Catalog(rest, settings.model_labels), []
+        for container in catalog.listed(fresh=True):
+            with suppress(UnknownContainerError):  # Podman's list lacks annotations and the labels of pods
+                found.append(container if catalog.inspected(container) else catalog.inspect(container.id))
+        return [container for container in found if not container.infra]
+
+
+def _labels_by_name(containers: Sequence[Container]) -> dict[str, OwnPolicy | None]:
+    """The labels that count for each container. In a pod or model, `piriscale.container` names who is meant."""
+    labels = {one.name: labelled_policy(one) for one in containers}
+    groups: defaultdict[str, dict[str, OwnPolicy]] = defaultdict(dict)
+    for one in containers:
+        if (group := group_of(one)) and (own := labels[one.name]):
+            groups[group][one.name] = own
+    return labels | {name: own for members in groups.values() for name, own in scope_to_member(members).items()}
+
+
+def _applied(written: Settings, settings: Settings, name: str, own: OwnPolicy | None) -> Applied:
+    """`written` has only the entries of the file. `settings` also has the policies made from Pullpiri's models."""
+    return Applied(
+        workload_id=name,
+        policy=_match(written.policy, written.mode, name, own),
+        thresholds=_match(written.monitoring.thresholds, written.mode, name, own),
+        labels=dict(_as_written(own)) if own else {},
+        watched=thresholds_for(settings, name, own) is not None and not (own and own.untouchable),
+        remarks=list(_remarks(settings, name, own)) if own else [],
+    )
+
+
+def _match(entries: tuple[Entry, ...], mode: str | None, name: str, own: OwnPolicy | None) -> Match | None:
+    found = first_match(entries, mode, name, stable_name(own))
+    numbers = (number for number, entry in enumerate(entries, 1) if entry is found)
+    return None if found is None else Match(next(numbers), found.workload)
+
+
+def _as_written(own: OwnPolicy) -> Iterator[tuple[str, str]]:
+    """Each label without its prefix `piriscale.`, and its value as piriscale has understood it."""
+    values: Mapping[str, object] = own.model_dump(exclude=_NO_LABELS, exclude_none=True)
+    for field, value in values.items():
+        text = ",".join(value) if isinstance(value, tuple) else str(value)
+        text = (
+            text.lower()
+            if isinstance(value, bool)
+            else text.removesuffix(".0")
+            if isinstance(value, float)
+            else text
+        )
+        yield field.removeprefix("workload_").replace("_", "-"), text + _UNITS.get(field, "")
+
+
+def _remarks(settings: Settings, name: str, own: OwnPolicy) -> Iterator[str]:
+    yield from (f"the label {label} cannot be read: {why}" for label, why in (own.unreadable or {}).items())
+    yield from (f"the label {label}: {why}" for label, why in (own.warnings or {}).items())
+    yield from lifted(settings, name, own)
+
+
+def _report(
+    file: Path | None, settings: Settings, applied: list[Applied] | None, warnings: list[str], notes: list[str]
+) -> None:
+    screen, lines = console(), console(soft_wrap=True)
+    if applied is not None:
+        rows = [
+            (
+                one.workload_id,
+                str(one.policy or "default"),
+                str(one.thresholds or "none"),
+                "yes" if one.watched else "no",
+                " ".join(f"{label}={value}" for label, value in one.labels.items()),
+            )
+            for one in applied
+        ]
+        heads = ("WORKLOAD", "POLICY", "THRESHOLDS", "WATCHED", "LABELS")
+        show_table(screen, "", heads, rows, none="there are no containers on this machine")
+        notes = [*notes, *(f"{one.workload_id}: {listed(*one.remarks)}" for one in applied if one.remarks)]
+        if rows and settings.mode:
+            notes.append(f"the table shows the entries that apply in the mode {settings.mode}")
+    for note in notes:
+        lines.print(f"note: {note}")
+    for warning in warnings:
+        lines.print(f"warning: {warning}", style="yellow")
+    verdict = f"{file} is valid" if file else "no file was named, so the default configuration was checked"
+    if warnings:
+        verdict += f", but has {len(warnings)} warning{'s' * (len(warnings) > 1)}"
+    lines.print(verdict, style="bold yellow" if warnings else "bold green")

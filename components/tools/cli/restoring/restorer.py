@@ -1,0 +1,172 @@
+"""Carries out the changes of `plan`, one stage after the other, while automatic scaling is paused."""
+
+import time
+import uuid
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from components.common.by_hand import RESTORE_ID
+from components.tools.cli.connection import Session, now_ms, subscriptions_to
+from components.tools.cli.pausing import FOR_PAUSING
+from components.tools.cli.restoring.plan import CPU_LIMIT, MEMORY_LIMIT, WEIGHT, Change, Goal, changes, outdated
+from components.tools.overview.newest import Key
+from components.tools.overview.overview import Overview
+from components.tools.overview.words import listed
+from schemas.allocation import WorkloadDemand
+from schemas.enums import ActionOutcome, CauseType, OnShortage, Reason, SyncState
+from schemas.limits import MEMORY, Limits
+from schemas.node import NodeInfo, NodeSnapshot, StatusReply, StatusRequest
+from schemas.resources import NodeCapacity, ResourceState
+from schemas.scaling import Cause, NodeLoans, ScalingAction, ScalingStatus
+
+SUBSCRIPTIONS: Final = subscriptions_to(
+    *FOR_PAUSING, NodeInfo, NodeCapacity, NodeSnapshot, ResourceState, WorkloadDemand, NodeLoans, ScalingStatus
+)
+AT_ONCE: Final = 50
+"""The most actions that are open at a time. ActionController refuses more than 100 from one sender."""
+SETTLE_S: Final = 3.0
+"""The longest wait for the end of actions that PolicyManager began before the pause, and for an agent's reply."""
+CAPACITY_S: Final = 10.0
+"""How long the increase of a lender waits for capacity."""
+TRIES: Final = 3
+"""A change is sent again if one of PolicyManager's last actions took its place."""
+
+Limit = tuple[Key, str]
+"""A workload, and the name of one of its limits."""
+
+
+@dataclass(frozen=True)
+class Result:
+    """How a change ended, or how it would end."""
+
+    change: Change
+    restored: bool
+    reason: Reason | None = None
+    message: str = ""
+
+
+class Restorer:
+    """Brings the selected workloads to a goal. The session must have the `SUBSCRIPTIONS`."""
+
+    def __init__(self, session: Session, overview: Overview, selects: Callable[[Key], bool], goal: Goal) -> None:
+        self._session, self._overview, self._selects, self._goal = session, overview, selects, goal
+        self._results: dict[Limit, Result] = {}
+
+    def carry_out(self, why: str, within_s: float) -> Iterator[Result]:
+        """Make the changes, and yield each result as soon as it is known. `why` is shown in the history.
+
+        The plan is made anew before each stage, because PolicyManager ends some loans by itself during a pause.
+        """
+        deadline = time.monotonic() + within_s
+        while True:
+            self._settle(min(deadline, time.monotonic() + SETTLE_S))
+            if not (pending := self._pending()):
+                return
+            stage = [change for change in pending if change.stage == pending[0].stage][:AT_ONCE]
+            refused = {change: result for change in stage if (result := self._refusal(change))}
+            sent = self._send([change for change in stage if change not in refused], why, deadline)
+            for result in (*refused.values(), *sent):
+                yield self._noted(result)
+
+    def predict(self) -> Iterator[Result]:
+        """The results that `carry_out` would have. The session must also subscribe to StatusReply."""
+        pending = self._pending()
+        in_use = self._memory_in_use({one.key[0] for one in pending if one.name == MEMORY_LIMIT})
+        for change in pending:
+            result = self._refusal(change) or Result(change, restored=True)
+            if result.restored and change.name == MEMORY_LIMIT and change.target < change.before:
+                if change.key not in in_use:
+                    result = Result(change, True, message="its present memory usage is not known")
+                elif in_use[change.key] > change.target:
+                    text = f"it uses {MEMORY.plain(in_use[change.key])}, and memory in use is never taken"
+                    result = Result(change, False, Reason.BELOW_USAGE, text)
+            yield self._noted(result)
+
+    def _noted(self, result: Result) -> Result:
+        self._results[result.change.key, result.change.name] = result
+        return result
+
+    def _keys(self) -> list[Key]:
+        return [key for key in self._overview.demands if self._selects(key)]
+
+    def _pending(self) -> list[Change]:
+        planned = changes(self._overview, self._keys(), self._goal)
+        return [change for change in planned if (change.key, change.name) not in self._results]
+
+    def _refusal(self, change: Change) -> Result | None:
+        """The result of a change that must not be sent, or None if it can be sent."""
+        if change.name in outdated(self._overview, change.key):
+            text = "the limit has changed since policy_manager published its baseline; see that it runs"
+            return Result(change, False, Reason.SUPERSEDED, text)
+        cpu = self._results.get((change.key, CPU_LIMIT))
+        has_loan = cpu is not None and not cpu.restored and cpu.change.target < cpu.change.before
+        if change.name == WEIGHT and change.target > change.before and has_loan:
+            return Result(change, False, message="it keeps the lowest weight until its CPU limit is restored")
+        return None
+
+    def _settle(self, deadline: float) -> None:
+        """Wait until the selected workloads have no open action, and PolicyManager's plans show their limits."""
+        while any(map(self._is_changing, self._keys())) and (left_s := deadline - time.monotonic()) > 0:
+            wait_s = left_s
+            while time.monotonic() < deadline and (delivery := self._session.receive(wait_s)):
+                self._overview.update(delivery.decoded, now_ms())
+                wait_s = 0  # take all that has arrived before looking at every workload again
+
+    def _is_changing(self, key: Key) -> bool:
+        state = self._overview.workloads.get(key)
+        return (
+            self._overview.actions.on(key) is not None
+            or (state is not None and state.sync_state in (SyncState.PENDING, SyncState.APPLYING))
+            or any((key, name) not in self._results for name in outdated(self._overview, key))
+        )
+
+    def _send(self, stage: Sequence[Change], why: str, deadline: float) -> list[Result]:
+        """Send one action for each change, and wait for their final statuses."""
+        if time.monotonic() >= deadline:
+            return [Result(change, False, message="there was no time left to try it") for change in stage]
+        results = {}
+        waiting = {self._submit(change, why, deadline): (change, 1) for change in stage}
+        while waiting and (left_s := deadline - time.monotonic()) > 0:
+            if (delivery := self._session.receive(left_s)) is None:
+                continue
+            self._overview.update(status := delivery.decoded, now_ms())
+            if not (isinstance(status, ScalingStatus) and status.final and status.action_id in waiting):
+                continue
+            change, tries = waiting.pop(status.action_id)
+            if status.reason is Reason.SUPERSEDED and tries < TRIES:
+                waiting[self._submit(change, why, deadline)] = (change, tries + 1)
+            elif status.outcome is ActionOutcome.COMPLETED:
+                results[change] = Result(change, restored=True)
+            else:
+                results[change] = Result(change, False, status.reason, status.message)
+        late = listed("its action did not end in time, and may still be carried out", self._session.no_connection)
+        return [results.get(change) or Result(change, False, message=late) for change in stage]
+
+    def _submit(self, change: Change, why: str, deadline: float) -> str:
+        action = ScalingAction(
+            action_id=f"{RESTORE_ID}{uuid.uuid4().hex}",
+            node=change.key[0],
+            workload_id=change.key[1],
+            current=Limits.model_validate({change.name: change.before}),
+            target=Limits.model_validate({change.name: change.target}),
+            on_shortage=OnShortage.WAIT,
+            wait_s=CAPACITY_S,
+            cause=Cause(type=CauseType.CLI, message=why),
+        )
+        self._session.submit(action, deadline - time.monotonic())
+        return action.action_id
+
+    def _memory_in_use(self, nodes: set[str]) -> dict[Key, int]:
+        """Ask the agents of these nodes how many MiB their running containers use now."""
+        asked = {uuid.uuid4().hex: node for node in nodes}
+        for request_id, node in asked.items():
+            self._session.publish(StatusRequest(id=request_id, node=node))
+        in_use: dict[Key, int] = {}
+        deadline = time.monotonic() + SETTLE_S
+        while asked and (left_s := deadline - time.monotonic()) > 0:
+            delivery = self._session.receive(left_s)
+            if delivery and isinstance(reply := delivery.decoded, StatusReply) and reply.in_reply_to in asked:
+                node = asked.pop(reply.in_reply_to)
+                in_use |= {(node, one.workload_id): one.usage.memory for one in reply.containers}
+        return in_use

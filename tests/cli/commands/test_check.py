@@ -1,0 +1,121 @@
+"""`check`, and the other places that report entries which can never match."""
+
+import json
+import re
+
+import pytest
+
+from components.common.settings import load_settings
+from tests.cli.system import Configuration, configuration, until
+
+SHADOWED = """
+[[policy]]
+workload = "*"
+
+[[policy]]
+workload = "web"
+observe = true
+max = { cpu = "0.15" }
+"""
+TOLD = (
+    "[[policy]] no. 2 (workload = 'web') can never match, because [[policy]] no. 1 (workload = '*') comes before"
+)
+SIMULATED = '[node_agent]\nruntime = "simulated"\nsimulated_containers = 2\n'
+
+
+def written(folder, text):
+    (folder / "piriscale.toml").write_text(text, encoding="utf-8")
+    return Configuration(folder / "piriscale.toml", 1)
+
+
+@pytest.mark.parametrize("section", ["policy", "monitoring.thresholds"])
+@pytest.mark.parametrize(
+    ("entries", "unreachable"),
+    [
+        ("* web", [2]),
+        ("web *", []),
+        ("web web db", [2]),
+        ("web* web-? web-*-db webs db", [2, 3, 4]),
+        ("web-? web*", []),
+        ("*-db a*-db *db", [2]),
+        ("cam-[0-9] cam-[12] cam-[1a] cam-? cam-*", [2]),
+        ("[!a]* b* a*", [2]),
+        ("web,db ^web$ web|db web[ web.1", [1, 2, 3, 4]),
+        ("* web@park", []),
+        ("*@park web web@drive", []),
+        ("*@park web@park", [2]),
+    ],
+)
+def test_an_entry_is_unreachable_only_if_no_name_can_select_it(tmp_path, section, entries, unreachable):
+    text = ""
+    for entry in entries.split():
+        pattern, _, mode = entry.partition("@")
+        text += f'[[{section}]]\nworkload = "{pattern}"\n' + (f'mode = "{mode}"\n' if mode else "")
+
+    notes = load_settings(written(tmp_path, text).path).notes
+
+    assert [int(re.match(rf"\[\[{section}]] no\. (\d+)", note)[1]) for note in notes] == unreachable
+
+
+def test_check_names_both_entries_and_the_first_match_still_counts(tmp_path):
+    settings = written(tmp_path, SIMULATED + SHADOWED)
+
+    result = settings.cli("check")
+
+    assert result.exit_code == 1
+    assert TOLD in result.stdout
+    assert re.search(r"sim-1 +no\. 1 \('\*'\)", result.stdout)
+    assert not load_settings(settings.path).policy_of("web").observe
+
+
+def test_a_valid_file_needs_neither_broker_nor_podman(tmp_path):
+    path = written(tmp_path, f'node_agent.podman_url = "unix://{tmp_path}/none.sock"').path
+
+    result = Configuration(tmp_path / "other.toml", 1).cli("check", str(path))
+
+    assert result.exit_code == 0, result.output
+    assert "the containers are not shown" in result.stdout
+    assert result.stdout.endswith(f"{path} is valid\n")
+
+
+@pytest.mark.parametrize(
+    ("text", "told"),
+    [("[[policy]]\nobserv = true", "Is observe meant?"), ('pullpiri.models = ["{}"]', "model.yaml")],
+)
+def test_a_mistake_in_the_file_or_in_a_model_is_named(tmp_path, text, told):
+    (tmp_path / "model.yaml").write_text("kind: [", encoding="utf-8")
+
+    result = written(tmp_path, text.format(tmp_path / "model.yaml")).cli("check")
+
+    assert result.exit_code == 2
+    assert told in result.stderr
+
+
+def test_check_shows_the_entries_and_labels_of_real_containers(tmp_path, own_podman):
+    labels = {"piriscale.name": "maps", "piriscale.cpu-max": "0.5", "piriscale.priority": "high"}
+    own_podman.run("maps-7", labels=labels, options=["--annotation", "piriscale.class=service"])
+    own_podman.run("plain")
+    entries = '[[policy]]\nworkload = "db"\n[[policy]]\nworkload = "maps"\nmax = { cpu = "2" }'
+    settings = written(tmp_path, f'node_agent.podman_url = "{own_podman.url}"\n{entries}')
+
+    maps, plain = json.loads(settings.cli("check", "--json").stdout)["containers"]
+
+    assert (maps["policy"], maps["watched"]) == ({"number": 2, "workload": "maps"}, True)
+    assert maps["labels"] == {"name": "maps", "cpu-max": "500m", "class": "service"}
+    assert "piriscale.priority cannot be read" in maps["remarks"][0]
+    assert "lifts its label piriscale.cpu-max" in maps["remarks"][1]
+    assert (plain["policy"], plain["watched"], plain["labels"]) == (None, False, {})
+
+
+def test_the_log_status_and_doctor_report_it_too_and_keep_their_exit_codes(tmp_path):
+    settings = configuration(tmp_path)
+    settings.path.write_text(settings.path.read_text(encoding="utf-8") + SHADOWED, encoding="utf-8")
+
+    with settings.child("up", "--log-level", "warning") as child:
+        until(lambda: TOLD in " ".join(settings.cli("status").stdout.split()), "status has the note")
+        until(lambda: settings.cli("status").exit_code == 0, "a note needs no attention")
+        found = json.loads(settings.cli("doctor", "--json").stdout)
+        assert child.end() == 0
+
+    assert [(one["level"], TOLD in one["text"]) for one in found if one["area"] == "config"] == [("note", True)]
+    assert TOLD in child.err
