@@ -3,7 +3,8 @@
 `adapter` is the component. `discovery` says which sources the node has, and `source` what all have in common.
 Each kind has a module: `probe`, `prometheus`, `topic` (with `payloads` and `worst`) and `pullpiri`.
 For `prometheus`, `scrape` parses, `selection` chooses by the `catalog`, and `histogram` computes.
-`offers` tells people what an endpoint has. A probe follows `redirects`. Only `http` and `grpc_health` do I/O.
+`offers` tells people what an endpoint has. A probe follows `redirects`. `exchange` reads an HTTP answer.
+`intent` tells how clearly a source is meant as the latency. Only `http` and `grpc_health` do I/O.
 """
 
 from collections.abc import Callable

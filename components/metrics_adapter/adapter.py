@@ -13,6 +13,7 @@ from broker.bus import Delivery, Subscription
 from broker.frames import matches
 from components.common.aliases import Aliases
 from components.common.component import Call, Component, Instant, Output
+from components.common.merged_metric import MergedMetric
 from components.common.metrics import gauges
 from components.common.settings import Settings
 from components.common.source_settings import SourceKind
@@ -20,7 +21,7 @@ from components.metrics_adapter.discovery import discover
 from components.metrics_adapter.probe import OPEN_MAX, Probe
 from components.metrics_adapter.prometheus import Prometheus
 from components.metrics_adapter.pullpiri import Pullpiri
-from components.metrics_adapter.source import MEASURES, Get, Polled, Reading, Source, SourceError, Spec
+from components.metrics_adapter.source import LATENCY, MEASURES, Get, Polled, Reading, Source, SourceError, Spec
 from components.metrics_adapter.topic import Topic
 from schemas.metrics import AppMetrics, ContainerMetrics
 from schemas.node import ContainerReport, NodeSnapshot
@@ -79,6 +80,10 @@ class MetricsAdapter(Component):
         """By the text of their specs."""
         self._probes: dict[str, list[Probe]] = {}
         self._topics: list[Topic] = []
+        self._siblings: dict[str, list[Source]] = {}
+        """The sources of each workload."""
+        self._merged: dict[tuple[str, str], MergedMetric] = {}
+        """By workload and metric, for workloads that have several sources."""
         self._refused: list[SourceStatus] = []
         self._connected = False
         self._published: NodeSources | None = None
@@ -111,7 +116,7 @@ class MetricsAdapter(Component):
         outputs: list[Output] = []
         for source in self._sources.values():
             if isinstance(source, Probe):
-                outputs += self._sample(source, source.next_sample, now)
+                outputs += self._sample(source, now, source.next_sample)
             if isinstance(source, Topic):
                 source.check_silence(now)
             elif isinstance(source, Polled | Probe):
@@ -154,11 +159,19 @@ class MetricsAdapter(Component):
             if status not in self._refused:
                 _log.warning("%s", status.error, extra={"workload_id": status.workload_id})
         self._refused = refused
+        self._group()
+
+    def _group(self) -> None:
+        """Index the sources. A workload whose sources have changed is merged afresh."""
         self._topics = [source for source in self._sources.values() if isinstance(source, Topic)]
-        self._probes = {}
+        before, self._siblings, self._probes = self._siblings, {}, {}
         for source in self._sources.values():
+            self._siblings.setdefault(source.settings.workload, []).append(source)
             if isinstance(source, Probe):
                 self._probes.setdefault(source.settings.workload, []).append(source)
+        self._merged = {
+            key: one for key, one in self._merged.items() if self._siblings.get(key[0]) == before[key[0]]
+        }
 
     def _on_use(self, metrics: ContainerMetrics, now: Instant) -> list[Output]:
         outputs: list[Output] = []
@@ -176,7 +189,7 @@ class MetricsAdapter(Component):
         outputs: list[Output] = []
         for source in self._topics:
             if matches(source.settings.address, delivery.topic):
-                outputs += self._sample(source, source.take, delivery, now)
+                outputs += self._sample(source, now, source.take, delivery)
         return outputs
 
     def _request(self, source: Polled | Probe, now: Instant) -> list[Output]:
@@ -200,26 +213,45 @@ class MetricsAdapter(Component):
         source = returned.source
         if source not in self._sources.values():
             return []
-        return self._sample(source, source.take, returned.began, returned.result, now)
+        return self._sample(source, now, source.take, returned.began, returned.result)
 
-    def _sample(self, source: Source, take: Callable[..., Reading | None], *given: object) -> list[Output]:
+    def _sample(
+        self, source: Source, now: Instant, take: Callable[..., Reading | None], *given: object
+    ) -> list[Output]:
         """The sample that `take` gives. An error stays with its source, and is logged when it begins."""
         error, had_value, reading = source.error, source.has_value, None
         try:
-            reading = take(*given)
+            reading = take(*given, now)
         except SourceError as failure:
-            source.error = str(failure)
+            source.fail(failure)
+            if merged := self._merged.get((source.settings.workload, source.metric)):
+                merged.forget(source)
         self._changed |= (error, had_value) != (source.error, source.has_value)
         workload = source.settings.workload
         if source.error and source.error != source.logged and error is None:
             source.logged = source.error
             _log.warning("%s: %s", source.settings.address, source.error, extra={"workload_id": workload})
-        if reading is None:
+        values = reading.values if reading else {}
+        values = {name: value for name, value in values.items() if self._passes(source, name, value, now)}
+        if reading is None or not values:
             return []
-        measures = {name: value for name, value in reading.values.items() if name in MEASURES}
-        others = {name: value for name, value in reading.values.items() if name not in MEASURES}
+        measures = {name: value for name, value in values.items() if name in MEASURES}
+        others = {name: value for name, value in values.items() if name not in MEASURES}
         body = {"node": self.instance, "workload_id": workload, "ts": reading.stamp_ms, "values": others}
         return [AppMetrics.model_validate(body | measures)]
+
+    def _passes(self, source: Source, metric: str, value: float, now: Instant) -> bool:
+        """Whether a value is published. It is held back only while another source's value of the metric counts."""
+        workload, threshold = source.settings.workload, source.spec.thresholds.get(metric)
+        if len(self._siblings[workload]) == 1 or not (threshold or metric == LATENCY):
+            return True
+        if (merged := self._merged.get((workload, metric))) is None:
+            limit, below = threshold or (None, False)
+            merged = self._merged[workload, metric] = MergedMetric(limit, self._settings.monitoring, below=below)
+            for one in self._siblings[workload]:
+                if one.metric == metric and not one.error:
+                    merged.expect(one, one.spec.intent, now.monotonic)
+        return merged.passes(source, source.spec.intent, value, now.monotonic)
 
     def _status(self, now: Instant) -> list[Output]:
         """The status, if it changed. Errors come first, so that they are listed if not all sources fit."""

@@ -14,8 +14,17 @@ from components.common.settings import Settings
 from components.common.settings_lookup import names_workload
 from components.common.source_settings import SourceKind, SourceSettings
 from components.metrics_adapter.catalog import known_unit
-from components.metrics_adapter.precedence import Certainty, certainty_of, value_name
-from components.metrics_adapter.source import FPS, LATENCY, THROUGHPUT, Spec, Threshold, own_name, published_as
+from components.metrics_adapter.intent import intent_of, value_name
+from components.metrics_adapter.source import (
+    FPS,
+    LATENCY,
+    THROUGHPUT,
+    Intent,
+    Spec,
+    Threshold,
+    own_name,
+    published_as,
+)
 from schemas.labels import OwnPolicy
 from schemas.node import ContainerReport
 from schemas.sources import SourceStatus
@@ -30,7 +39,7 @@ def discover(
 ) -> Iterator[Spec | SourceStatus]:
     """The sources of this node with these running containers. A label that gives none yields its error.
 
-    Exact names come first: a pattern or a label adds no second source of a metric. A paused container has none.
+    A workload may have several sources of one metric. A paused container has none.
     """
     entries: dict[str, list[SourceSettings]] = {}
     for entry in sorted(settings.source, key=lambda entry: entry.is_pattern):
@@ -51,35 +60,61 @@ def _sources_of(
     if container.paused or not (kinds or entries):
         return
     thresholds = _thresholds(settings, name, labels)
-    configured = [Spec(entry, thresholds, container.started_at) for entry in entries]
-    purposes = {kind: LATENCY if kind is SourceKind.PROBE else _purpose(labels, thresholds) for kind in kinds}
-    labelled = {kind: _labelled(container, labels, kind, purposes[kind], thresholds) for kind in kinds}
-    rivals = [one for one in (*configured, *labelled.values()) if isinstance(one, Spec)]
-    taken = set()
-    for spec in (_beside(one, rivals, labels) for one in configured):
-        metric = _metric_of(spec)
-        if not (spec.settings.is_pattern and metric in taken):
-            replaces = tuple(f"piriscale.{kind}" for kind in kinds if purposes[kind] == metric)
-            yield replace(spec, settings=spec.settings.model_copy(update={"workload": name}), replaces=replaces)
-        taken.add(metric)
-    left = (one for kind, one in labelled.items() if purposes[kind] not in taken)
-    yield from (_beside(one, rivals, labels) if isinstance(one, Spec) else one for one in left)
+    specs = _configured(container, entries, labels, thresholds)
+    configured = range(len(specs))
+    for kind in kinds:
+        metric = LATENCY if kind is SourceKind.PROBE else _purpose(labels, thresholds)
+        label = _labelled(container, labels, kind, metric, thresholds)
+        same = [at for at in configured if _metric_of(specs[at]) == metric]
+        replacing = [at for at in same if _replaces(specs[at], label)]
+        for at in replacing:
+            specs[at] = replace(specs[at], replaces=(*specs[at].replaces, f"piriscale.{kind}"))
+        if replacing:
+            continue
+        if isinstance(label, Spec):
+            specs.append(replace(label, is_optional=bool(same)))
+        else:
+            yield label
+    for spec in specs:
+        is_secondary = any(one.intent > spec.intent and _metric_of(one) == LATENCY for one in specs)
+        yield replace(spec, is_secondary=is_secondary)
 
 
-def _beside(spec: Spec, rivals: list[Spec], labels: OwnPolicy) -> Spec:
-    """The source, which knows whether another one of its workload is more surely the latency."""
-    own = _certainty(spec, labels)
-    taken = any(_certainty(one, labels) > own for one in rivals if one is not spec and _metric_of(one) == LATENCY)
-    return replace(spec, latency_taken=taken)
+def _configured(
+    container: ContainerReport,
+    entries: list[SourceSettings],
+    labels: OwnPolicy,
+    thresholds: Mapping[str, Threshold],
+) -> list[Spec]:
+    """The sources of a container's entries. A pattern yields to an earlier entry that has the same role."""
+    specs: list[Spec] = []
+    for entry in entries:
+        spec = Spec(entry.model_copy(update={"workload": container.workload_id}), thresholds, container.started_at)
+        if not spec.names_its_purpose and (value_name(entry) != labels.metric or labels.probe):
+            spec = replace(spec, intent=intent_of(value_name(entry)))
+        if not (entry.is_pattern and _role(spec) in map(_role, specs)):
+            specs.append(spec)
+    return specs
 
 
-def _certainty(spec: Spec, labels: OwnPolicy) -> Certainty:
-    entry = spec.settings
-    if spec.labelled and entry.prometheus and not entry.metric:
-        return Certainty.CHOSEN
-    if spec.names_its_purpose or (value_name(entry) == labels.metric and not labels.probe):
-        return Certainty.STATED
-    return certainty_of(value_name(entry))
+def _role(spec: Spec) -> tuple[str, Intent]:
+    """The metric that a source gives, and how clearly. Only a latency is ever inferred."""
+    metric = _metric_of(spec)
+    return metric, spec.intent if metric == LATENCY else Intent.STATED
+
+
+def _replaces(entry: Spec, label: Spec | SourceStatus) -> bool:
+    """Whether an entry replaces a label for the same metric. If the label is clearer, both are read and judged."""
+    return isinstance(label, SourceStatus) or _role(entry)[1] >= label.intent
+
+
+def _intent_of_label(labels: OwnPolicy, kind: SourceKind, metric: str) -> Intent:
+    """A metric that a label names is the latency, unless a probe stands beside it and its name does not say so."""
+    if kind is SourceKind.PROBE or metric != LATENCY:
+        return Intent.STATED
+    if not labels.metric:
+        return Intent.LIKELY
+    return Intent.POSSIBLE if labels.probe and intent_of(labels.metric) is Intent.POSSIBLE else Intent.STATED
 
 
 def workloads_of(
@@ -115,7 +150,8 @@ def _labelled(
         if kind is SourceKind.PROMETHEUS:
             entry["metric"] = labels.metric  # type: ignore[assignment]
         trust = {"verify": not place.startswith("https:")}  # no certificate names a container's address
-        return Spec(SourceSettings.model_validate(entry | trust), thresholds, container.started_at, labelled=True)
+        settings, intent = SourceSettings.model_validate(entry | trust), _intent_of_label(labels, kind, metric)
+        return Spec(settings, thresholds, container.started_at, labelled=True, intent=intent)
     except ValueError as error:
         why = (
             error.errors()[0]["msg"].removeprefix("Value error, ") if isinstance(error, ValidationError) else error
@@ -150,7 +186,7 @@ def _purpose(labels: OwnPolicy, thresholds: Mapping[str, Threshold]) -> str:
     if name in thresholds:
         return name
     if known_unit(name):
-        return own_name(name) if labels.probe and certainty_of(name) is Certainty.DURATION else LATENCY
+        return own_name(name) if labels.probe and name.endswith(("_total", "_sum")) else LATENCY
     if FPS in wanted and re.search("fps|frame", name):
         return FPS
     if THROUGHPUT in wanted and name.endswith(("_total", "_count")):

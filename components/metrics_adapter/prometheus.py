@@ -20,7 +20,6 @@ from components.metrics_adapter.source import (
     Reading,
     SourceError,
     Spec,
-    own_name,
     published_as,
     some,
     unit_in,
@@ -47,6 +46,10 @@ class Prometheus(Polled):
         as_latency = published_as(self.spec, name, unit_in(name)) == LATENCY
         return select(body, name, self.settings, as_latency=as_latency)._replace(is_guess=is_guess)
 
+    def keeps_its_name(self, name: str) -> bool:
+        """A well-known metric that was chosen for a label is nothing but the latency."""
+        return (self.settings.metric is not None or self._name is None) and super().keeps_its_name(name)
+
     def read(self, parsed: Scraped, now: Instant) -> Reading | None:
         """The value of a gauge, or of the time since the last scrape. No requests is no sample."""
         if parsed.name != self.reads:
@@ -54,8 +57,6 @@ class Prometheus(Polled):
         if not parsed.is_guess:
             self._name = self._name or parsed.name
         self.name_after(parsed.name, None if parsed.kind == "counter" else parsed.unit)
-        if parsed.is_guess and self.spec.latency_taken and self.metric == LATENCY:
-            self.metric = own_name(parsed.name)
         self.statistic = _STATISTICS.get(parsed.kind, f"p{100 * self.settings.quantile:g}")
         doubt = self._check_duration(parsed) if self.metric == LATENCY else None
         before, self._before = self._before, (now.monotonic, parsed)

@@ -18,7 +18,7 @@ from components.metrics_adapter.catalog import (
 )
 from components.metrics_adapter.exclusion import Exclusion, Label
 from components.metrics_adapter.scrape import Labels, Scrape, Series, lines_about
-from components.metrics_adapter.source import LATENCY, SourceError, Spec, some, unit_named
+from components.metrics_adapter.source import LATENCY, NothingToChooseError, SourceError, Spec, some, unit_named
 
 DISTRIBUTIONS: Final = ("histogram", "summary")
 _ROUTE_LABEL: Final = re.compile(r"(^|[_.])(path|route|uri|url|handler|endpoint|target|rule)$")
@@ -58,7 +58,7 @@ def choose_metric(body: bytes, spec: Spec, earlier_guess: str | None = None) -> 
         raise SourceError(_NO_METRICS)
     why = f"several metrics could be {purpose}" if found else f"no well-known metric for {purpose} is there yet"
     listed = some(found or candidates(metrics, purpose) or own_first(metrics))
-    raise SourceError(f"{why}; name one with {spec.metric_key}: {listed}")
+    raise NothingToChooseError(f"{why}; name one with {spec.metric_key}: {listed}")
 
 
 def unit_of(name: str, scrape: Scrape) -> str | None:

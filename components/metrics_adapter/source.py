@@ -7,6 +7,7 @@ import re
 import zlib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from enum import IntEnum, auto
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
 
@@ -54,6 +55,10 @@ class UnfinishedError(NoAnswerError):
 
 class TooLargeError(SourceError):
     """An answer is larger than what is read."""
+
+
+class NothingToChooseError(SourceError):
+    """An endpoint has no single metric that suits a source which names none."""
 
 
 class HangUpError(SourceError):
@@ -120,6 +125,17 @@ class Threshold(NamedTuple):
     below: bool = False
 
 
+class Intent(IntEnum):
+    """How clearly the owner means a source as the metric that it gives, the least first."""
+
+    POSSIBLE = auto()
+    """Only its unit suggests a latency, as for `frame_time_ms`."""
+    LIKELY = auto()
+    """Its name is in seconds or mentions requests, or a label leaves the choice of the metric to us."""
+    STATED = auto()
+    """It is a probe, has `as`, or has the name of a request duration in seconds."""
+
+
 @dataclass(frozen=True)
 class Spec:
     """A source that is wanted on this node. A source whose spec changes starts afresh."""
@@ -132,8 +148,11 @@ class Spec:
     """When its container started."""
     labelled: bool = False
     """Whether labels made it. They cannot say a `scale`."""
-    latency_taken: bool = False
-    """Whether another source is more surely the workload's latency."""
+    intent: Intent = Intent.STATED
+    is_secondary: bool = False
+    """Whether another source of its workload gives a latency with a clearer intent."""
+    is_optional: bool = False
+    """Whether it may find no metric to choose, because a `[[source]]` names one for the same purpose."""
     replaces: tuple[str, ...] = ()
     """The labels that are not read because of it."""
 
@@ -178,11 +197,11 @@ def own_name(name: str) -> str:
 
 
 def published_as(spec: Spec, name: str, unit: str | None) -> str:
-    """The metric that a value becomes. A duration is the latency, unless that is taken or a threshold names it."""
+    """The metric that a value becomes. A duration is the latency, unless a threshold has its own name."""
     if spec.names_its_purpose:
         return spec.settings.as_ or LATENCY
     own = own_name(name)
-    return LATENCY if unit in MS_PER_UNIT and own not in spec.thresholds and not spec.latency_taken else own
+    return LATENCY if unit in MS_PER_UNIT and own not in spec.thresholds else own
 
 
 def some(names: list[str], most: int = 6) -> str:
@@ -227,8 +246,8 @@ class Source:
     def status(self) -> SourceStatus:
         """What people see of it."""
         notes = [self.note, *(f"it replaces the label {label}" for label in self.spec.replaces)]
-        if self.spec.latency_taken and self.unit in MS_PER_UNIT and self.metric != LATENCY and not self.threshold:
-            notes.append("another source gives the latency")
+        if self.spec.is_secondary and self.metric == LATENCY:
+            notes.append("it is judged too, but another source's latency is shown while this one is healthy")
         return SourceStatus(
             workload_id=self.settings.workload,
             kind=self.settings.kind,
@@ -242,6 +261,16 @@ class Source:
             error=self.error and self.error[:TEXT_MAX],
             note="; ".join(filter(None, notes))[:TEXT_MAX] or None,
         )
+
+    def fail(self, failure: SourceError) -> None:
+        """Note why it gives no value."""
+        if isinstance(failure, NothingToChooseError) and self.spec.is_optional:
+            self.error, self.note = (
+                None,
+                f"it finds no metric to choose, so a [[source]] alone gives {self.metric}",
+            )
+        else:
+            self.error = str(failure)
 
     def name_after(self, name: str, unit: str | None) -> None:
         """Note which value is read, and name the metric after it."""
@@ -269,14 +298,21 @@ class Source:
 
     def reading(self, value: float, now: Instant, stamp_ms: int | None = None) -> Reading:
         """Note a value, and make its sample. Raises SourceError."""
+        own = self._under_own_name(value)
+        if own and self.spec.is_secondary and -math.inf < value < 0:  # such as a clock's offset; it is no latency
+            return Reading(own, stamp_ms)
         if not math.isfinite(value) or (value < 0 and self.metric in MEASURES):
             raise SourceError(f"{value:g} cannot be a value of {self.metric}; choose another number")
         self._last = (value, now.epoch_ms)
-        return Reading(self._under_own_name(value) | {self.metric: value}, stamp_ms)
+        return Reading(own | {self.metric: value}, stamp_ms)
+
+    def keeps_its_name(self, name: str) -> bool:
+        """Whether its latency is also published under the application's own name."""
+        return self.spec.is_secondary or not (self.spec.names_its_purpose or is_in_seconds(name))
 
     def _under_own_name(self, value: float) -> dict[str, float]:
-        """A latency that only a unit suggests keeps its name too: subscribers and other modes may rely on that."""
-        if self.metric != LATENCY or self.spec.names_its_purpose or not self.reads or is_in_seconds(self.reads):
+        """Subscribers and the thresholds of other modes may rely on the application's own name of a latency."""
+        if self.metric != LATENCY or not self.reads or not self.keeps_its_name(self.reads):
             return {}
         return {own_name(self.reads): value if self.settings.scale else value / self.factor()}
 

@@ -162,11 +162,11 @@ def test_a_value_without_its_label_gets_an_example(key, written):
 
 @pytest.mark.parametrize(
     ("keys", "note"),
-    [({}, "another source gives the latency"), ({"as_": "latency_ms"}, "it replaces the label piriscale.probe")],
+    [({}, "it is judged too, but another"), ({"as_": "latency_ms"}, "it replaces the label piriscale.probe")],
 )
 def test_the_status_says_which_of_two_durations_counts(keys, note):
     adapter = AdapterDriver(container(latency_ms=60, probe=":80"), prometheus=URL, metric="gc_pause_ms", **keys)
-    assert adapter.report.sources[0].note == note
+    assert adapter.report.sources[0].note.startswith(note)
 
 
 def test_quoted_names_are_read():

@@ -1,6 +1,5 @@
-"""A source for a side duration does not hide the latency that the application publishes itself."""
+"""The application's own latency and that of a source are each judged. Neither hides the other."""
 
-from components.common.stated_latency import STATED_FOR_S
 from schemas.metrics import AppMetrics
 from schemas.performance import PerfDegraded
 from tests.cli.fleet import picture
@@ -21,13 +20,10 @@ def test_short_pauses_do_not_outvote_slow_requests():
     assert of_type(events, PerfDegraded)
 
 
-def test_it_counts_again_when_the_application_is_silent():
+def test_fast_requests_do_not_outvote_a_slow_source():
     monitor, pause = MonitorDriver(), inferred(900)
-    monitor.hear(inferred(3))
-    monitor.latency(20)
-    assert not any(monitor.hear(pause) for _ in range(5))
-    monitor.clock.sleep(STATED_FOR_S + 1)
-    assert any(monitor.hear(pause) for _ in range(5))
+    events = [one for _ in range(6) for one in monitor.hear(pause) + monitor.latency(20, 20)]
+    assert {type(one) for one in events} == {PerfDegraded}
 
 
 def test_viewers_show_the_stated_latency():

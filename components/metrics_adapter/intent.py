@@ -1,0 +1,26 @@
+"""How clearly a source is meant as its workload's latency. Pure.
+
+Every source that is read is judged, whatever its intent. The intent only decides whether a `[[source]]` replaces
+a label, and which latency is shown while all of a workload's sources are healthy.
+"""
+
+import re
+
+from components.common.source_settings import SourceSettings
+from components.metrics_adapter.catalog import is_no_request, look_up
+from components.metrics_adapter.source import LATENCY, Intent, is_in_seconds
+
+
+def value_name(entry: SourceSettings) -> str:
+    """The name of the value that a source reads, as far as its keys tell."""
+    return entry.metric or (entry.path or entry.topic or LATENCY).rpartition("/")[2].rpartition(".")[2]
+
+
+def intent_of(name: str) -> Intent:
+    """What the name of a duration says."""
+    if name == LATENCY or look_up(name.removesuffix("_bucket").removesuffix("_sum")):
+        return Intent.STATED
+    signs = (is_in_seconds(name), bool(re.search("request|response|latency|http|rpc", name)))
+    if is_no_request(name) or not any(signs):
+        return Intent.POSSIBLE
+    return Intent.STATED if all(signs) else Intent.LIKELY
