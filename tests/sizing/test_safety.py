@@ -149,7 +149,7 @@ def test_a_file_of_version_1_keeps_every_value(tmp_path):
         assert (told.observed_s, told.recommended) == (7200, Limits(cpu_limit=110, memory_limit=132))
         stored = json.loads(file.execute("SELECT body FROM records").fetchone()[0])
         assert stored == stored | body | {"image_id": "one"}
-        assert file.execute("PRAGMA user_version").fetchone() == (3,)
+        assert file.execute("PRAGMA user_version").fetchone() == (4,)
 
 
 @pytest.mark.parametrize(
@@ -172,3 +172,73 @@ def test_use_that_was_held_back_is_no_reason_for_less(held):
 
 def test_a_hidden_need_is_no_reason_for_a_first_cpu_limit():
     assert Observed().run(60, cpu=140, cpu_pressure_percent=80, limits=Limits()).recommended.cpu_limit is None
+
+
+def test_a_kill_is_told_with_the_limit_that_killed_and_not_with_the_raised_one():
+    app, raised = Observed(), Limits(memory_limit=128)
+    app.run(1, memory=60, limits=TIGHT)
+    app.run(1, memory=0, oom_kills=1, limits=TIGHT)
+    told = app.run(1, memory=30, memory_limit_hits=9, limits=raised)
+    assert "at least 128 MiB: 1 OOM kill at 64 MiB" in told.message, "these hits are from before the raise"
+    assert "peaked at 100 MiB, after 1 OOM kill at 64 MiB" in app.run(1, memory=100, limits=raised).message
+    told = app.run(1, memory=127, memory_limit_hits=9, limits=raised)
+    assert "at least 256 MiB: it ran out of memory at 128 MiB, after 1 OOM kill at 64 MiB" in told.message
+    assert "2 OOM kills at up to 128 MiB" in app.run(1, memory=0, oom_kills=1, limits=raised).message
+
+
+@pytest.mark.parametrize(
+    ("limit", "throttled_ms", "processors", "advised"),
+    [(900, 100, "0-7", 1000), (1600, 400, "0-7", 2000), (1600, 6400, "0-1", 2000), (1600, None, "0-1", 2000)],
+    ids=["one thread", "two threads", "eight threads on two processors", "threads not known"],
+)
+def test_no_more_cpu_is_advised_than_threads_and_processors_can_use(limit, throttled_ms, processors, advised):
+    held = {"cpu_throttled_percent": 100, "cpu_throttled_ms": throttled_ms}
+    told = Observed().run(60, cpu=limit, limits=Limits(cpu_limit=limit, cpuset_cpus=processors), **held)
+    assert told.recommended.cpu_limit == advised
+
+
+def test_many_throttled_threads_are_still_advised_twice_their_limit():
+    held = {"cpu_throttled_percent": 100, "cpu_throttled_ms": 7100}
+    told = Observed().run(60, cpu=900, limits=Limits(cpu_limit=900, cpuset_cpus="0-7"), **held)
+    assert 1800 <= told.recommended.cpu_limit < 2000
+
+
+def test_the_bursts_of_one_thread_need_one_cpu_however_short_its_threshold_is():
+    told = Observed(latency_ms=50).run(60, cpu=300, cpu_peak=1000, limits=Limits())
+    assert told.recommended.cpu_limit == 1000
+
+
+@pytest.mark.parametrize(
+    ("shared", "kept", "words"),
+    [([62], True, "try a larger --shm-size"), ([62, 90], False, "cannot see whether its 90 MiB of shared memory")],
+    ids=["full", "larger than the default"],
+)
+def test_memory_is_not_lowered_while_dev_shm_may_be_full(shared, kept, words):
+    app = Observed()
+    for mib in shared:
+        app.run(3, memory=mib + 8, memory_shared=mib)
+    told = app.run(10, memory=8)
+    assert (told.recommended.memory_limit == OWN.memory_limit, words in told.message) == (kept, True)
+
+
+def test_memory_is_not_lowered_after_a_sigbus_until_a_run_has_lasted():
+    app = Observed()
+    app.run(10)
+    died = ContainerReport(workload_id="app", running=False, exit_code=135)
+    app.sizing.identify(NodeSnapshot(node="hpc-1", boot_id=1, seq=1, trigger="CONTAINER", containers=[died]))
+    told = app.run(10, runtime_id="again")
+    assert told.recommended.memory_limit == OWN.memory_limit
+    assert "it died of SIGBUS" in told.message and "--shm-size" in told.message
+    assert app.run(7 * 3600, runtime_id="again", every_s=30).recommended.memory_limit == 68
+
+
+def test_a_kill_in_a_file_of_version_3_is_not_given_a_limit_that_was_not_stored(tmp_path):
+    usage = {"windows": [{"memory": 60, "memory_exhausted": 128, "kills": 1}]}
+    body = {"own": {"memory_limit": 64}, "modes": {"": usage}, "starts": [60]}
+    with closing(sqlite3.connect(tmp_path / "sizing", isolation_level=None)) as file:
+        file.executescript(f"{MIGRATIONS[0]}; PRAGMA user_version = 3")
+        file.execute("INSERT INTO records VALUES ('hpc-1', 'app', ?)", [json.dumps(body)])
+    app = Observed(tmp_path / "sizing")
+    [told] = app.sizing.connected(app.clock.now())
+    app.sizing.close()
+    assert (told.recommended.memory_limit, "1 OOM kill at up to 128 MiB" in told.message) == (256, True)

@@ -1,8 +1,9 @@
 """Which limits a container should be created with.
 
-`need` turns samples into the CPU that was needed, and `run` into memory, with `start` and `trend`. `record`
-remembers that in bounded space, and `advice` makes limits and their reasons of it. `sizing` keeps the records of
-all workloads in the `store`, and publishes their recommendations.
+`run` turns the samples of one run of a container into the CPU and memory that it needed. It uses `start` for the
+CPU of the start, and `trend` to find leaks. `profile` remembers the results in bounded space, and `advice` derives
+limits and their reasons from a profile. `sizing` keeps the profiles of all workloads in the `store`, and publishes
+their recommendations.
 """
 
 from components.policy_manager.sizing.sizing import Sizing

@@ -1,4 +1,4 @@
-"""The limits that follow from a workload's record, with their reasons. Pure."""
+"""The limits that follow from a workload's profile, with their reasons. Pure."""
 
 import math
 from collections.abc import Iterator
@@ -7,20 +7,23 @@ from typing import Final
 from components.common.signs import REREADS
 from components.policy_manager.sizing.profile import BUCKET, Profile, UsageHistogram
 from schemas.limits import CPU, MEMORY, Limits
+from schemas.metrics import FULL_DEFAULT_SHM_MIB
 from schemas.sizing import Recommendation
-from schemas.units import LARGEST_QUANTITY
+from schemas.units import LARGEST_QUANTITY, MILLICORES_PER_CPU
 
 PERCENTILE: Final = 0.99
 ESTIMATE_MARGIN: Final = 1.05
-"""For a need that the limit hid. One that was seen is only rounded up."""
+"""The margin on a CPU need that was estimated from throttling. A measured need is only rounded up."""
 CPU_STEP: Final = 10
 """Millicores. systemd rounds quotas up to whole percents of a CPU anyway."""
 MEMORY_MARGIN: Final = 1.3
-"""The peak stays below the 80 % of the limit at which a policy raises it."""
+"""With this margin the peak is 77 % of the limit, just below the 80 % at which a policy raises the limit."""
 MEMORY_MARGIN_MIB: Final = 8
 MEMORY_STEP_MIB: Final = 4
 EXHAUSTED_FACTOR: Final = 2
 ENOUGH_S: Final = 3600
+NOTABLE_SHARED_MIB: Final = 16
+"""With less shared memory than this, a full /dev/shm is too unlikely to be mentioned."""
 
 
 def advise(node: str, workload: str, record: Profile) -> Recommendation:
@@ -37,8 +40,8 @@ def advise(node: str, workload: str, record: Profile) -> Recommendation:
     if usage.hidden_share > 1 - PERCENTILE and cpu < (own.cpu_limit or math.inf):
         cpu = own.cpu_limit or 0
         cpu_why = f"its need for CPU was hidden: it was late or held back {usage.hidden_share:.0%} of the time"
-    if (usage.highest("foreign_kills") or usage.highest("cache_unseen")) and memory < (own.memory_limit or 0):
-        memory = own.memory_limit or 0
+    if usage.highest("foreign_kills") or usage.highest("cache_unseen") or _shm_was_full(record):
+        memory = max(memory, own.memory_limit or 0)  # something other than its need has bounded its usage
     reasons = [cpu_why, memory_why, *_doubts(record)]
     if record.mode:
         reasons.append(f"in mode {record.mode}")
@@ -64,6 +67,7 @@ def _doubts(record: Profile) -> Iterator[str]:
         yield "its peak was not seen: it was killed because its pod, unit or node ran out of memory"
     if filled := record.usage.highest("cache_unseen"):
         yield f"cannot see whether it {REREADS}: it filled {MEMORY.words(filled)}, and its kernel has no counter"
+    yield _shared_memory(record)
     if not record.start_cpu:
         yield "its start was not seen: restart it while piriscale runs"
     if record.usage.observed_s < ENOUGH_S:
@@ -71,13 +75,41 @@ def _doubts(record: Profile) -> Iterator[str]:
         yield f"too little data{image}: observe it for an hour or more, under its real load"
 
 
+def _shm_was_full(record: Profile) -> bool:
+    """Whether a full /dev/shm may have bounded its memory. More than the default size proves a larger one."""
+    at_default = record.usage.highest("shm_full") and record.usage.highest("shared_memory") in FULL_DEFAULT_SHM_MIB
+    return bool(at_default) or record.died_of_sigbus
+
+
+def _shared_memory(record: Profile) -> str:
+    """The agent sees how much shared memory a container holds, but not the size of its /dev/shm."""
+    shared = record.usage.highest("shared_memory")
+    if _shm_was_full(record):
+        filled = f"its {MEMORY.words(shared)} of shared memory fill a /dev/shm of the default size"
+        sign = "it died of SIGBUS, as when /dev/shm is full" if record.died_of_sigbus else filled
+        return f"its peak may not have been seen: {sign}; try a larger --shm-size, which also counts as its memory"
+    if shared >= NOTABLE_SHARED_MIB:
+        return f"cannot see whether its {MEMORY.words(shared)} of shared memory reach its --shm-size"
+    return ""
+
+
 def _cpu(usage: UsageHistogram) -> tuple[int, str]:
     needed = usage.cpu_percentile(PERCENTILE)
     if usage.held_share > 1 - PERCENTILE and needed <= usage.highest("cpu_held") * BUCKET:
-        limit = _round_up(round(needed * ESTIMATE_MARGIN), CPU_STEP)
+        limit = _cpu_limit(needed, ESTIMATE_MARGIN)
         return limit, f"at least {CPU.words(limit)}: it was held at its limit {usage.held_share:.0%} of the time"
-    limit = _round_up(needed, CPU_STEP)
-    return limit, f"needed up to {CPU.words(round(needed))} for {PERCENTILE:.0%} of the time" if needed else ""
+    limit = _cpu_limit(needed, 1)
+    why = f"needed up to {CPU.words(min(round(needed), limit))} for {PERCENTILE:.0%} of the time"
+    return limit, why if needed else ""
+
+
+def _cpu_limit(needed: float, margin: float) -> int:
+    """The limit for a need, which is the upper end of a bucket. Neither that nor the margin adds a processor.
+
+    One busy thread needs 1000 millicores, which is in the bucket that ends at 1005. It cannot use 1060.
+    """
+    whole_processors = _round_up(needed / BUCKET, MILLICORES_PER_CPU)
+    return min(_round_up(round(needed * margin) if margin > 1 else needed, CPU_STEP), whole_processors)
 
 
 def _memory(record: Profile) -> tuple[int, str]:
@@ -85,6 +117,8 @@ def _memory(record: Profile) -> tuple[int, str]:
     need, exhausted = max(peak, usage.highest("working_set")), usage.highest("memory_exhausted")
     if not record.starts or not (need or exhausted):
         return 0, ""
+    kills = _kills(usage)
+    after_kills = f", after {kills}" if kills else ""
     limit = _round_up(max(need * MEMORY_MARGIN, need + MEMORY_MARGIN_MIB), MEMORY_STEP_MIB)
     if (short := usage.highest("cache_short")) >= max(need, exhausted + 1):
         limit = max(limit, _round_up(short * EXHAUSTED_FACTOR, MEMORY_STEP_MIB))
@@ -94,13 +128,26 @@ def _memory(record: Profile) -> tuple[int, str]:
         )
     if exhausted and exhausted >= peak - 1:  # it never got further, so its need is unknown
         limit = max(limit, _round_up(exhausted * EXHAUSTED_FACTOR, MEMORY_STEP_MIB))
-        kills = sum(window.kills for window in usage.windows)
-        what = f"{kills} OOM kill{'s' if kills > 1 else ''}" if kills else "it ran out of memory"
-        return limit, f"at least {MEMORY.words(limit)}: {what} at {MEMORY.words(exhausted)}"
+        if usage.highest("killed_at_limit") == exhausted:
+            return limit, f"at least {MEMORY.words(limit)}: {kills}"
+        ran_out = f"it ran out of memory at {MEMORY.words(exhausted)}"
+        return limit, f"at least {MEMORY.words(limit)}: {ran_out}{after_kills}"
     if need > peak:
-        return limit, f"memory peaked at {MEMORY.words(need)} with the files that it rereads"
+        return limit, f"memory peaked at {MEMORY.words(need)} with the files that it rereads{after_kills}"
     when = " at a start" if peak > usage.highest("memory") else ""
-    return limit, f"memory peaked at {MEMORY.words(peak)}{when}"
+    return limit, f"memory peaked at {MEMORY.words(peak)}{when}{after_kills}"
+
+
+def _kills(usage: UsageHistogram) -> str:
+    """The OOM kills at its own memory limit, with the limit at which they happened; empty: there was none."""
+    windows = [window for window in usage.windows if window.kills]
+    number = sum(window.kills for window in windows)
+    if not number:
+        return ""
+    limit = max(window.killed_at_limit or window.memory_exhausted for window in windows)
+    exact = number == 1 and windows[0].killed_at_limit
+    at = f" at {'' if exact else 'up to '}{MEMORY.words(limit)}" if limit else ""
+    return f"{number} OOM kill{'s' if number > 1 else ''}{at}"
 
 
 def _round_up(value: float, step: int) -> int:

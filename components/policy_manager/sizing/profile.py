@@ -1,6 +1,7 @@
 """What is remembered of one workload. Pure, and bounded.
 
-It ages with the time for which the workload was observed, not with the calendar: a parked vehicle forgets nothing.
+A profile ages by the time for which the workload was observed, not by the calendar. So nothing is forgotten while
+a vehicle is parked.
 """
 
 import math
@@ -14,14 +15,18 @@ from schemas.limits import Limits
 from schemas.units import CPU_LIMIT_MIN
 
 BUCKET: Final = 1.03
-"""Each bucket of the histogram ends so many times higher than the one before."""
+"""The ratio between the upper ends of two neighbouring buckets of the CPU histogram."""
 HALF_LIFE_S: Final = 86_400
 WINDOW_S: Final = 6 * 3600
 WINDOWS: Final = 8
-"""Peaks and kills count for so many windows: two days."""
+"""Peaks and kills are remembered for this many windows, which is two days of observation."""
 WEIGHT_MIN_S: Final = 0.5
 STARTING_WEIGHT_S: Final = 0.1
-"""A program that starts takes any CPU it gets. So its first span counts only until there is more to go by."""
+"""The weight of the first span of a run, instead of its real three seconds.
+
+A starting program takes all the CPU that it gets. With this weight, that span drops out of the 99th percentile
+after 10 s of further observation.
+"""
 MODES_MAX: Final = 16
 STARTS_MAX: Final = 16
 
@@ -32,10 +37,12 @@ class Window:
 
     memory: int = 0
     memory_exhausted: int = 0
-    """A limit that was hit, or under which a process was killed."""
+    """The highest memory limit that was hit, or at which a process was OOM-killed."""
     kills: int = 0
+    killed_at_limit: int = 0
+    """The highest memory limit at which a process was OOM-killed. Releases before 0.5.0 did not store it."""
     cpu_held: int = 0
-    """A need that was only estimated, because the limit held it back."""
+    """The highest CPU need that was only estimated, because the container was throttled."""
     cpu_cured: int = 0
     memory_cured: int = 0
     """Limits that were granted. Only 0.2.0 wrote these two, and no advice rests on them."""
@@ -43,22 +50,25 @@ class Window:
     """The highest limit that it filled, on a kernel that counts no refaults."""
     working_set: int = 0
     cache_short: int = 0
-    """A limit under which it kept reading its files from disk again."""
+    """The highest memory limit under which it kept rereading its files from disk."""
     foreign_kills: int = 0
     """Kills by a parent's limit, or because the node ran out."""
+    shared_memory: int = 0
+    shm_full: bool = False
+    """Whether its shared memory filled a /dev/shm of the default size."""
 
 
 @dataclass(slots=True)
 class UsageHistogram:
-    """A workload's use in one mode."""
+    """A workload's usage in one mode."""
 
     observed_s: float = 0.0
     cpu: dict[int, float] = field(default_factory=dict)
     """A histogram of the CPU that it needed: decayed seconds by bucket."""
     held_s: float = 0.0
-    """The decayed seconds in which its CPU limit held it back."""
+    """The decayed seconds in which its CPU limit throttled it."""
     hidden_s: float = 0.0
-    """The decayed seconds in which it was late or others held it back, so that its use was only a lower bound."""
+    """The decayed seconds in which it was late or waited for others, so that it needed more than it used."""
     windows: list[Window] = field(default_factory=lambda: [Window()])
 
     def add(self, millicores: float, span: Span, *, starting: bool, hidden: bool = False) -> None:
@@ -83,12 +93,12 @@ class UsageHistogram:
 
     @property
     def held_share(self) -> float:
-        """The share of the time in which its CPU limit held it back."""
+        """The share of the time in which its CPU limit throttled it."""
         return min(1, self.held_s / sum(self.cpu.values())) if self.cpu else 0
 
     @property
     def hidden_share(self) -> float:
-        """The share of the time in which its use was only a lower bound."""
+        """The share of the time in which its usage was only a lower bound of its need."""
         return min(1, self.hidden_s / sum(self.cpu.values())) if self.cpu else 0
 
     def cpu_percentile(self, share: float) -> float:
@@ -132,10 +142,12 @@ class Profile:
     runtime_id: str = ""
     started_at: int = 0
     run_peak: int = 0
-    """The most MiB of the run with that id and start."""
+    """The memory peak, in MiB, of the run that `runtime_id` and `started_at` identify."""
+    died_of_sigbus: bool = False
+    """Whether a run has ended by SIGBUS, and no later run has lasted for a whole window."""
 
     def emptied(self) -> "Profile":
-        """The record of the same container without anything that an advice rests on."""
+        """A profile of the same container that has learnt nothing yet."""
         kept = ("mode", "seen_s", "name", "image_id", "runtime_id", "started_at", "run_peak")
         return Profile(self.baseline, **{name: getattr(self, name) for name in kept})
 

@@ -1,14 +1,18 @@
-"""Turns the samples of one run of a container into what its record remembers of memory and starts. Pure."""
+"""Turns the samples of one run of a container into the CPU and memory that its profile remembers. Pure."""
 
 from dataclasses import dataclass, field
+from math import inf
 from typing import Final
 
 from components.common.signs import DEFAULT_SIGNS, REREADS, cache_is_short, unseen_in
+from components.policy_manager.measurement import threads
 from components.policy_manager.measurement.cpu_need import SPAN_S, Span
-from components.policy_manager.sizing.profile import STARTS_MAX, Profile
+from components.policy_manager.sizing.profile import STARTS_MAX, WINDOW_S, Profile
 from components.policy_manager.sizing.start import START_S, Start
 from components.policy_manager.sizing.trend import Trend
+from schemas.limits import parse_cpuset
 from schemas.metrics import ContainerUse
+from schemas.units import MILLICORES_PER_CPU
 
 GAP_S: Final = 30.0
 """A workload without a sample for this long has stopped. Its next sample begins a start."""
@@ -25,6 +29,11 @@ class Run:
     stalled_s: float = 0.0
     """The time of `span` in which it was late, or waited for a processor or for memory."""
     working_set_mib: int = 0
+    _throttled_ms: float = 0.0
+    """The throttled time of `span`, summed over the processors."""
+    _cpuset: str | None = None
+    _memory_limit: int | None = None
+    """The memory limit in the previous regular sample."""
     _age_ms: int = 0
     _start: Start = field(default_factory=Start)
     _unreclaimable: Trend = field(default_factory=Trend)
@@ -32,27 +41,48 @@ class Run:
     _refaulted_at: float | None = None
 
     def is_continued_by(self, use: ContainerUse, at: float) -> bool:
-        """Whether a sample is of this run. Two samples of one run may overtake each other, but not by half."""
+        """Whether a sample belongs to this run.
+
+        A restart keeps the container's id, but resets its age. Samples can arrive slightly out of order, so only
+        an age below half of the previous one counts as a restart.
+        """
         younger = use.age_ms is not None and use.age_ms < self._age_ms / 2
         return use.runtime_id == self.runtime_id and at - self.sampled <= GAP_S and not younger
 
     def add_cpu(self, use: ContainerUse, at: float, *, late: bool) -> None:
-        """Add a sample to the span. Waiting behind its own limit is the span's `held`."""
+        """Add a sample to the span. Throttling by its own limit is counted by the span, not in `stalled_s`."""
         seconds, self.sampled = at - self.sampled, at
         behind_others = 0 if use.cpu_throttled_percent else use.cpu_pressure_percent or 0
         share = 1 if late or cache_is_short(use) else max(behind_others, use.memory_pressure_percent or 0) / 100
         self.stalled_s = (self.stalled_s if self.span.seconds else 0) + share * seconds
+        self._throttled_ms = (self._throttled_ms if self.span.seconds else 0) + (use.cpu_throttled_ms or 0)
+        self._cpuset = use.limits.cpuset_cpus or self._cpuset
         self.span.add(use, seconds)
 
+    def cpu_need(self, latency_ms: float | None) -> float:
+        """The millicores that the span needed, but no more than its threads and its processors can use.
+
+        The need of a throttled container is an estimate, such as twice its limit. For one busy thread under a
+        limit of 0.9 CPU that is 1.8 CPU, of which the thread could use only 1.
+        """
+        span = self.span
+        used = span.work / span.seconds
+        busy_threads: float = max(1, threads.from_peak(max(span.peak, round(used))))
+        if span.held and span.limit:  # the limit hides threads from the peak, but not from the throttled time
+            counted = threads.from_throttling(span.limit, self._throttled_ms, span.seconds)
+            busy_threads = max(busy_threads, counted or inf)
+        processors = len(parse_cpuset(self._cpuset)) if self._cpuset else inf
+        return min(span.need(latency_ms), min(busy_threads, processors) * MILLICORES_PER_CPU)
+
     def hides_need(self, own_limit: int | None) -> bool:
-        """Whether the span's use is only a lower bound, for another reason than its own limit."""
+        """Whether the span's usage is below its need for another reason than the workload's own CPU limit."""
         lowered = self.span.held and (self.span.limit or 0) < (own_limit or 0)
         return lowered or 100 * self.stalled_s >= DEFAULT_SIGNS.pressure_percent * self.span.seconds
 
     def learn(self, record: Profile, use: ContainerUse, at: float) -> bool:
-        """Add a sample to the record, but for its CPU use. Returns whether the advice may have changed."""
+        """Add all of a sample except its CPU usage to the profile. Returns whether the advice may have changed."""
         self._age_ms = use.age_ms or self._age_ms
-        steps = (self._learn_start, self._learn_peaks, self._learn_shortage, self._learn_growth)
+        steps = (self._learn_start, self._learn_peaks, self._learn_shortage, self._learn_growth, self._learn_shm)
         return sum(step(record, use, at) for step in steps) > 0
 
     def _learn_start(self, record: Profile, use: ContainerUse, _at: float) -> bool:
@@ -79,22 +109,34 @@ class Run:
 
     def _learn_shortage(self, record: Profile, use: ContainerUse, at: float) -> bool:
         window, limit = record.usage.windows[-1], use.limits.memory_limit or 0
+        if not use.oom_kills or use.memory_limit_hits is not None:  # the report of a kill has the exact limit
+            # The counts of a sample that spans a raise may be from before it, so they only prove the lower limit.
+            limit, self._memory_limit = min(limit, self._memory_limit or limit), limit
         if use.oom_kills and use.killed_by_other_limit:
             window.foreign_kills += use.oom_kills
         elif use.oom_kills or use.memory_limit_hits:
             window.kills += use.oom_kills or 0
+            window.killed_at_limit = max(window.killed_at_limit, limit if use.oom_kills else 0)
             window.memory_exhausted = max(window.memory_exhausted, limit)
             record.run_peak = max(record.run_peak, limit)
         elif limit > window.cache_short and cache_is_short(use):
             if self._refaulted_at is None or at - self._refaulted_at > GAP_S:
                 self._refaulted_at = at
-            elif at - self._refaulted_at >= SPAN_S:  # a single miss is no habit
+            elif at - self._refaulted_at >= SPAN_S:  # one burst of refaults is no shortage
                 window.cache_short, self._refaulted_at = limit, None
         elif limit > window.cache_unseen and REREADS in (unseen_in(use) or ()):
             window.cache_unseen = limit
         else:
             return False
         return True
+
+    def _learn_shm(self, record: Profile, use: ContainerUse, at: float) -> bool:
+        window = record.usage.windows[-1]
+        before = (window.shared_memory, window.shm_full, record.died_of_sigbus)
+        window.shared_memory = max(window.shared_memory, use.memory_shared or 0)
+        window.shm_full |= use.fills_default_shm
+        record.died_of_sigbus &= at - self.began < WINDOW_S
+        return before != (window.shared_memory, window.shm_full, record.died_of_sigbus)
 
     def _learn_growth(self, record: Profile, use: ContainerUse, at: float) -> bool:
         elapsed_s, before = at - self.began, (record.leak_mib, record.cache_grows)

@@ -1,4 +1,4 @@
-"""Keeps the record of every workload, stores it now and then, and publishes its recommendation."""
+"""Keeps the profile of every workload, stores it now and then, and publishes its recommendation."""
 
 import logging
 import math
@@ -6,6 +6,7 @@ from collections.abc import Callable, Container, Iterator
 from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
+from signal import SIGBUS
 from typing import Final
 
 from prometheus_client import Metric
@@ -27,9 +28,13 @@ from schemas.sizing import Recommendation
 _log = logging.getLogger(__name__)
 
 WORKLOADS_MAX: Final = 20_000
+EXIT_BY_SIGBUS: Final = 128 + SIGBUS
 FIRST_WRITE_S: Final = 60.0
 WRITE_S: Final = 1800.0
-"""The time between two writes doubles up to this. So a short drive that ends in a power cut counts, too."""
+"""The time between two writes starts at FIRST_WRITE_S and doubles up to this.
+
+The early writes keep what a short drive has shown even if it ends in a power cut. The later ones spare the flash.
+"""
 REFRESH_S: Final = (10.0, 600.0)
 """A recommendation is published again when its observed time has grown by a tenth, within these bounds."""
 FORGET_S: Final = (3600.0, 7 * 86_400.0)
@@ -45,7 +50,7 @@ class Sizing:
         self._records: dict[Key, Profile] = {}
         self._runs: dict[Key, Run] = {}
         self._published: dict[Key, Recommendation] = {}
-        self._namesakes: dict[Key, set[Key]] = {}
+        self._by_stable_name: dict[Key, set[Key]] = {}
         """The records that have had a stable name, by node and that name."""
         self._superseded: dict[Key, str] = {}
         """The id of the earlier image's last container, whose kill may be reported late."""
@@ -60,7 +65,7 @@ class Sizing:
         try:
             self._database = Database(path, MIGRATIONS)
             self._load()
-        except DiskRefusedError:  # PolicyManager waits for its disk, instead of forgetting this whole drive
+        except DiskRefusedError:  # PolicyManager then waits for its disk, instead of going on without a file
             raise
         except StorageError as error:
             _log.warning("recommendations will not survive a restart: %s", error)
@@ -72,7 +77,7 @@ class Sizing:
                 self._unsaved.add(key)
             else:
                 self._records[key] = record
-                self._namesakes.setdefault((key[0], record.name), set()).add(key)
+                self._by_stable_name.setdefault((key[0], record.name), set()).add(key)
                 self._clocks[key[0]] = max(self._clocks.get(key[0], (0, -math.inf)), (record.seen_s, -math.inf))
 
     def sample(self, metrics: ContainerMetrics, mode: str | None, now: Instant, late: Container[str] = ()) -> None:
@@ -119,7 +124,7 @@ class Sizing:
             record.started()
         if run.learn(record, use, at):
             self._changed(key)
-        if run.span.limit != use.limits.cpu_limit:  # throttling tells a need only together with its limit
+        if run.span.limit != use.limits.cpu_limit:  # a need is estimated from the throttling under one limit
             self._close_span(key, record, run)
             run.span = Span(use.limits.cpu_limit)
         run.add_cpu(use, at, late=late)
@@ -128,14 +133,21 @@ class Sizing:
 
     def _close_span(self, key: Key, record: Profile, run: Run) -> None:
         hidden = run.hides_need(record.baseline.cpu_limit)
-        span, run.span = run.span, Span(run.span.limit, run.span.unfinished)
-        if span.seconds < SPAN_S / 3:
+        span, usable = run.span, run.span.seconds >= SPAN_S / 3
+        need = run.cpu_need(self._latency_ms(*key) if span.work else None) if usable else 0
+        run.span = Span(span.limit, span.unfinished)
+        if not usable:
             return
-        need, usage = span.need(self._latency_ms(*key) if span.work else None), record.usage
+        usage = record.usage
         usage.add(need, span, starting=run.sampled - span.seconds - run.began < SPAN_S / 3, hidden=hidden)
         self._unsaved.add(key)
         last = self._published.get(key)
-        if last is None or hidden or need > (last.recommended.cpu_limit or -1) or _aged(last, usage.observed_s):
+        if (
+            last is None
+            or hidden
+            or need > (last.recommended.cpu_limit or -1)
+            or _needs_refresh(last, usage.observed_s)
+        ):
             self._outdated.add(key)
 
     def baseline(self, node: str, workload: str, baseline: Limits) -> None:
@@ -146,21 +158,25 @@ class Sizing:
             self._changed((node, workload))
 
     def identify(self, snapshot: NodeSnapshot) -> list[Output]:
-        """Follow workloads across deployments, and begin anew with each image. Deletes predecessors' advice."""
+        """Let a re-deployed workload inherit the profile of its stable name, and start anew with each image.
+
+        Returns the deletions of its predecessors' recommendations.
+        """
         running = {one.workload_id for one in snapshot.containers if one.running}
         out: list[Output] = []
         for report in snapshot.containers:
             key, name = (snapshot.node, report.workload_id), report.history_name
-            known = report.running or (report.oom_killed and key in self._records)
+            crashed = report.oom_killed or report.exit_code == EXIT_BY_SIGBUS
+            known = report.running or (crashed and key in self._records)
             if not known or not (record := self._record(key, report.actual or Limits())):
                 continue
-            namesakes = self._namesakes.setdefault((snapshot.node, name), set())
-            others = sorted(one for one in namesakes - {key} if self._records[one].name == name)
+            same_name = self._by_stable_name.setdefault((snapshot.node, name), set())
+            others = sorted(one for one in same_name - {key} if self._records[one].name == name)
             if others and not record.name:
                 latest = max((self._records[one] for one in others), key=lambda one: one.seen_s)
                 if latest.observed_s >= record.observed_s:
                     self._replace(key, replace(deepcopy(latest), baseline=record.baseline, seen_s=record.seen_s))
-            namesakes.add(key)
+            same_name.add(key)
             self._note_container(key, report)
             if report.running and not snapshot.truncated:
                 out += self._forget([one for one in others if one[1] not in running])
@@ -174,6 +190,9 @@ class Sizing:
         if (record.runtime_id, record.started_at) != (report.runtime_id, report.started_at):
             record.run_peak = 0 if record.runtime_id else record.run_peak
             record.runtime_id, record.started_at = report.runtime_id, report.started_at
+            self._changed(key)
+        if report.exit_code == EXIT_BY_SIGBUS and not record.died_of_sigbus:
+            record.died_of_sigbus = True
             self._changed(key)
         record.name, record.image_id = report.history_name, report.image_id or record.image_id
 
@@ -195,7 +214,7 @@ class Sizing:
     def memory_peak(self, node: str, workload: str) -> int | None:
         """The most MiB that a workload took in the present mode, or at a start; None: it was never sampled.
 
-        A limit that it exhausted counts as taken: no sample shows the spike that a kill ends.
+        A limit that it exhausted counts as a peak, because no sample shows the spike that led to an OOM kill.
         """
         record = self._records.get((node, workload))
         if record is None or not record.starts:
@@ -219,7 +238,7 @@ class Sizing:
             self._save()
         for key in sorted(self._outdated):
             record, last = self._records[key], self._published.get(key)
-            if (record.starts or last) and _news(new := advise(*key, record), last):
+            if (record.starts or last) and _is_news(new := advise(*key, record), last):
                 self._published[key] = new
                 out.append(new)
         self._outdated.clear()
@@ -238,12 +257,14 @@ class Sizing:
         return out
 
     def _gone(self, node: str, record: Profile) -> bool:
-        return self._clocks.get(node, (0, 0))[0] - record.seen_s > _within(100 * record.observed_s, FORGET_S)
+        return self._clocks.get(node, (0, 0))[0] - record.seen_s > _clamp(100 * record.observed_s, FORGET_S)
 
     def _forget(self, keys: list[Key]) -> list[Output]:
         if not (gone := set(keys)):
             return []
-        self._namesakes = {name: rest for name, named in self._namesakes.items() if (rest := named - gone)}
+        self._by_stable_name = {
+            name: rest for name, named in self._by_stable_name.items() if (rest := named - gone)
+        }
         recommended = [key for key in keys if self._records[key].modes or key in self._published]
         for key in keys:
             for table in (self._records, self._runs, self._published, self._superseded):
@@ -296,19 +317,19 @@ class Sizing:
         self._database.close()
 
 
-def _within(value: float, bounds: tuple[float, float]) -> float:
+def _clamp(value: float, bounds: tuple[float, float]) -> float:
     return min(max(value, bounds[0]), bounds[1])
 
 
-def _aged(last: Recommendation, observed_s: float) -> bool:
-    return not 0 <= round(observed_s) - last.observed_s < _within(last.observed_s / 10, REFRESH_S)
+def _needs_refresh(last: Recommendation, observed_s: float) -> bool:
+    return not 0 <= round(observed_s) - last.observed_s < _clamp(last.observed_s / 10, REFRESH_S)
 
 
-def _news(new: Recommendation, last: Recommendation | None) -> bool:
-    """Whether a recommendation is worth a message. Figures within its reasons change all the time."""
+def _is_news(new: Recommendation, last: Recommendation | None) -> bool:
+    """Whether a recommendation is worth a message. The figures in its text change often, and do not count."""
     if last is None or (new.recommended, new.current, new.name) != (last.recommended, last.current, last.name):
         return True
-    return _aged(last, new.observed_s) or _without_figures(new.message) != _without_figures(last.message)
+    return _needs_refresh(last, new.observed_s) or _without_figures(new.message) != _without_figures(last.message)
 
 
 def _without_figures(text: str) -> str:

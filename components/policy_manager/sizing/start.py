@@ -1,10 +1,12 @@
 """The CPU limit that a program needs to start in reasonable time. Pure.
 
-Nobody tells when a start is over. So the limit must carry the work up to any moment of the first half minute:
+No signal marks the end of a start. So for every moment t of the first half minute, the limit must allow the work
+done until t within SLOWDOWN times that time:
 
     limit = max over t of  CPU time used by t / (SLOWDOWN × (t + CREATION_S))
 
-`t` leaves out the time in which a limit held it back. For a steady load the quotient tends to less than its mean.
+`t` leaves out the time in which the container was throttled. For example, 1 s of CPU time in the first second
+gives 1000 ms / (2.5 × 1.2 s) = 333 millicores. A steady load gives less than its mean, so it is no start.
 """
 
 from dataclasses import dataclass
@@ -15,7 +17,7 @@ from schemas.metrics import ContainerUse
 
 START_S: Final = 30.0
 SLOWDOWN: Final = 2.5
-"""A start may take so many times as long as without a limit."""
+"""A start may take this many times as long as without a limit."""
 CREATION_S: Final = 0.2
 """About the time that the runtime takes to start any container."""
 
@@ -41,7 +43,7 @@ class Start:
         allowed_s = SLOWDOWN * (self._unhindered_s + busy_s + CREATION_S)
         self.millicores = max(self.millicores, round(use.cpu_time_ms / allowed_s))
         unthrottled = 1 - (use.cpu_throttled_percent or 0) / 100
-        if first and age_s and use.limits.cpu_limit:  # a first sample tells no throttling
+        if first and age_s and use.limits.cpu_limit:  # the first sample of a run has no throttling counts
             unthrottled = 1 - use.cpu_time_ms / (use.limits.cpu_limit * age_s)
         self._unhindered_s += max(busy_s, unthrottled * span_s)
         self._age_s, self._work_ms = age_s, use.cpu_time_ms

@@ -1,4 +1,4 @@
-"""The file of the records."""
+"""The file in which the profiles are stored."""
 
 import logging
 from collections.abc import Iterable, Iterator, Sequence
@@ -19,6 +19,7 @@ MIGRATIONS: Final = (
     "CREATE TABLE records (node TEXT, workload TEXT, body TEXT, PRIMARY KEY (node, workload))",
     "SELECT 1",  # a body has more keys, and each has a default
     "SELECT 1",  # and `hidden_s`, `cache_unseen`
+    "SELECT 1",  # and `killed_at_limit`, `shared_memory`, `shm_full`, `died_of_sigbus`
 )
 ALL_ROWS: Final = "SELECT node, workload, body FROM records"
 PROFILE: Final = TypeAdapter(Profile)

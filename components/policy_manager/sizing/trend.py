@@ -8,7 +8,7 @@ SLICES_MAX: Final = 16
 PARTS: Final = 4
 GROWTH_MIN: Final = 0.05
 GROWTH_MIN_MIB: Final = 4
-"""Less growth than either is noise."""
+"""Growth counts only if it exceeds both GROWTH_MIN, as a share of the memory, and this many MiB."""
 
 
 @dataclass(slots=True)
@@ -30,7 +30,7 @@ class Trend:
 
     def growth_mib(self) -> int:
         """By how much it grew, if it did in every part of the run and does not level off; else 0."""
-        lows = self._lows[1:-1]  # the first has the start, and the last is not over
+        lows = self._lows[1:-1]  # the first slice contains the start, and the last is incomplete
         if len(lows) <= PARTS:
             return 0
         marks = [min(lows[part * (len(lows) - 1) // PARTS :]) for part in range(PARTS + 1)]
