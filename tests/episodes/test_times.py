@@ -21,6 +21,11 @@ MOMENTS = {
     "05-08 09:30": ["2026-05-08 9:30", "Fri 2026-05-08 09:30:00 UTC", "yesterday 9:30", "2026-05-08T11:30+02:00"],
     "05-09 11:00": ["1 hour ago", "-1h", "60m", "11:00", f"@{NOW.timestamp() - 3600}"],
     "05-09 12:00": ["now"],
+    "05-08 11:12:13": [
+        *("May 08 11:12:13 UTC", "May  8 11:12:13.000000 UTC", "2026-05-08T13:12:13+0200", "1778238733.000000"),
+        *("2026-05-08T11:12:13.000000+00:00", "Fri 2026-05-08 14:12:13 +03", "1778238733000000"),
+        "Fri 2026-05-08 13:12:13 Europe/Berlin",
+    ],
     "05-10 00:00": ["tomorrow", "+12h", "12h left"],
 }
 
@@ -30,9 +35,35 @@ def test_a_moment_is_read_as_journalctl_reads_it(text, meant):
     assert read_moment(text, NOW) == datetime.fromisoformat(f"2026-{meant}Z")
 
 
-@pytest.mark.parametrize("text", ["", "7", "ago", "Mon 2026-05-08", "monday", "25:00", "1h30", "08.05.2026"])
+@pytest.fixture
+def in_berlin(monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3")
+        time.tzset()
+        yield
+    time.tzset()
+
+
+@pytest.mark.parametrize(
+    ("text", "meant"),
+    [
+        ("May 08 11:12:13", "2026-05-08 09:12:13"),
+        ("Dec 28 11:12:13", "2025-12-28 10:12:13"),
+        ("Feb 29 11:12:13", "2024-02-29 10:12:13"),
+        ("Fri 2026-05-08 11:12:13.000000 CEST", "2026-05-08 09:12:13"),
+        ("2026-05-08 11:12:13", "2026-05-08 11:12:13"),
+    ],
+)
+def test_what_journalctl_prints_is_local_time_and_what_the_tables_print_is_utc(in_berlin, text, meant):
+    assert read_moment(text, NOW) == datetime.fromisoformat(f"{meant}Z")
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["", "7", "ago", "Mon 2026-05-08", "monday", "25:00", "1h30", "08.05.2026", "Feb 30 11:00", "11:00 Mars"],
+)
 def test_an_unclear_moment_is_refused(text):
-    with pytest.raises(ValueError, match=r"isoformat|another day|hour"):
+    with pytest.raises(ValueError, match=r"isoformat|another day|hour|no date"):
         read_moment(text, NOW)
 
 
