@@ -2,6 +2,9 @@
 
 import csv
 import json
+import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 
@@ -90,6 +93,18 @@ def test_the_lines_for_pullpiri_are_in_spellings_that_it_understands(tmp_path):
     assert read_models([tmp_path], warnings.append)["nav_map"].limits == ADVISED
     assert warnings == []
     assert 'cpu: "1.25"' in pasted, "it takes only texts"
+
+
+@pytest.mark.slow
+def test_podman_compose_makes_podmans_flags_of_its_lines(advised, tmp_path):
+    printed = advised.cli("recommend", "--workload", "nav", "--format", "compose").stdout
+    assert printed == "cpus: 1.25\nmem_limit: 96m\n"
+    pasted = "".join(f"    {line}\n" for line in printed.splitlines())
+    (tmp_path / "compose.yaml").write_text(f"services:\n  nav:\n    image: localhost/nav\n{pasted}")
+    program = Path(sys.executable).with_name("podman-compose")
+    words = [program, "--verbose", "--dry-run", "--podman-path", "/bin/true", "run", "nav"]
+    done = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=60, check=False)
+    assert "--cpus 1.25" in done.stderr and "-m 96m" in done.stderr, done.stderr
 
 
 @pytest.mark.slow

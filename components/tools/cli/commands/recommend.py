@@ -46,8 +46,19 @@ class Format(StrEnum):
 
     QUADLET = "quadlet"
     PODMAN = "podman"
+    COMPOSE = "compose"
     PULLPIRI = "pullpiri"
     CSV = "csv"
+
+
+_SPELLINGS: Final = {
+    # Quadlet has no key for CPU, and Memory= only from Podman 5.5 on.
+    Format.QUADLET: ("[Container]\nPodmanArgs=", "--cpus={}", " ", "--memory={}m"),
+    Format.PODMAN: ("", "--cpus={}", " ", "--memory={}m"),
+    Format.COMPOSE: ("", "cpus: {}", "\n", "mem_limit: {}m"),
+    Format.PULLPIRI: ("resources:\n  limits:\n", '    cpu: "{}"', "\n", '    memory: "{}Mi"'),
+}
+"""For each program: the beginning, the CPU limit in CPUs, a separator, and the memory limit in MiB."""
 
 
 def recommend(
@@ -148,16 +159,9 @@ def _reset(settings: Settings, node: str | None, workload: str) -> None:
 def lines(form: Format, limits: Limits) -> str:
     """Limits in the spelling that the program reads. Pullpiri silently ignores `500m`, and Podman `512Mi`."""
     cpus = limits.cpu_limit and f"{limits.cpu_limit / MILLICORES_PER_CPU:.3f}".rstrip("0").rstrip(".")
-    written = {"cpu": cpus, "memory": limits.memory_limit}
-    if form is Format.PULLPIRI:
-        spellings = {"cpu": '    cpu: "{}"', "memory": '    memory: "{}Mi"'}
-    else:
-        spellings = {"cpu": "--cpus={}", "memory": "--memory={}m"}
-    parts = [spellings[key].format(value) for key, value in written.items() if value]
-    if form is Format.PULLPIRI:
-        return "\n".join(["resources:", "  limits:", *parts])
-    # Quadlet has no key for CPU, and Memory= only from Podman 5.5 on.
-    return ("[Container]\nPodmanArgs=" if form is Format.QUADLET else "") + " ".join(parts)
+    beginning, cpu, separator, memory = _SPELLINGS[form]
+    parts = (spelling.format(value) for spelling, value in ((cpu, cpus), (memory, limits.memory_limit)) if value)
+    return beginning + separator.join(parts)
 
 
 def _key(one: Recommendation | ResourceState) -> tuple[str, str]:
