@@ -1,5 +1,6 @@
 """A raise has helped only if there is evidence for that. All components play on the model of queues."""
 
+import re
 from collections import Counter
 from contextlib import closing
 
@@ -157,3 +158,13 @@ def test_one_that_is_late_throughout_is_not_advised_less(play):
     play.added_ms = lambda: 1000
     play.wait(10)
     assert play.retained["scaling/recommendation/hpc-1/web"].recommended.cpu_limit == 500
+
+
+def test_a_raise_of_a_service_without_a_metric_is_told_by_its_throttling(play):
+    web = steady(play, 100, threshold_ms=None, labels={"class": "service"})
+    web.load = 0.8
+    play.until(lambda: play.cpu("web") >= 800, 10)
+    web.load = 0
+    play.wait(15)
+    told = verdict_of(play.episodes[-1])
+    assert re.match(r"throttled in (9\d|100) % of its periods before, 0 % after cpu 0.1 → ", told), told

@@ -10,9 +10,12 @@ from schemas.performance import PerfEvent, Trend, measured_by_app
 from schemas.wording import compared
 
 LEAST_CHANGE: Final = 0.1
-"""A metric that differs by less than this share stands still, however steady it is."""
+"""A change of a metric by less than this share counts as no change, even if the metric has no noise."""
 NOISE_SPAN: Final = 4.0
-"""Standard deviations. The reading before a raise is a bad one by selection, so chance alone gives about three."""
+"""A change must exceed this many standard deviations of the metric's noise.
+
+A raise is triggered by a bad reading, so the next reading tends to be better by chance: by up to about three.
+"""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -27,7 +30,7 @@ class Reading:
     used: Amount
     throttled: bool = False
     trend: Trend | None = None
-    """None: it is no metric of the application, or an older MonitoringServer told it."""
+    """None if the application does not measure the metric, or if an older MonitoringServer sent the event."""
     at: float
 
     def gain(self, before: Self) -> float:
@@ -51,7 +54,7 @@ class Reading:
         return abs(self.value - other) > NOISE_SPAN * (self.trend.noise if self.trend else 0)
 
     def same(self, before: Self) -> bool:
-        """Whether the metric stands still."""
+        """Whether the metric is unchanged, apart from noise."""
         moved = abs(self.gain(before)) >= LEAST_CHANGE and self.beyond_noise(before.value)
         return self.metric == before.metric and not moved
 
@@ -61,18 +64,18 @@ class Reading:
 
 
 def rounded(value: float) -> str:
-    """A measurement with the digits that count."""
+    """A measurement with three significant digits, and without an exponent."""
     return f"{value:.3g}" if abs(value) < 100 else f"{value:.0f}"
 
 
 def used_by(event: PerfEvent) -> Amount:
-    """What a workload uses. One that was killed had used all its memory, whatever is left."""
+    """A workload's usage. After an OOM kill its whole memory limit counts, however little is in use afterwards."""
     used, killed = event.usage or Amount(), event.strain is not None and event.strain.oom_kills
     return used.larger(Amount(memory=event.limits.memory_limit or 0)) if killed and event.limits else used
 
 
 def trend_of(event: PerfEvent, metric: str) -> Trend | None:
-    """What an event tells of the course of a metric."""
+    """The trend that an event reports for a metric."""
     return next((one for one in event.trends or () if one.metric == metric), None)
 
 
@@ -95,7 +98,7 @@ def reading_of(event: PerfEvent, now: float, signs: Signs) -> Reading | None:
 
 
 def symptom_of(event: PerfEvent, workload: str) -> str:
-    """How the application misses its threshold, in words; empty: only its use is known."""
+    """How the application misses its threshold, in words; empty: only its usage is known."""
     bad = next((one for one in event.indicators if one.is_app_metric and one.over), None)
     if bad is None:
         return ""
@@ -142,8 +145,18 @@ class Result:
     def __str__(self) -> str:
         before, after = worst_before(self.steps), self.after
         target = {name: limit for step in self.steps for name, limit in step.target.items()}
+        changes = compared(Limits.model_validate(self.came_from), "→", Limits.model_validate(target))
+        if before.from_kernel:
+            return f"{_held_back(before, after)} after {changes}"
         if not before.is_app_metric:
             kinds = [kind for name, kind in ROOMS.items() if name in target] or list(ROOMS.values())
             return f"now uses {', '.join(f'{kind.show(kind.room(after.used))} {kind.noun}' for kind in kinds)}"
-        changes = compared(Limits.model_validate(self.came_from), "→", Limits.model_validate(target))
         return f"{before.metric} {rounded(before.value)} before, {rounded(after.value)} after {changes}"
+
+
+def _held_back(before: Reading, after: Reading) -> str:
+    """The kernel's metric before and after a raise. Usage would say nothing, because the peak may be over."""
+    share = "throttled in {:.0f} % of its periods" if before.throttled else "waited for a CPU {:.0f} % of the time"
+    if after.metric == before.metric:
+        return f"{share.format(before.value)} before, {after.value:.0f} %"
+    return f"{share.format(before.value)} before, {'still' if after.throttled else 'not'} throttled"
