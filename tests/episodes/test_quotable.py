@@ -1,26 +1,30 @@
 """`why` neither contradicts the other views, nor advises what is done, nor takes a missing file for health."""
 
+import json
 import shutil
 import sqlite3
 from contextlib import closing
 
 import pytest
 
+from components.common.labelled import thresholds_for
 from components.common.settings import load_settings
 from components.policy_manager import build
+from components.tools.cli.commands import why
+from components.tools.cli.commands.why import answer
 from components.tools.dashboard.picture import timeline_row
 from components.tools.overview.timeline import Timelines
 from schemas.codec import Cleared
 from schemas.enums import ActionOutcome, CauseType
 from schemas.labels import OwnPolicy
-from schemas.limits import Limits
-from schemas.metrics import Strain
+from schemas.limits import Amount, Limits
+from schemas.metrics import ContainerMetrics, ContainerUse, Strain
 from schemas.node import ContainerReport, NodeSnapshot
 from schemas.performance import PerfDegraded, PerfEffect, PerfState, WorkloadHealth
 from schemas.scaling import Cause, ScalingControl
 from tests.cli.commands.test_status import printed
 from tests.cli.fleet import picture, well, workload
-from tests.episodes.drive import NODE, OWN, about, demand
+from tests.episodes.drive import NODE, OWN, about, demand, health
 from tests.overview.shared_node import scaling
 
 
@@ -56,9 +60,9 @@ def test_a_kill_without_an_episode_is_told_from_a_copy(drive):
         WorkloadHealth(**about(), oom_kills=1, killed_at=drive.now.epoch_ms, attention="1 process was killed")
     )
     drive.advance(1)
-    assert drive.text("why", "web") == [
-        "web on hpc-1 ran out of memory",
-        "note by 2023-11-14 22:13:20 UTC, 1 process was killed",
+    assert drive.text("why", "web")[:2] == [
+        "web on hpc-1 was OOM-killed, at 2023-11-14 22:13:20 UTC",
+        "killed 1 process was killed",
     ]
 
 
@@ -137,3 +141,44 @@ def test_the_page_marks_a_raise_when_it_came_into_force():
 def test_patience_that_is_not_set_has_no_value():
     state = workload("web").model_copy(update={"policy": OwnPolicy(priority=70)})
     assert "patience unset" in " ".join(printed(picture([*well(NODE), state])))
+
+
+def test_an_episode_that_has_just_ended_is_not_taken_for_an_interrupted_recording(drive):
+    drive.degrade()
+    (stored,) = drive.episodes
+    found = answer((NODE, "web"), picture([*well(NODE), workload("web"), health()]), stored.model_copy())
+    assert dict(found.lines)["result"] == "it has ended, but the history does not have its end yet"
+    assert "piriscale stopped" in dict(answer((NODE, "web"), None, stored.model_copy()).lines)["result"]
+
+
+def test_why_waits_for_the_end_that_the_recorder_is_about_to_write(drive, monkeypatch):
+    drive.degrade()
+    drive.advance(1)
+    monkeypatch.setattr(why, "_present", lambda *_: picture([*well(NODE), workload("web"), health()]))
+    monkeypatch.setattr(why, "belongs_to_broker", lambda *_: True)
+    monkeypatch.setattr(why.time, "sleep", lambda _: drive.recover())
+    assert "result: recovered" in json.loads(drive.configuration.cli("why", "web", "--json").stdout)["text"]
+
+
+def test_a_container_without_labels_is_advised_a_policy_first_and_that_makes_it_a_service(tmp_path):
+    found = answer((NODE, "web"), picture([*well(NODE), workload("web")]), None)
+    assert "piriscale reload" in found.remedy.text
+    assert found.lines[-1] == ("", "--label piriscale.class=service")
+    (tmp_path / "piriscale.toml").write_text(found.remedy.paste)
+    settings = load_settings(tmp_path / "piriscale.toml")
+    assert thresholds_for(settings, "web", None) and not thresholds_for(settings, "other", None)
+
+
+@pytest.mark.parametrize(("limits", "noted"), [(Limits(), True), (Limits(memory_limit=64), True), (OWN, False)])
+def test_a_service_without_a_limit_to_raise_is_noted_also_after_an_episode(drive, limits, noted):
+    seen = picture([*well(NODE), workload("web").model_copy(update={"actual": limits}), health()])
+    drive.relieved_episode()
+    for last in (None, drive.episodes[0]):
+        assert str(answer((NODE, "web"), seen, last).lines).count(" to raise, so") == noted
+
+
+@pytest.mark.parametrize(("shared", "noted"), [(62, True), (20, False), (200, False)])
+def test_a_full_dev_shm_of_the_default_size_is_noted(shared, noted):
+    use = ContainerUse(workload_id="web", usage=Amount(memory=shared + 5), memory_shared=shared)
+    seen = picture([*well(NODE), workload("web"), health(), ContainerMetrics(node=NODE, containers=[use])])
+    assert ("--shm-size" in str(answer((NODE, "web"), seen, None).lines)) is noted

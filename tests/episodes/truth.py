@@ -10,10 +10,11 @@ from collections import Counter
 from contextlib import closing
 from statistics import fmean
 
+from components.node_agent.runtime import OomKills
 from components.tools.cli.commands.why import answer
 from components.tools.episodes.recorder import in_memory
 from components.tools.episodes.store import Filter
-from schemas.metrics import AppMetrics
+from schemas.metrics import AppMetrics, OomCause
 from schemas.scaling import ScalingControl
 from tests.fixtures.driver import Driver
 from tests.integration.queues import QueueVehicle
@@ -72,6 +73,21 @@ class Play(QueueVehicle):
         for number in range(self.rng.randrange(5, 8)):
             self.serve(f"busy{number}", 1000, load=2, cost_s=0.5, threshold_ms=None)
 
+    def kill(self):
+        """An OOM kill at the limit of `web`. It hits a worker, or ends the container, which may restart."""
+        runtime, fate = self.runtime, self.rng.choice(("worker", "ends", "restarts"))
+        if fate == "worker":
+            runtime._oom_kills.append(
+                OomKills(runtime.find("web"), 1, runtime.limits_of("web"), OomCause.CONTAINER)
+            )
+            return
+        runtime.oom_kill("web")
+        self.changed()
+        if fate == "restarts":
+            self.wait(self.rng.uniform(0.3, 2))
+            runtime.restart("web")
+            self.changed()
+
     @property
     def episodes(self):
         """Those of `web`, the newest first."""
@@ -89,7 +105,7 @@ class Play(QueueVehicle):
         return fmean(ms for at, ms in self.latencies if episode.since <= at <= until)
 
 
-# Each plants its cause, and returns the words by which `why` may name it.
+# Each plants its cause, and returns the words by which `why` may name it. All words of a tuple must be there.
 
 
 def own_limit(play):
@@ -168,19 +184,48 @@ def silent_sender(play):
     return ["the samples stopped"]
 
 
-CAUSES = (own_limit, neighbours, slow_dependency, hung, noise, load_ends, silent_sender)
+KILL_FIRST = ("OOM-killed", "UTC\nkilled: 1 process was killed", "of 256 MiB\n")
+
+
+def oom_kill(play):
+    play.service()
+    play.kill()
+    play.wait(30)
+    return [(*KILL_FIRST, "cause: its own memory limit")]
+
+
+def oom_kill_beside_another_cause(play):
+    if play.rng.random() < 0.5:
+        play.service(cpu=1000, load=play.rng.uniform(0.4, 0.6))
+        play.crowd()
+        second = "also: busy neighbours"
+    else:
+        play.service().load = play.rng.uniform(1.2, 2.5)
+        second = "also: "
+    play.until(lambda: play.plan("web") and play.plan("web").diagnoses, 20)
+    play.wait(play.rng.uniform(0, 0.3))
+    play.kill()
+    play.wait(15)
+    return [(*KILL_FIRST, "cause: its own memory limit", second)]
+
+
+CAUSES = (
+    *(own_limit, neighbours, slow_dependency, hung, noise, load_ends, silent_sender),
+    *(oom_kill, oom_kill_beside_another_cause),
+)
 
 
 def judge(seed):
-    """The counts of one seed, and what `why` says of its longest episode."""
+    """The counts of one seed, and what `why` says of the episode with a kill, or else of the longest."""
     plant = CAUSES[seed % len(CAUSES)]
     with closing(Play(seed)) as play, closing(Play(seed, raises=False)) as without:
         names, _ = plant(play), plant(without)
         episodes = play.episodes
-    longest = max(episodes, key=lambda one: one.late_ms, default=None)
+    longest = max(episodes, key=lambda one: (one.killed, one.late_ms), default=None)
     text = "\n".join(answer((NODE, "web"), None, longest).document()["text"])
-    counts = Counter(seeds=1, named=int(any(words in text for words in names)))
-    for episode in (one for one in episodes if one.raised):
+    choices = ([one] if isinstance(one, str) else one for one in names)
+    counts = Counter(seeds=1, named=int(any(all(words in text for words in choice) for choice in choices)))
+    for episode in (one for one in episodes if one.raised and not one.killed):  # a kill distorts the latencies
         share = play.mean_ms(episode) / without.mean_ms(episode)
         some, true = share <= SOME_HELP, share <= TRUE_HELP
         said = episode.effect is not None and episode.effect.helped

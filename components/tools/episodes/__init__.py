@@ -3,5 +3,6 @@
     messages ─▶ tracker ─▶ episode ─▶ store ─▶ explanation, remedies ─▶ `why`, `history`, the page
 
 `recorder` connects them. It runs inside the dashboard, which may hear every topic in every deployment, and alone
-under the dashboard's identity where `up` serves no page. Causes are PolicyManager's diagnoses.
+under the dashboard's identity where `up` serves no page. Causes are PolicyManager's diagnoses, except that
+an OOM kill always comes first (`kills`).
 """

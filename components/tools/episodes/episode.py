@@ -5,30 +5,33 @@ from typing import Final
 
 from pydantic import BaseModel, Field
 
+from components.tools.episodes.kills import KILL_SLACK_MS, describe_kills, is_about_cpu, with_kill_first
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
+from schemas.allocation import WorkloadDemand
 from schemas.diagnosis import Bottleneck, Diagnosis
-from schemas.limits import MEMORY, Limits
-from schemas.performance import Ending, Indicator, PerfEffect, PerfEvent
+from schemas.limits import Limits
+from schemas.metrics import OomCause
+from schemas.performance import Ending, Indicator, PerfEffect, PerfEvent, WorkloadHealth
 
 CHART_POINTS_MAX: Final = 40
 CHART_STEP_MS: Final = 250
 OUTLIER_SIGMAS: Final = 10
-"""Even noise with a long tail explains no greater miss."""
+"""A value that misses its threshold by more standard deviations than this is never attributed to noise."""
 
 
 class EpisodeState(StrEnum):
-    """Whether an episode has ended, and whether well. Its `ending` tells more."""
+    """Whether an episode has ended, and whether well. Its `ending` has the details."""
 
     OPEN = "OPEN"
     RECOVERED = "RECOVERED"
     ENDED = "ENDED"
-    """Without a recovery: such as when its container went away."""
+    """It ended without a recovery, for example because its container went away."""
     INTERRUPTED = "INTERRUPTED"
     """piriscale stopped or lost the broker, so the end is not known."""
 
     @classmethod
     def after(cls, ending: Ending) -> "EpisodeState":
-        """The state of an episode that ended so."""
+        """The state of an episode with this ending."""
         if ending is Ending.PIRISCALE_STOPPED:
             return cls.INTERRUPTED
         return cls.RECOVERED if ending.in_time else cls.ENDED
@@ -74,17 +77,21 @@ class Episode(BaseModel):
     node: str
     workload_id: str
     since: int
-    """The first sign, UTC epoch ms."""
+    """When the first bad sample came, UTC epoch ms."""
+    lasted_ms: int | None = None
+    """The time from `since` to its end; None: it is open, or a release before 0.5.0 recorded it."""
     state: EpisodeState = EpisodeState.OPEN
     ending: Ending | None = None
-    """As MonitoringServer told it; None: it is open, or that was not heard."""
+    """As MonitoringServer reported it; None: the episode is open, or that report was missed."""
     late_ms: int = 0
     recorded_ms: int = 0
     """The time that the chart covers. Times in which nothing was recorded do not count."""
+    end_not_recorded: bool = Field(False, exclude=True)
+    """Whether the broker shows that it has ended, while the history still has it as open."""
     resumed: bool = False
     """Whether the recording was interrupted, and went on later."""
     partial: bool = False
-    """Whether it is made from retained messages alone. These do not tell who gave way."""
+    """Whether it is made from retained messages alone. Those do not show whose limits were lowered for it."""
     worst: Indicator | None = None
     latest: Indicator | None = None
     chart: Chart = Field(default_factory=Chart)
@@ -92,14 +99,23 @@ class Episode(BaseModel):
     present: Bottleneck | None = None
     """The key of the newest finding."""
     raised_for: Bottleneck | None = None
-    """The shortage under which it had been late longest, at its last raise."""
+    """The bottleneck under which the workload had been late longest when its last raise came into force."""
     cured: bool = False
-    """Whether the raises ended it. What was found after them only describes the draining of its queue."""
+    """Whether the raises ended the episode. Later diagnoses then only describe how its queue drained."""
     noise: float | None = None
     """The metric's standard deviation, if that alone takes it across the threshold."""
     limits: Limits = Limits()
     """The workload's newest limits within the episode."""
+    began_with: Limits = Limits()
+    """The limits in force at its first event."""
+    baseline: Limits = Limits()
     demand: Limits = Limits()
+    preallocation_target: Limits = Limits()
+    """The limits that preallocation aimed at when the episode began. Empty: preallocation was off."""
+    not_preallocated: str | None = None
+    """Why the workload had less than that target."""
+    needs_no_switch: frozenset[str] = Field(frozenset(), exclude=True)
+    """The limits for which preallocation is not advised, because it is on by now or they must not be scaled."""
     rival_priority: int | None = None
     """The highest priority of the diagnosed neighbours that have extra."""
     lenders: list[str] = Field(default_factory=list)
@@ -107,15 +123,47 @@ class Episode(BaseModel):
     pause_ended: bool = Field(False, exclude=True)
     """Whether its scaling is known not to be paused now."""
     killed_under_mib: int | None = None
-    """The memory limit at its newest OOM kill."""
+    """The memory limit at its newest OOM kill. It is the parent's limit if `oom_cause` says so."""
+    oom_kills: int | None = None
+    """How many processes were killed, as far as the workload's health has counted them."""
+    oom_cause: OomCause | None = None
     raised: dict[str, Change] = Field(default_factory=dict)
-    """By workload: itself, and those that it depends on."""
+    """The raises of this workload and of its dependencies, by workload."""
     lowered: dict[str, Change] = Field(default_factory=dict)
-    """By workload: those that gave way."""
+    """The limits of other workloads that were lowered to make room, by workload."""
     by_hand: Change | None = None
     refusal: str = ""
     """Why the newest event led to no scaling."""
     effect: PerfEffect | None = None
+
+    @classmethod
+    def of_kill(cls, health: WorkloadHealth) -> "Episode":
+        """An OOM kill outside any episode, such as in a container that nothing watches."""
+        at_ms = health.killed_at or 0
+        about = {"node": health.node, "workload_id": health.workload_id, "since": at_ms}
+        episode = cls.model_validate({"episode_id": f"kill-{at_ms}", "state": EpisodeState.ENDED, **about})
+        episode.add_kills(health, health.oom_kills)
+        return episode
+
+    @property
+    def killed(self) -> bool:
+        """Whether a process of the workload was OOM-killed in this episode."""
+        return bool(self.oom_kills or self.killed_under_mib)
+
+    @property
+    def killed_by_other_limit(self) -> bool:
+        """Whether its pod, its unit or its node ran out of memory, so that a higher own limit would not help."""
+        return self.oom_cause in (OomCause.PARENT, OomCause.NODE)
+
+    @property
+    def kills_in_words(self) -> str:
+        """How many processes were killed, and at which limit."""
+        return describe_kills(self.oom_kills or 1, self.oom_cause, self.killed_under_mib)
+
+    @property
+    def somebody_waited(self) -> bool:
+        """Whether a metric showed the workload late, and not only near a limit."""
+        return not self.killed if self.worst is None else self.worst.tells_lateness
 
     @property
     def is_late(self) -> bool:
@@ -126,18 +174,23 @@ class Episode(BaseModel):
     def diagnoses(self) -> tuple[Diagnosis, ...]:
         """The present diagnoses while the workload is late. Afterwards those under which it was late longest.
 
-        After a raise that helped, "nothing is short" only describes the wait for the next good sample.
+        An OOM kill always comes first.
         """
         found = self._decisive()
-        if self.killed_under_mib and all(one.bottleneck is Bottleneck.NONE for one in found):
-            # PolicyManager finds nothing to raise if it has raised that limit before.
-            evidence = f"a process was killed for lack of memory under {MEMORY.show(self.killed_under_mib)}"
-            return (Diagnosis(bottleneck=Bottleneck.MEMORY_LIMIT, evidence=evidence, limit="memory_limit"),)
-        return found
+        return with_kill_first(found, self.oom_cause, self.kills_in_words) if self.killed else found
+
+    @property
+    def cause_beside_kill(self) -> Diagnosis | None:
+        """What else held back a workload that was OOM-killed."""
+        longest_first = sorted(self.findings.values(), key=lambda one: -one.late_ms)
+        found = (*self._decisive(), *(one for finding in longest_first for one in finding.diagnoses))
+        return next(filter(is_about_cpu, found), None) if self.killed else None
 
     @property
     def killed_before_raise(self) -> bool:
         """Whether it was killed under less memory than an earlier episode had got for it."""
+        if self.killed_by_other_limit or self.preallocation_target.memory_limit:
+            return False
         had = self.raised.get(self.workload_id, Change()).before.memory_limit or self.limits.memory_limit
         return 0 < (self.killed_under_mib or 0) < (had or 0) and self.by_hand is None
 
@@ -146,6 +199,7 @@ class Episode(BaseModel):
             return self.findings[self.present].diagnoses
         if self.cured and self.raised_for in self.findings:
             return self.findings[self.raised_for].diagnoses
+        # After a raise that helped, "nothing is short" only describes the wait for the next good sample.
         helped = self.effect is not None and self.effect.helped
         ranked = sorted(
             self.findings, key=lambda one: (helped and one is Bottleneck.NONE, -self.findings[one].late_ms)
@@ -153,18 +207,44 @@ class Episode(BaseModel):
         return self.findings[ranked[0]].diagnoses if ranked else ()
 
     @property
+    def trusted_effect(self) -> PerfEffect | None:
+        """The verdict on its raises. A kill changes the metric by itself, so it voids a verdict on CPU raises."""
+        memory_was_raised = any(one.after.memory_limit for one in self.raised.values())
+        return self.effect if memory_was_raised or not self.killed else None
+
+    @property
     def raised_in_vain(self) -> bool:
         """Whether the cause is a limit of its own, and more of that did not help."""
         own_limit = any(one.bottleneck in RELIEVED_BY_A_RAISE for one in self.diagnoses[:1])
-        return own_limit and self.effect is not None and self.effect.judged.in_vain
+        return own_limit and self.trusted_effect is not None and self.trusted_effect.judged.in_vain
+
+    def covers(self, at_ms: int) -> bool:
+        """Whether an OOM kill that was reported at this time belongs to the episode."""
+        lasted_ms = max(self.lasted_ms or 0, self.recorded_ms, self.late_ms)
+        in_time = self.state is EpisodeState.OPEN or at_ms <= self.since + lasted_ms + KILL_SLACK_MS
+        return in_time and at_ms >= self.since - KILL_SLACK_MS
+
+    def add_kills(self, health: WorkloadHealth, number: int) -> None:
+        """Add so many of the OOM kills that the workload's health reports."""
+        self.oom_kills = (self.oom_kills or 0) + number
+        self.oom_cause = health.oom_cause
+        self.killed_under_mib = health.oom_limit or self.killed_under_mib
+
+    def add_demand(self, demand: WorkloadDemand) -> None:
+        """Take the limits of PolicyManager's newest plan. Of preallocation, the earliest plan counts."""
+        self.limits = self.limits.merged(demand.given)
+        self.baseline = demand.baseline.merged(self.baseline)
+        self.demand = self.demand.merged(demand.demand.at_least(self.demand))
+        if self.preallocation_target.empty and demand.preallocation_target is not None:
+            self.preallocation_target, self.not_preallocated = demand.preallocation_target, demand.not_preallocated
 
     def note_raise(self) -> None:
-        """A raise for it came into force."""
+        """Remember the main bottleneck at the moment when a raise came into force."""
         short = (one for one in self.findings if one is not Bottleneck.NONE)
         self.raised_for = max(short, key=lambda one: self.findings[one].late_ms, default=None)
 
     def add_effect(self, effect: PerfEffect) -> None:
-        """Take a verdict. One that confirms the last keeps its value from before the raises."""
+        """Take a verdict on the raises. If it confirms the previous verdict, the earlier `before` is kept."""
         known = self.effect
         if known is not None and known.helped and not effect.helped and known.workload_id != effect.workload_id:
             return  # the raise of another workload in the chain has helped
@@ -174,7 +254,7 @@ class Episode(BaseModel):
         self.effect = effect
 
     def add_trends(self, event: PerfEvent) -> None:
-        """Take what an event tells of the noise of the episode's metric."""
+        """Take what an event reports about the noise of the episode's metric."""
         for one in event.trends or ():
             if self.worst and one.metric == self.worst.metric:
                 explains = abs(self.worst.value - self.worst.threshold) <= OUTLIER_SIGMAS * one.noise
@@ -199,9 +279,9 @@ class Episode(BaseModel):
         """Take PolicyManager's newest diagnoses. Returns whether the decisive bottleneck is another one now."""
         before, self.present = self.present, diagnoses[0].bottleneck
         if self.raised and self.raised_for is None and self.present is not Bottleneck.NONE:
-            self.raised_for = self.present  # a raise can be told before its reason
+            self.raised_for = self.present  # the status of a raise can arrive before its diagnosis
         finding = self.findings.setdefault(self.present, Finding(diagnoses=diagnoses))
-        # After a raise, the evidence against its own limit is that which led to the raise.
+        # Keep the evidence that led to a raise. Later evidence was measured under the higher limit.
         if self.is_late and not (self.raised and self.present in RELIEVED_BY_A_RAISE):
             finding.diagnoses = diagnoses
         return before is not self.present

@@ -5,10 +5,12 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from components.tools.episodes.episode import Change, Episode, EpisodeState
+from components.tools.episodes.preallocation import switch_for, what_it_had
 from components.tools.episodes.remedies import Remedy, remedy_for
 from components.tools.overview.decisions import changed, result_of
 from components.tools.overview.diagnoses import name_bottleneck, some_of
 from components.tools.overview.words import lasting, listed, measure
+from schemas.metrics import OomCause
 from schemas.performance import Ending, RaiseVerdict
 from schemas.wording import describe_actual, for_people
 
@@ -35,18 +37,24 @@ def utc(epoch_ms: int) -> str:
 def headline(episode: Episode) -> str:
     """Who was late, when and how long."""
     verb = "has been" if episode.state is EpisodeState.OPEN else "was"
-    return f"{episode.workload_id} on {episode.node} {verb} {how_long(episode)}, from {utc(episode.since)} UTC"
+    when = "at" if episode.killed and not episode.somebody_waited else "from"
+    return f"{episode.workload_id} on {episode.node} {verb} {how_long(episode)}, {when} {utc(episode.since)} UTC"
 
 
 def how_long(episode: Episode) -> str:
     """Such as "late for 3 s". Without a metric of its own, a workload is only known to be near its limit."""
-    what = "late" if episode.worst is None or episode.worst.tells_lateness else "near its limit"
-    partly = episode.resumed or episode.state is EpisodeState.INTERRUPTED
-    return f"{what} for {'at least ' * partly}{lasting(episode.late_ms)}"
+    what = "late" if episode.somebody_waited else "near its limit"
+    partly = episode.resumed or episode.end_not_recorded or episode.state is EpisodeState.INTERRUPTED
+    text = f"{what} for {'at least ' * partly}{lasting(episode.late_ms)}"
+    if episode.killed:
+        return f"OOM-killed, and {text}" if episode.somebody_waited else "OOM-killed"
+    return text
 
 
 def cause_of(episode: Episode) -> str:
     """The decisive bottleneck in a few words."""
+    if episode.oom_cause is OomCause.NODE:
+        return "the node ran out of memory"
     diagnoses = episode.diagnoses
     words = name_bottleneck(diagnoses[0]) if diagnoses else "not recorded"
     return f"{words}, but more did not help" if episode.raised_in_vain else words
@@ -60,10 +68,17 @@ def raises_of(episode: Episode) -> str:
 def verdict_of(episode: Episode) -> str:
     """Whether the raises helped, and how the episode ended."""
     cut_off = episode.state in (EpisodeState.ENDED, EpisodeState.INTERRUPTED)
-    without = RaiseVerdict.CANNOT_TELL.words if cut_off else "no verdict"
-    verdict = result_of(episode.effect) or (without if episode.raised else "")
-    ending = episode.ending.words if episode.ending else _WITHOUT_ENDING[episode.state]
+    without = RaiseVerdict.CANNOT_TELL.words if cut_off or episode.killed else "no verdict"
+    verdict, ending = result_of(episode.trusted_effect) or (without if episode.raised else ""), _ending_of(episode)
     return verdict if verdict.endswith(ending) else listed(verdict, ending)
+
+
+def _ending_of(episode: Episode) -> str:
+    if episode.end_not_recorded:
+        return "it has ended, but the history does not have its end yet"
+    if episode.killed and episode.state is EpisodeState.RECOVERED:
+        return "the episode ended after the kill"  # a killed program is not slow any more, but has not recovered
+    return episode.ending.words if episode.ending else _WITHOUT_ENDING[episode.state]
 
 
 def sparkline(episode: Episode) -> str:
@@ -85,6 +100,23 @@ def sparkline(episode: Episode) -> str:
 
 def lines_of(episode: Episode) -> Iterator[Line]:
     """The answer of `why`, below its headline."""
+    if episode.killed:
+        yield "killed", episode.kills_in_words
+    yield from _measurements(episode)
+    yield from _causes(episode)
+    yield from _actions(episode)
+    yield "result", verdict_of(episode)
+    yield from advice_on(episode)
+
+
+def advice_on(episode: Episode) -> Iterator[Line]:
+    """The remedy, and preallocation as a second one."""
+    yield from advise(remedy_for(episode))
+    if switch := switch_for(episode):
+        yield from advise(switch, "or")
+
+
+def _measurements(episode: Episode) -> Iterator[Line]:
     if (worst := episode.worst) is not None:
         latest = episode.latest if episode.state is EpisodeState.OPEN else None
         values = {
@@ -100,11 +132,22 @@ def lines_of(episode: Episode) -> Iterator[Line]:
         yield "note", f"its noise of ± {measure(worst.metric, episode.noise)} alone crosses the threshold at times"
     if bars := sparkline(episode):
         yield "chart", f"{bars} {lasting(episode.recorded_ms)}"
-    diagnoses = episode.diagnoses[:CAUSES_SHOWN]
+
+
+def _causes(episode: Episode) -> Iterator[Line]:
+    diagnoses, second = episode.diagnoses[:CAUSES_SHOWN], episode.cause_beside_kill
     yield "cause", cause_of(episode)
-    evidence = dict.fromkeys(for_people(one.evidence) for one in diagnoses)
+    shown_elsewhere = (episode.kills_in_words, second and second.evidence)
+    evidence = dict.fromkeys(for_people(one.evidence) for one in diagnoses if one.evidence not in shown_elsewhere)
     if text := listed(*evidence) if diagnoses else episode.refusal:
         yield "evidence", text
+    if second is not None:
+        yield "also", listed(name_bottleneck(second), for_people(second.evidence))
+    if text := what_it_had(episode):
+        yield "note", text
+
+
+def _actions(episode: Episode) -> Iterator[Line]:
     kept = "" if episode.limits.empty else f"its limits: {describe_actual(episode.limits)}"
     none = (
         "it was raised before, but killed before that was in force" if episode.killed_before_raise else "no raise"
@@ -114,18 +157,16 @@ def lines_of(episode: Episode) -> Iterator[Line]:
         yield "cost", _changes(episode.lowered, "") or "no other limit was lowered"
     if episode.by_hand is not None and (text := _changes({"": episode.by_hand}, "")):
         yield "by hand", text
-    yield "result", verdict_of(episode)
-    yield from advise(remedy_for(episode))
 
 
-def advise(remedy: Remedy) -> list[Line]:
+def advise(remedy: Remedy, label: str = "you can") -> list[Line]:
     """A remedy as lines. What is to be pasted stands alone, without a label."""
-    return [("you can", f"{remedy.text}:"), ("", remedy.paste)]
+    return [(label, f"{remedy.text}:"), *(("", line) for line in remedy.paste.splitlines())]
 
 
 def document_of(episode: Episode) -> dict[str, Any]:
     """An episode for scripts."""
-    hidden = {"present", "rival_priority", "findings", "lenders", "raised_for", "cured"}
+    hidden = {"present", "rival_priority", "findings", "lenders", "raised_for", "cured", "began_with"}
     diagnoses = [one.model_dump(mode="json", exclude_none=True) for one in episode.diagnoses]
     return episode.model_dump(mode="json", exclude_none=True, exclude=hidden) | {
         "cause": diagnoses[0]["bottleneck"] if diagnoses else None,

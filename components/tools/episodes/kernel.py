@@ -1,13 +1,15 @@
-"""What the kernel shows of a container now, and the label that fits one without a metric."""
+"""What the kernel shows of a container now, and how to have a container without a metric watched."""
 
+import json
 from typing import Final
 
 from components.common.signs import DEFAULT_SIGNS
 from components.tools.episodes.remedies import Remedy
 from components.tools.overview.words import listed, within
 from schemas.labels import OwnPolicy
-from schemas.limits import ROOMS
+from schemas.limits import MEMORY, ROOMS, Limits
 from schemas.metrics import ContainerUse
+from schemas.node import ContainerReport
 
 _SERVICE: Final = "--label piriscale.class=service"
 
@@ -39,13 +41,45 @@ def hindrance_of(use: ContainerUse) -> str:
     return "it waits for a processor" if cpu.waits else ""
 
 
-def fitting_label(own: OwnPolicy | None) -> Remedy:
-    """What gets a container with these labels helped when it is late."""
-    if own is not None and own.untouchable:
+def missing_limits(actual: Limits | None) -> str:
+    """The note for a service without a CPU limit; empty: it has one, or its limits are not known."""
+    if actual is None or actual.cpu_limit:
+        return ""
+    missing = "no CPU limit" if actual.memory_limit else "no limit of CPU or memory"
+    return f"it has {missing} to raise, so for CPU piriscale can only give it more weight"
+
+
+def shared_memory(use: ContainerUse | ContainerReport | None) -> str:
+    """The note for a container whose /dev/shm may be full; empty: nothing points to that."""
+    if not isinstance(use, ContainerUse) or not use.fills_default_shm:
+        return ""
+    return (
+        f"its {MEMORY.words(use.memory_shared)} of shared memory fill a /dev/shm of the default size: "
+        "if its processes die of SIGBUS or ENOSPC, create it with a larger --shm-size"
+    )
+
+
+def remedies_for_unwatched(name: str, own: OwnPolicy | None) -> tuple[Remedy, ...]:
+    """How a running container with the labels `own` gets help when it is late, the best way first.
+
+    A policy needs no restart of the container. But labels that are already there are best corrected in place.
+    """
+    if own is not None:
+        return (_fitting_label(own),)
+    policy = Remedy(
+        'if somebody waits for it (otherwise write "background"), put this before the other policies of the '
+        "configuration, and run `piriscale reload`; the container keeps running",
+        f'[[policy]]\nworkload = {json.dumps(name)}\nclass = "service"',
+    )
+    return policy, Remedy("create it again with", _SERVICE)
+
+
+def _fitting_label(own: OwnPolicy) -> Remedy:
+    if own.untouchable:
         return Remedy("if it may be scaled, create it without piriscale.enabled, and with", _SERVICE)
-    if own is not None and (own.probe or own.prometheus):
+    if own.probe or own.prometheus:
         return Remedy("its source lacks a threshold; create it with yours", "--label piriscale.latency-ms=300")
-    if own is not None and own.workload_class:
+    if own.workload_class:
         return Remedy("it yields to everybody; if somebody waits for it, create it with", _SERVICE)
     return Remedy(
         "if it can wait, use piriscale.class=background; if somebody waits for it, create it with", _SERVICE

@@ -34,11 +34,11 @@ _log = logging.getLogger(__name__)
 NEWS_WITHIN_S: Final = 1.0
 """An episode's start, cause, raise, verdict or end is on disk after this time."""
 REST_WITHIN_S: Final = 30.0
-"""All else waits this long, to spare flash memory. The components' journals have the newest scalings."""
+"""Other changes wait this long, to spare flash memory. The components' journals have the newest scalings."""
 PRUNE_S: Final = 600.0
-"""Also the wait after a start, by when a vehicle has set its clock."""
+"""The time between two prunings. The first waits as long, so that a vehicle can set its clock before it."""
 BATCH: Final = 200
-"""So many entries are written without waiting."""
+"""When this many entries are pending, they are written at once."""
 PENDING_MAX: Final = 5_000
 """The bound on entries that wait for a full disk, and on actions that wait for their end."""
 RECORDED: Final[tuple[type[Message], ...]] = (
@@ -57,7 +57,8 @@ class Recorder(Component):
 
     def __init__(self, store: Store, keep_s: float, *, signs: bool = False) -> None:
         """`signs`: the broker proves who sent an action."""
-        # Another name than the page's lets that run elsewhere. But access rules know only one dashboard.
+        # With an instance name of its own, the recorder can run beside a dashboard on another machine. But the
+        # access rules of a secured broker allow only the dashboard's instance "main".
         self.instance = "main" if signs else "history"
         self.handlers = {Delivery: self._on_delivery}
         self.revision = 0
@@ -127,7 +128,10 @@ class Recorder(Component):
         return [episode for episode in map(self._restored, self._store.episodes(wanted)) if episode]
 
     def _advance(self, now: Instant) -> None:
-        """A clock that is set forward was wrong before. Of one that is set back, that is not known."""
+        """Follow the clock. If it is set forward, it was wrong before, so the times of this run are corrected.
+
+        If it is set back, either time may be the right one, so the stored times stay as they are.
+        """
         if step_ms := self._steps.step_ms(now):
             self._write()
             try:

@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 from components.tools.episodes.episode import Episode, EpisodeState
 from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT, Bottleneck, Diagnosis
 from schemas.limits import ROOMS
+from schemas.metrics import OomCause
 from schemas.scaling import PRIORITY_MAX
 
 _OVERCOMMIT: Final = re.compile(r"overcommit = \{ cpu = [\d.]+ \}")
@@ -29,6 +30,9 @@ def remedy_for(episode: Episode) -> Remedy:
         return Remedy("see what was decided", f"piriscale history --node {node} --workload {name}")
     if episode.killed_before_raise:
         return Remedy("create it with more memory, at least", f"--memory={episode.limits.memory_limit}m")
+    if episode.oom_cause is OomCause.NODE:
+        text = f"limit the memory of all that runs on {node}; see what uses most"
+        return Remedy(text, "ps -eo rss,pid,unit,comm --sort=-rss | head -n 6")
     if episode.diagnoses[0].unseen:
         return Remedy(f"see on {node} what its kernel lacks", "piriscale doctor")
     return _against(episode, episode.diagnoses[0])
@@ -115,7 +119,7 @@ def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:
 
 
 def _against_bound(episode: Episode, diagnosis: Diagnosis) -> Remedy:
-    """A maximum is not on the wire. The workload has reached it, so twice its limit is above it."""
+    """No message has the workload's maximum. But its limit has reached it, so twice that limit is a higher one."""
     name = diagnosis.limit if diagnosis.limit and diagnosis.limit in ROOMS else "cpu_limit"
     kind = ROOMS[name]
     twice = 2 * max(episode.limits.number(name) or 0, episode.demand.number(name) or 0)

@@ -23,6 +23,7 @@ _MIGRATIONS: Final = (
     CREATE TABLE dropped (kind TEXT PRIMARY KEY, entries INTEGER NOT NULL, until_ms INTEGER NOT NULL);
     """,
     "CREATE TABLE writer (running INTEGER PRIMARY KEY)",  # a row: newer entries may be in the write-ahead log
+    "SELECT 1",  # an episode has keys for its OOM kills and its preallocation, and each has a default
 )
 _SELECT: Final = (
     "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"
@@ -48,7 +49,7 @@ class Kind(StrEnum):
     DECISION = "decision"
     EFFECT = "effect"
     KILL = "kill"
-    """The WorkloadHealth that told of an OOM kill. A workload without a threshold has no episode for it."""
+    """The WorkloadHealth that reported an OOM kill. A workload without a threshold has no episode for it."""
 
 
 _IN_VAIN: Final = (
@@ -57,21 +58,22 @@ _IN_VAIN: Final = (
 )
 _NOT_COMPLETED: Final = """NOT instr(body, '"outcome":"COMPLETED"')"""
 _MAY_NEED_ATTENTION: Final = {
-    Kind.EPISODE: """NOT (instr(body, '"state":"RECOVERED"') AND instr(body, '"helped":true'))""",
+    Kind.EPISODE: """NOT (instr(body, '"state":"RECOVERED"') AND instr(body, '"helped":true'))"""
+    """ OR instr(body, '"oom_kills":') OR instr(body, '"killed_under_mib":')""",
     Kind.SCALING: f"""{_NOT_COMPLETED} OR instr(body, '"dry_run":true') OR id IN ({_IN_VAIN.format("id")})""",
     Kind.DECISION: f"""instr(body, '"reason":') OR {_NOT_COMPLETED} AND NOT instr(body, '"NOT_REQUIRED"')"""
     f""" OR id IN ({_IN_VAIN.format("json_extract(body, '$.event_id')")})""",
 }
-"""Searching is quicker than parsing. No text within a body matches, because its quotes are escaped."""
+"""These search the JSON text, which is quicker than parsing it. Strings cannot match: their quotes are escaped."""
 _INTERRUPT: Final = (
     """UPDATE entry SET body = replace(body, '"state":"OPEN"', '"state":"INTERRUPTED"')"""
     """ WHERE kind = 'episode' AND instr(body, '"state":"OPEN"')"""
 )
-"""What is stored as open at a start was cut off by a loss of power."""
+"""An episode that is still stored as open when the recorder starts was cut off, such as by a loss of power."""
 
 
 class Entry(NamedTuple):
-    """One row. That of an episode or an effect is replaced by a newer one; any other is written once."""
+    """One row. The row of an episode or of an effect is updated in place. All other rows are written once."""
 
     kind: Kind
     id: str
@@ -93,7 +95,7 @@ class Filter:
     until_ms: int | None = None
     """Includes the whole second, as tables show it. An episode counts if it had begun by then."""
     needs: bool = False
-    """Leaves out what was done and helped."""
+    """Selects only the entries that may need attention, and so leaves out scalings that were done and helped."""
 
     @property
     def before_ms(self) -> int | None:
@@ -185,7 +187,7 @@ class Store:
         self.database.sync()
 
     def keep_times(self) -> None:
-        """No later `shift` touches the entries that are stored by now."""
+        """Protect the times of all entries that are stored so far from later calls of `shift`."""
         self._earlier_seq = self._number(_LAST_SEQ)
 
     def shift(self, step_ms: int, now_ms: int) -> None:
@@ -258,7 +260,7 @@ def read_bodies(path: Path, kind: Kind, ids: Iterable[str]) -> list[str]:
 
 
 def read_dropped(path: Path, since_ms: int) -> list[tuple[str, int, int]]:
-    """What `max_size` cost: each kind, its number, and the time of the newest one. Raises StorageError."""
+    """The entries dropped for `max_size`: their kind, their number, and the newest time. Raises StorageError."""
     return _read(path, "SELECT kind, entries, until_ms FROM dropped WHERE until_ms >= ?", (since_ms,))
 
 

@@ -44,7 +44,11 @@ class _Workload:
     samples: deque[tuple[float, dict[str, float]]] = field(default_factory=lambda: deque(maxlen=LEAD_IN_SAMPLES))
     """The newest measures, each with its monotonic time."""
     episode: Episode | None = None
-    """The open one."""
+    """The open episode."""
+    ended: Episode | None = None
+    """The episode that ended last. An OOM kill can be reported just after the end that it caused."""
+    kills: tuple[int, int] = (0, 0)
+    """The time and the number of the OOM kills in its last health message."""
     chart_at: float = 0.0
     """When the open episode's chart starts, monotonic s."""
     sampled: bool = False
@@ -58,8 +62,8 @@ class _Workload:
 class Tracker:
     """The open episodes.
 
-    `find` gives an earlier episode by its id. `changed` gets each episode that changed, and whether more than its
-    numbers did.
+    `find` returns an earlier episode by its id. `changed` is called with each episode that changed. Its second
+    argument is true for news such as a start, a cause or a raise, and false if only a sample was added.
     """
 
     def __init__(self, find: Callable[[str], Episode | None], changed: Callable[[Episode, bool], None]) -> None:
@@ -68,25 +72,28 @@ class Tracker:
         self._workloads: dict[Key, _Workload] = {}
         self._episode_ids: dict[str, str] = {}
         self._lenders: dict[str, set[str]] = {}
-        """By node, those whose label lets them lend."""
+        """The workloads whose label lets them lend, by node."""
         self._stated = StatedLatency()
         self._fixed: set[str] = set()
+        """The ids of the episodes whose start was corrected after a step of the clock."""
+        self._now_ms = 0
         self.names = Measures()
         self.left_out = 0
-        """Messages about workloads beyond the bound."""
+        """How many messages were ignored because there are more than WORKLOADS_MAX workloads."""
 
     def open_episode(self, key: Key) -> Episode | None:
         """The open episode of a workload."""
         return self._workloads[key].episode if key in self._workloads else None
 
     def fix_starts(self) -> dict[str, Episode]:
-        """The open episodes by id. No message changes their starts any more, since it may bear the old time."""
+        """Return the open episodes by id, and freeze their starts: a later message may still have the old time."""
         found = {one.episode.episode_id: one.episode for one in self._workloads.values() if one.episode}
         self._fixed = set(found)
         return found
 
     def update(self, message: Decoded, now: Instant) -> None:
         """Take one message in. Other types are ignored."""
+        self._now_ms = now.epoch_ms
         match message:
             case AppMetrics() | AppValue():
                 self._on_sample(message, now)
@@ -119,8 +126,12 @@ class Tracker:
                 own.by_hand = Change(before=before.merged(known.before), after=known.after.merged(after))
             self._changed(own, cause.type in BY_PEOPLE)
         served = self._served_by(final)
-        if served is None or cause.type in (*BY_PEOPLE, CauseType.RECONCILE):
-            return
+        # Preallocation answers no episode, and taking it back costs its holder nothing.
+        if served is not None and cause.type not in (*BY_PEOPLE, CauseType.RECONCILE) and not cause.preallocation:
+            self._add_change(served, name, before, after)
+
+    def _add_change(self, served: Episode, name: str, before: Limits, after: Limits) -> None:
+        """Add a change of the limits of the workload `name` to the episode for which it was made."""
         rises, falls = after.at_least(before).unlike(before), after.at_most(before).unlike(before)
         if not rises.empty:
             served.note_raise()
@@ -141,7 +152,7 @@ class Tracker:
                 self._changed(served, changes[name] != known)
 
     def _served_by(self, final: ScalingStatus) -> Episode | None:
-        """The episode of the event that an action names, though it may have ended. Else the open one."""
+        """The episode of the event that an action names, even if it has ended. Otherwise the open episode."""
         key = (final.node, final.cause.for_workload or final.workload_id)
         episode, named_id = self.open_episode(key), self._episode_ids.get(final.cause.event_id or "")
         if named_id is None or (episode is not None and episode.episode_id == named_id):
@@ -168,7 +179,7 @@ class Tracker:
         self._end(episode, EpisodeState.after(message.ending or Ending.RECOVERED))
 
     def interrupt(self) -> None:
-        """Messages will be missed. What still holds afterwards comes again as retained state."""
+        """End all episodes, because messages will be missed. Retained states reopen those that still go on."""
         for workload in self._workloads.values():
             if workload.episode is not None:
                 self._end(workload.episode, EpisodeState.INTERRUPTED)
@@ -184,11 +195,23 @@ class Tracker:
         workload = self._workloads.setdefault(key, _Workload())
         if isinstance(message, WorkloadHealth):
             workload.watched = True
+            self._on_kills(workload, message)
         elif isinstance(message, WorkloadDemand):
             workload.demand = message
             self._take_demand(workload)
         else:
             self._on_degraded(workload, message, now)
+
+    def _on_kills(self, workload: _Workload, health: WorkloadHealth) -> None:
+        """Add new OOM kills to their episode. The health counts all kills of the last minutes together."""
+        (known_at, known), killed_at = workload.kills, health.killed_at or 0
+        workload.kills = (killed_at, health.oom_kills)
+        episode = workload.episode or workload.ended
+        if not health.oom_kills or killed_at == known_at or episode is None or not episode.covers(killed_at):
+            return
+        if known or not episode.oom_kills:  # otherwise a retained message repeats what a resumed episode has
+            episode.add_kills(health, max(1, health.oom_kills - known))
+            self._changed(episode, True)
 
     def _on_degraded(self, workload: _Workload, message: PerfDegraded | PerfState, now: Instant) -> None:
         episode = self._episode_of(message) or Episode(
@@ -204,19 +227,24 @@ class Tracker:
             workload.chart_at = now.monotonic - episode.recorded_ms / 1000
         self._measure(workload, episode, message, now)
         if isinstance(message, PerfDegraded):
-            episode.limits = (message.limits or Limits()).merged(episode.limits)
-            if message.strain and message.strain.oom_kills and message.limits:
-                episode.killed_under_mib = message.limits.memory_limit
-            episode.add_trends(message)
-            self._episode_ids[message.event_id] = episode.episode_id
-            if len(self._episode_ids) > EVENTS_MAX:
-                del self._episode_ids[next(iter(self._episode_ids))]
+            self._add_event(episode, message)
         elif message.since != episode.since and episode.episode_id not in self._fixed:
             episode.since = message.since
             episode.late_ms = max(episode.late_ms, (message.ts or 0) - message.since)
         if begins:
             self._take_demand(workload)
         self._changed(episode, begins)
+
+    def _add_event(self, episode: Episode, event: PerfDegraded) -> None:
+        limits = event.limits or Limits()
+        episode.limits, episode.began_with = limits.merged(episode.limits), limits.merged(episode.began_with)
+        if event.strain and event.strain.oom_kills and limits.memory_limit:
+            episode.killed_under_mib = limits.memory_limit
+            self._changed(episode, True)
+        episode.add_trends(event)
+        self._episode_ids[event.event_id] = episode.episode_id
+        if len(self._episode_ids) > EVENTS_MAX:
+            del self._episode_ids[next(iter(self._episode_ids))]
 
     def _measure(
         self, workload: _Workload, episode: Episode, message: PerfDegraded | PerfState, now: Instant
@@ -258,8 +286,7 @@ class Tracker:
     def _take_demand(self, workload: _Workload) -> None:
         episode, demand = workload.episode, workload.demand
         if episode is not None and demand is not None:
-            episode.limits = episode.limits.merged(demand.given)
-            episode.demand = episode.demand.merged(demand.demand.at_least(episode.demand))
+            episode.add_demand(demand)
             self._diagnose(episode, demand.diagnoses)
 
     def _diagnose(self, episode: Episode, diagnoses: tuple[Diagnosis, ...] | None) -> None:
@@ -296,6 +323,7 @@ class Tracker:
         episode.state = state
         workload = self._workloads.get((episode.node, episode.workload_id))
         if workload is not None and workload.episode is episode:
-            workload.episode = None
+            workload.episode, workload.ended = None, episode
+            episode.lasted_ms = max(0, self._now_ms - episode.since)
             workload.samples.clear()
         self._changed(episode, True)

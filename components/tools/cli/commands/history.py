@@ -38,6 +38,7 @@ from components.tools.overview.decisions import (
     changed,
     for_whom,
     is_observed,
+    name_of_cause,
     proposal_of,
     refusal_of,
     result_of,
@@ -348,7 +349,7 @@ def _scalings(
             effects.get(final.action_id) if effects and not final.dry_run else None,
             limits=for_whom(limits, final.cause),
             why=would(before, action.target, final.cause) if observed else why_of(final.cause),
-            asked_by=listed(joined(final.cause.type, final.asked_by), warning),
+            asked_by=listed(joined(name_of_cause(final.cause), final.asked_by), warning),
             observed=observed,
             more=more,
         )

@@ -25,8 +25,24 @@ from components.tools.cli.options import Configured, Data, Json, Node, Workload
 from components.tools.cli.past import Until, incomplete, no_history, read_episodes, read_file, read_kills, remark
 from components.tools.cli.screen import console, printable
 from components.tools.episodes.episode import Change, Episode, EpisodeState
-from components.tools.episodes.explanation import Line, advise, document_of, headline, lines_of, utc
-from components.tools.episodes.kernel import evidence_of, fitting_label, hindrance_of
+from components.tools.episodes.explanation import (
+    Line,
+    advice_on,
+    advise,
+    cause_of,
+    document_of,
+    headline,
+    lines_of,
+    utc,
+)
+from components.tools.episodes.kernel import (
+    evidence_of,
+    hindrance_of,
+    missing_limits,
+    remedies_for_unwatched,
+    shared_memory,
+)
+from components.tools.episodes.recorder import NEWS_WITHIN_S
 from components.tools.episodes.remedies import NO_SAMPLES, Remedy, remedy_for
 from components.tools.episodes.store import Filter, read_workloads
 from components.tools.episodes.tracker import Tracker
@@ -35,12 +51,17 @@ from components.tools.overview.diagnoses import some_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.words import describe_threshold, listed
+from schemas.allocation import WorkloadDemand
+from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.node import ContainerReport
 from schemas.performance import WatchedBy, WorkloadHealth
 from schemas.wording import for_people
 
 INDENT: Final = 12
+RECORDED_WITHIN_S: Final = NEWS_WITHIN_S + 0.5
+RECENT_KILL_MS: Final = 600_000
+"""An OOM kill up to this long before an episode is mentioned with it."""
 _WITHOUT_THRESHOLD: Final[dict[str | None, str]] = {
     WatchedBy.USE: "it is watched by its use alone, as a job, so it gets no weight and no headroom",
     WatchedBy.CALLER: "it is helped as a service only while one that depends on it is late",
@@ -93,23 +114,16 @@ def why(
         path = None
     key = _find(workload, node, overview, path, settings)
     wanted = Filter(limit=1, node=key[0], workload=key[1], until_ms=until)
-    try:
-        kept = (
-            (read_episodes(path, wanted) or read_episodes(path, replace(wanted, workload=workload)))
-            if path
-            else None
-        )
-        kills = read_kills(path, wanted) if path else []
-    except CliError as error:
-        if overview is None:
-            raise
-        remark(f"the history is left out: {error}")
-        kept, kills = None, []
-    if kept:
-        _note_remedies_taken(kept[0], overview, settings)
-    found = answer(key, overview, kept[0] if kept else None)
-    if kills:
-        _add_kills(found, kills[0])
+    kept, kill = _recorded(path, wanted, workload, optional=overview is not None)
+    if kept and kept[0].state is EpisodeState.OPEN and data is None:
+        if overview is not None and key not in overview.degraded:
+            # The episode has just ended or just begun, between the look at the broker and the look at the file.
+            time.sleep(RECORDED_WITHIN_S)
+            overview = _present(settings, workload)
+            kept, kill = _recorded(path, wanted, workload, optional=overview is not None)
+        elif until is not None:
+            overview = _present(settings, workload)
+    found = answer(key, overview, kept[0] if kept else None, kill, settings)
     if path and (lack := incomplete(path)):
         remark(lack)
     if kept is None:
@@ -120,31 +134,109 @@ def why(
         show(found, console())
 
 
-def answer(key: Key, overview: Overview | None, last: Episode | None) -> Answer:
-    """Explain the open episode, else why none can be seen, else the last one. Without `overview` only the last."""
-    if overview is not None and key in overview.degraded:
+def _recorded(
+    path: Path | None, wanted: Filter, given_name: str, *, optional: bool
+) -> tuple[list[Episode] | None, WorkloadHealth | None]:
+    """The last episode in a list, which is None without a history, and the last OOM kill.
+
+    Raises CliError if the history cannot be read, unless it is `optional`.
+    """
+    if path is None:
+        return None, None
+    try:
+        kept = read_episodes(path, wanted) or read_episodes(path, replace(wanted, workload=given_name))
+        return kept, next(iter(read_kills(path, wanted)), None)
+    except CliError as error:
+        if not optional:
+            raise
+        remark(f"the history is left out: {error}")
+        return None, None
+
+
+def answer(
+    key: Key,
+    overview: Overview | None,
+    last: Episode | None,
+    kill: WorkloadHealth | None = None,
+    settings: Settings | None = None,
+) -> Answer:
+    """Explain the open episode. Without one, explain the last episode or OOM kill, or else the present state.
+
+    `last` and `kill` are from the history. Without `overview`, nothing is known about the present.
+    """
+    if overview is None:
+        if last is not None and last.state is EpisodeState.OPEN:
+            last.state = EpisodeState.INTERRUPTED
+        return _past_answer(key, None, last, kill, settings) or Answer(
+            key, f"no episode of {key[1]} on {key[0]} is kept for that time"
+        )
+    if key in overview.degraded:
         last = _open_episode(overview, key, last)
     elif last is not None and last.state is EpisodeState.OPEN:
-        last.state = EpisodeState.INTERRUPTED
-    present = _present_answer(overview, key) if overview is not None else None
-    if last is None:
-        return present or Answer(key, f"no episode of {key[1]} on {key[0]} is kept for that time")
-    if overview is not None and present and key in overview.health and overview.health[key].starving:
+        last.end_not_recorded = not _absent_role(overview)
+        last.state = EpisodeState.ENDED if last.end_not_recorded else EpisodeState.INTERRUPTED
+    present, health = _present_answer(overview, key), overview.health.get(key)
+    if health is not None and health.oom_kills:
+        kill = health
+    elif health is not None and health.starving:
         return present
-    found = Answer(key, headline(last), [*lines_of(last)], document_of(last)["cause"], remedy_for(last), last)
-    if (
-        overview is not None
-        and present is not None
-        and (last.state is not EpisodeState.OPEN or not _is_seen(overview, key))
-    ):
-        now = present.headline.removeprefix(f"{key[1]} on {key[0]} ")
-        found.lines.insert(0, ("now", listed(now, dict(present.lines).get("kernel"))))
+    if (found := _past_answer(key, overview, last, kill, settings)) is None:
+        return present
+    now = present.headline.removeprefix(f"{key[1]} on {key[0]} ")
+    is_open = found.episode is not None and found.episode.state is EpisodeState.OPEN and _is_seen(overview, key)
+    added = [] if is_open else [("now", listed(now, dict(present.lines).get("kernel")))]
+    after_kill = int(found.lines[0][0] == "killed")
+    found.lines[after_kill:after_kill] = added + _notes_on_limits(overview, key)
     return found
 
 
-def _note_remedies_taken(episode: Episode, overview: Overview | None, settings: Settings) -> None:
-    """What a person has done since the episode is not advised again."""
-    key, pauses = (episode.node, episode.workload_id), kept_pauses(settings)
+def _past_answer(
+    key: Key,
+    overview: Overview | None,
+    last: Episode | None,
+    kill: WorkloadHealth | None,
+    settings: Settings | None,
+) -> Answer | None:
+    """Explain the last episode, or the last OOM kill if that came later; None: there is neither."""
+    killed_at = (kill and kill.killed_at) or 0
+    if kill is not None and (last is None or (killed_at > last.since and not last.covers(killed_at))):
+        return _kill_answer(key, overview, kill, settings)
+    if last is None:
+        return None
+    _note_remedies_taken(last, overview, settings)
+    earlier: list[Line] = []
+    if kill is not None and not last.oom_kills and last.covers(killed_at):
+        last.add_kills(kill, 1)
+    elif kill is not None and not last.killed and last.since - killed_at <= RECENT_KILL_MS:
+        earlier = [("killed", f"before that, by {utc(killed_at)} UTC, {Episode.of_kill(kill).kills_in_words}")]
+    lines = [*earlier, *lines_of(last)]
+    return Answer(key, headline(last), lines, document_of(last)["cause"], remedy_for(last), last)
+
+
+def _kill_answer(key: Key, overview: Overview | None, kill: WorkloadHealth, settings: Settings | None) -> Answer:
+    """Explain an OOM kill that belongs to no episode. Releases before 0.5.0 name its limit only in their text."""
+    episode = Episode.of_kill(kill)
+    _note_remedies_taken(episode, overview, settings)
+    text = for_people(kill.attention) if kill.attention and not kill.oom_cause else episode.kills_in_words
+    lines = [("killed", text), ("cause", cause_of(episode)), *advice_on(episode)]
+    return Answer(key, headline(episode), lines, document_of(episode)["cause"], remedy_for(episode))
+
+
+def _note_remedies_taken(episode: Episode, overview: Overview | None, settings: Settings | None) -> None:
+    """Note what a person has done since the episode, so that it is not advised again."""
+    key = (episode.node, episode.workload_id)
+    if overview is not None and key in overview.demands:
+        episode.needs_no_switch = frozenset((overview.demands[key].preallocation_target or Limits()).numbers)
+    if (
+        overview is not None
+        and (state := overview.workloads.get(key))
+        and state.policy
+        and state.policy.untouchable
+    ):
+        episode.needs_no_switch = frozenset(ROOMS)
+    if settings is None:
+        return
+    pauses = kept_pauses(settings)
     if overview is None:  # a pause may use a stable name, so any on its node may be its own
         on_node = Pause(True, episode.node)
         episode.pause_ended = pauses is not None and not any(one.paused and one.meets(on_node) for one in pauses)
@@ -157,16 +249,6 @@ def _note_remedies_taken(episode: Episode, overview: Overview | None, settings: 
         for (node, name), state in overview.workloads.items()
         if node == episode.node and policy_for(settings, name, state.policy).lend
     ]
-
-
-def _add_kills(found: Answer, kills: WorkloadHealth) -> None:
-    """Tell the newest recorded kill, unless the answer does, or is about a later episode."""
-    text, at_ms = for_people(kills.attention or ""), kills.killed_at or 0
-    if any(text in line for _, line in found.lines) or (found.episode and at_ms < found.episode.since):
-        return
-    if not found.lines:
-        found.headline = f"{found.key[1]} on {found.key[0]} ran out of memory"
-    found.lines.insert(0, ("note", f"by {utc(at_ms)} UTC, {text}"))
 
 
 def show(found: Answer, screen: Console) -> None:
@@ -245,11 +327,8 @@ def _open_episode(overview: Overview, key: Key, last: Episode | None) -> Episode
             episode_id=state.episode_id, node=key[0], workload_id=key[1], since=state.since, partial=True
         )
         last.refusal = state.message.partition("; ")[2]
-        if (
-            demand is not None
-            and not (extra := demand.given.at_least(demand.baseline).unlike(demand.baseline)).empty
-        ):
-            last.raised[key[1]] = Change(before=demand.baseline, after=extra)
+        if demand is not None and not (raised := _raised_limits(demand)).empty:
+            last.raised[key[1]] = Change(before=demand.baseline, after=raised)
     tracker = Tracker(lambda _: last, lambda *_: None)
     for message in (*overview.demands.values(), state):
         tracker.update(message, now)
@@ -258,8 +337,24 @@ def _open_episode(overview: Overview, key: Key, last: Episode | None) -> Episode
     return last
 
 
+def _raised_limits(demand: WorkloadDemand) -> Limits:
+    """The limits that are above the workload's own, apart from those that preallocation has set."""
+    above = demand.given.at_least(demand.baseline).unlike(demand.baseline)
+    preallocated = {name for name, kind in ROOMS.items() if demand.preallocated and kind.room(demand.preallocated)}
+    return above.unlike(demand.preallocation_target or Limits()).only(above.by_name.keys() - preallocated)
+
+
+def _notes_on_limits(overview: Overview, key: Key) -> list[Line]:
+    """What no raise can cure in a running container, whether or not it is late."""
+    state, health = overview.workloads.get(key), overview.health.get(key)
+    is_service = health is not None and bool(health.watched or health.watched_by == WatchedBy.KERNEL)
+    use = overview.measures.uses.get(key)
+    notes = [missing_limits(state.actual) if state and is_service else "", shared_memory(use)]
+    return [("note", text) for text in notes if text]
+
+
 def _is_seen(overview: Overview, key: Key) -> bool:
-    """Whether an open episode is still measured. Its retained state outlasts container, samples and server."""
+    """Whether an open episode is still measured. Its retained state stays when the measurements stop."""
     watched = overview.health[key].watched if key in overview.health else ()
     return not (_absent_role(overview) or _absence(overview, key)) and all(one.fresh for one in watched)
 
@@ -276,7 +371,7 @@ def _absence(overview: Overview, key: Key) -> str:
 
 
 def _present_answer(overview: Overview, key: Key) -> Answer:
-    """How a workload is watched now. It is "in time" only if somebody looks."""
+    """How a workload is watched now. It is called "in time" only if something measures it."""
     who = f"{key[1]} on {key[0]}"
     watched = overview.health[key].watched if key in overview.health else ()
     remarks = listed(*(one.text for one in remarks_on(overview, key)))
@@ -288,7 +383,7 @@ def _present_answer(overview: Overview, key: Key) -> Answer:
         return Answer(key, f"{who} is not measured: {absence}", notes)
     use = overview.measures.uses.get(key)
     sample = use if isinstance(use, ContainerUse) else None
-    notes = [("kernel", evidence_of(sample)), *notes] if sample else notes
+    notes = [*([("kernel", evidence_of(sample))] if sample else []), *notes, *_notes_on_limits(overview, key)]
     if not watched:
         return _without_metric(overview, key, sample, notes)
     thresholds = ("metric", f"late with {' or '.join(map(describe_threshold, watched))}")
@@ -305,6 +400,7 @@ def _without_metric(overview: Overview, key: Key, sample: ContainerUse | None, n
         metric = ("metric", "late when its limit throttles it, it waits for a processor, or its memory runs out")
         return Answer(key, f"{who} is a service that the kernel does not hold back", [metric, *notes])
     cause = _WITHOUT_THRESHOLD.get(watched_by, "no threshold, so piriscale cannot see whether it is late")
-    remedy = fitting_label(overview.workloads[key].policy)
+    remedy, *others = remedies_for_unwatched(key[1], overview.workloads[key].policy)
     lines = [("cause", listed(hindrance_of(sample) if sample else "", cause)), *notes, *advise(remedy)]
+    lines += (line for other in others for line in advise(other, "or"))
     return Answer(key, f"{who} has no threshold on a metric of its own", lines, "NO_THRESHOLD", remedy)

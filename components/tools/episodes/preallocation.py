@@ -1,0 +1,51 @@
+"""What `why` says about preallocation: the switch to a workload without it, and otherwise what it had."""
+
+from components.tools.episodes.episode import Episode
+from components.tools.episodes.kills import MEMORY_LIMIT
+from components.tools.episodes.remedies import Remedy
+from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
+from schemas.limits import ROOMS
+from schemas.wording import for_people
+
+
+def what_it_had(episode: Episode) -> str:
+    """What preallocation had given the limit that was too low. Empty: preallocation was off for that limit."""
+    name = _short_limit(episode)
+    if name is None or (target := episode.preallocation_target.number(name)) is None:
+        return ""
+    kind, own = ROOMS[name], episode.baseline.number(name) or 0
+    had = (episode.killed_under_mib if episode.killed else None) or episode.began_with.number(name)
+    if had is None:
+        return ""
+    if had >= target:
+        return (
+            f"preallocation was on, and even {kind.words(had)} was not enough; its own limit is {kind.words(own)}"
+        )
+    amount = f"its own {kind.words(had)}" if had <= own else kind.words(had)
+    reason = for_people(episode.not_preallocated or "the preallocated limit was not in force yet")
+    return f"preallocation was on, but it had only {amount} instead of {kind.words(target)}: {reason}"
+
+
+def switch_for(episode: Episode) -> Remedy | None:
+    """The advice to switch preallocation on, if it could have prevented the kill or the late first peak."""
+    name = _short_limit(episode)
+    if name is None or name in episode.preallocation_target.numbers or name in episode.needs_no_switch:
+        return None
+    text = "let piriscale raise its limits from the node's free capacity before a peak, with a policy key or"
+    if episode.killed:
+        return Remedy(text, "--label piriscale.preallocate=memory")
+    began_with, own = episode.began_with.number(name), episode.baseline.number(name)
+    first_peak = began_with is not None and own is not None and began_with <= own
+    if first_peak and episode.somebody_waited and episode.diagnoses[0].bottleneck in RELIEVED_BY_A_RAISE:
+        return Remedy(text, "--label piriscale.preallocate=true")
+    return None
+
+
+def _short_limit(episode: Episode) -> str | None:
+    """The limit of its own that was too low; None: the cause is another, so preallocation does not matter."""
+    if episode.killed:
+        return MEMORY_LIMIT if episode.killed_under_mib and not episode.killed_by_other_limit else None
+    if episode.raised_in_vain or not episode.diagnoses:
+        return None
+    decisive = episode.diagnoses[0]
+    return decisive.limit if decisive.limit in ROOMS else None
