@@ -12,6 +12,9 @@ NAMED_MAX: Final = 8
 PEAKS_DO_NOT_FIT: Final = "the peaks of the services do not fit together"
 IN_HEADROOM: Final = "Part of that is headroom, which a job may use with piriscale.class=background"
 """Two kinds of NODE_FULL, as its evidence tells them. Released readers would refuse a new bottleneck."""
+STARVED_JOB: Final = "is a background job that was starved, and may have held a lock"
+"""A kind of NEIGHBOURS, as its evidence tells it. The first named workload is the job; the others starved it."""
+DIAGNOSES_MAX: Final = 16
 
 
 class Bottleneck(StrEnum):
@@ -53,4 +56,4 @@ class Diagnosis(Frozen):
     unseen: Text | None = Field(None, description="with NONE: what its kernel does not count, in words")
 
 
-Diagnoses = Annotated[tuple[Diagnosis, ...], Field(max_length=16)]
+Diagnoses = Annotated[tuple[Diagnosis, ...], Field(max_length=DIAGNOSES_MAX)]

@@ -33,6 +33,8 @@ class Exposition:
         """Take in a final status; a dry run changed nothing and is not counted."""
         if final.dry_run or final.cause.type is CauseType.RECONCILE:
             return
+        if final.cause.preallocation and final.outcome is ActionOutcome.REJECTED:
+            return  # somebody who needed the capacity came first, which is no shortage to alert on
         self._outcomes.labels(final.outcome, final.reason or "").inc()
         for phase, spent_ms in final.timings_ms.items():
             self._durations.labels(phase).observe(spent_ms / _MS_PER_S)

@@ -102,7 +102,7 @@ class Workflow:
         return self._on_shortage(task, reply, now) if reply.reason in SHORTAGES else self._reject_action(task, now)
 
     def _on_shortage(self, task: Task, reply: ValidateReply, now: Instant) -> Step:
-        """Headroom never blocks a person: PolicyManager frees it for each action that waits."""
+        """Headroom and preallocation never block a person: PolicyManager frees them for each action that waits."""
         by_hand = task.action.cause.type in (CauseType.CLI, CauseType.EXTERNAL)
         task.awaits_headroom |= by_hand and bool(reply.fits_in_headroom)
         if task.action.dry_run:
@@ -117,6 +117,8 @@ class Workflow:
             text += f"; available now: {free}"
         if task.awaits_headroom:
             text += "; services would give up headroom for it"
+        elif reply.takes_preallocated:
+            text += "; preallocated capacity would be taken back for it"
         task.desired, task.generation = task.action.target, reply.generation
         return task.final(ActionOutcome.COMPLETED, None, text, now)
 

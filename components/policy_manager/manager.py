@@ -13,7 +13,7 @@ from components.common.pauses import after
 from components.common.settings import Settings
 from components.common.storage import StorageError
 from components.policy_manager.handlers import events, reports
-from components.policy_manager.handlers.node_pass import retained, settle
+from components.policy_manager.handlers.node_pass import is_at_rest, retained, settle
 from components.policy_manager.output.exposition import present
 from components.policy_manager.output.messages import identity_of, outcome_of
 from components.policy_manager.state import State, Work
@@ -110,7 +110,7 @@ class PolicyManager(Durable):
             if event is not None:
                 events.on_event(self.state, event, work)
             plans = settle(self.state, node, work, informed=informed) if node else []
-        if node is None or (informed and not plans):
+        if node is None or (informed and is_at_rest(node, plans, work.at)):
             self._active.discard(name)
         if event is not None and work.change.begins:  # the action does not wait until its plan is published
             self.state.changed.add(name)

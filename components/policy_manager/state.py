@@ -157,10 +157,14 @@ class State:
     def resolve_policy(self, workload: Workload, labels: OwnPolicy | None) -> None:
         """Find a workload's policy. Called when its labels or the mode change."""
         policy = policy_for(self.settings, workload.name, labels)
-        observed = {"observe": True} if self.settings.policy_manager.observe else {}
-        workload.labels, workload.policy = labels, policy.model_copy(update=observed) if observed else policy
+        for_all = self.settings.policy_manager
+        changes: dict[str, object] = {"observe": True} if for_all.observe else {}
+        if for_all.preallocate and "preallocate" not in policy.model_fields_set:
+            changes["preallocate"] = for_all.preallocate
+        workload.labels, workload.policy = labels, policy.model_copy(update=changes) if changes else policy
         workload.high_memory_is_short = MEMORY_METRIC in named_uses(self.settings, workload.name, labels)
         thresholds = thresholds_for(self.settings, workload.name, labels)
+        workload.watched = thresholds is not None
         workload.has_threshold = bool(thresholds and thresholds.app_thresholds)
         workload.latency_ms = thresholds.latency_ms if thresholds else None
 
@@ -190,7 +194,9 @@ class State:
             now=at,
             running_s=at - self.journal.stopped_s,
             program=workload.program,
-            serves=workload.declared_service or workload.serves is not None,
+            serves=workload.is_service,
+            preallocates=workload.preallocates,
+            default_weight=node.default_weight,
             policy=policy,
             record=workload.valid_record(at),
             limits=workload.limits(at),

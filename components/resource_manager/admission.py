@@ -36,6 +36,7 @@ HOLDERS_NAMED: Final = 4
 """How many holders of capacity a refusal names."""
 CAUSES_MAX: Final = 1000
 """The most characters that a refusal quotes of unreadable labels."""
+_NOTHING: Final = Amount()
 
 
 def validate(work: UnitOfWork, request: ValidateRequest) -> None:
@@ -46,7 +47,14 @@ def validate(work: UnitOfWork, request: ValidateRequest) -> None:
     record = found if isinstance(found, WorkloadRecord) else None
     available = work.available(request.node)
     result = _refuse_reservation(request) or _grant(work, request, found)
-    lacks_cpu = result.reason is Reason.INSUFFICIENT_CPU
+    fits_in_headroom = takes_preallocated = False
+    if record is not None and result.reason in SHORTAGES:
+        takes_preallocated, fits_in_headroom = (
+            freed != _NOTHING and why_no_capacity(work, record, request.wanted, freed=freed) is None
+            for freed in _reclaimable(work, record)
+        )
+    if takes_preallocated and not request.reserve:
+        result = Granted()  # a reservation must wait until PolicyManager has taken the preallocation back
     work.send(
         ValidateReply(
             in_reply_to=request.id,
@@ -59,16 +67,21 @@ def validate(work: UnitOfWork, request: ValidateRequest) -> None:
             reason=result.reason,
             message=result.message,
             verdict=verdict_of(result),
-            fits_in_headroom=(lacks_cpu and record is not None and _fits_in_headroom(work, record, request.wanted))
-            or None,
+            fits_in_headroom=(fits_in_headroom and not isinstance(result, Granted)) or None,
+            takes_preallocated=takes_preallocated or None,
         )
     )
 
 
-def _fits_in_headroom(work: UnitOfWork, record: WorkloadRecord, wanted: Limits) -> bool:
-    others = (one for one in work.ledger.workloads_of(record.node) if one.key != record.key)
-    freed = sum(work.live.reclaimable.get(one.key, 0) for one in others)
-    return freed > 0 and why_no_capacity(work, record, wanted, freed_cpu=freed) is None
+def _reclaimable(work: UnitOfWork, asking: WorkloadRecord) -> tuple[Amount, Amount]:
+    """What the other workloads of a node would give up: their preallocation alone, and with unused headroom."""
+    preallocated = unused = Amount()
+    for one in work.ledger.workloads_of(asking.node):
+        if one.key != asking.key and not one.dormant:
+            held = work.live.preallocated.get(one.key, Amount())
+            preallocated += held
+            unused += held.larger(Amount(cpu=work.live.reclaimable.get(one.key, 0)))
+    return preallocated, unused
 
 
 def _awaits_first_report(work: UnitOfWork, name: str) -> bool:
@@ -215,7 +228,7 @@ def unmeasured_workloads(work: UnitOfWork, node: str) -> tuple[str, ...]:
 
 
 def why_no_capacity(
-    work: UnitOfWork, record: WorkloadRecord, wanted: Limits, action_id: str = "", freed_cpu: int = 0
+    work: UnitOfWork, record: WorkloadRecord, wanted: Limits, action_id: str = "", freed: Amount = _NOTHING
 ) -> Refusal | None:
     """Why there is no capacity for `wanted` on top of what the workload has; None: there is."""
     node = work.node(record.node)
@@ -229,7 +242,6 @@ def why_no_capacity(
     maximum = work.policy(record).max
     kept, room = _kept_for_others(work, record), work.capacity(node)
     taken = work.capacity(node, {record.name: share(counted, rows)}).allocated + kept
-    freed = Amount(cpu=freed_cpu)
     room = room.model_copy(update={"allocated": (room.allocated + kept).less(freed)})
     return why_refused(room, work.allocated(record), allocated(counted, rows), taken.less(freed), maximum, wanted)
 
@@ -270,9 +282,10 @@ def _explain_shortage(work: UnitOfWork, asking: WorkloadRecord, wanted: Limits, 
     capacity, remedy = work.capacity(work.node(asking.node)), ""
     if kind.room(capacity.allocated) > kind.room(capacity.grantable) > 0:
         remedy = f"{asking.node} is overcommitted: {overcommit_remedy(kind, capacity, more)}"
-    return Refusal(
-        refusal.reason, ". ".join(filter(None, [refusal.message, _describe_holders(work, asking, kind), remedy]))
-    )
+    holders = _describe_holders(work, asking, kind)
+    if preallocated := kind.room(_reclaimable(work, asking)[0]):
+        holders += f"; {kind.show(preallocated)} of that is only preallocated, and can be taken back"
+    return Refusal(refusal.reason, ". ".join(filter(None, [refusal.message, holders, remedy])))
 
 
 def _describe_holders(work: UnitOfWork, asking: WorkloadRecord, one: Kind) -> str:

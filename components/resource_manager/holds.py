@@ -27,6 +27,8 @@ def note_demand(work: UnitOfWork, plan: WorkloadDemand) -> None:
     drop_demand(work, key)
     if plan.reclaimable and key in work.ledger.workloads:
         work.live.reclaimable[key] = plan.reclaimable
+    if plan.preallocated is not None and key in work.ledger.workloads:
+        work.live.preallocated[key] = plan.preallocated
     if Bottleneck.NODE_FULL in bottlenecks and not plan.observe and key in work.ledger.workloads:
         work.live.late[key] = amount_of(plan.demand.only(ROOMS).numbers)
 
@@ -35,6 +37,7 @@ def drop_demand(work: UnitOfWork, key: tuple[str, str]) -> None:
     """Forget PolicyManager's plan for a workload."""
     work.live.late.pop(key, None)
     work.live.reclaimable.pop(key, None)
+    work.live.preallocated.pop(key, None)
 
 
 def yield_to_late(work: UnitOfWork) -> None:

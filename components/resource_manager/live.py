@@ -171,6 +171,8 @@ class Live:
     """The demand of each workload that is late."""
     reclaimable: Table[Key, int] = field(default_factory=Table)
     """The millicores that each service would give up for a person's action."""
+    preallocated: Table[Key, Amount] = field(default_factory=Table)
+    """The capacity that each workload holds only through preallocation. It gives that up for anybody."""
     borrowers: Table[Key, WorkloadDemand] = field(default_factory=Table)
     """The plan of each job that PolicyManager wants to borrow."""
     missing: Tally[Key] = field(default_factory=Tally)

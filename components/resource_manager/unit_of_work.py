@@ -165,6 +165,7 @@ class UnitOfWork:
             live.kept,
             live.late,
             live.reclaimable,
+            live.preallocated,
             live.policies,
         ):
             about.pop(key, None)

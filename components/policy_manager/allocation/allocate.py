@@ -42,6 +42,25 @@ class Claim:
     """The baseline of a lender that does not need it."""
     spare: int = 0
     """Its demand with the spare, as far as it has that."""
+    preallocation: int = 0
+    """The limit that it gets from capacity which nobody else claims."""
+    turn: int = 0
+    """Its place in the order of preallocation. Each workload gets its whole limit before the next one gets any."""
+
+    @property
+    def without_preallocation(self) -> int:
+        """The highest limit that the workload claims in any other tier."""
+        return max(
+            self.floor,
+            self.baseline,
+            self.kept,
+            self.use,
+            self.search,
+            self.need,
+            self.peak,
+            self.idle,
+            self.spare,
+        )
 
 
 _Levels = Iterator[tuple[tuple[int, ...], int]]
@@ -65,7 +84,7 @@ def allocate(capacity: int, claims: Collection[Claim], waiting: Sequence[int] = 
         found = _served(capacity, shares, claims, levels) if settled else {}
         shares = shares | {name: found[name] for name in settled}
     shares = _served(capacity, shares, [one for one in claims if one.service], _tiers)
-    return _served(capacity, shares, claims, _spare)
+    return _served(capacity, shares, claims, _unneeded)
 
 
 def _safe(claim: Claim) -> _Levels:
@@ -89,8 +108,9 @@ def _tiers(claim: Claim) -> _Levels:
     yield (Tier.HEADROOM,), claim.peak
 
 
-def _spare(claim: Claim) -> _Levels:
-    yield (-claim.priority,), claim.spare
+def _unneeded(claim: Claim) -> _Levels:
+    yield (0, -claim.priority), claim.spare
+    yield (1, claim.turn), claim.preallocation
 
 
 def _served(

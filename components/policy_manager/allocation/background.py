@@ -22,11 +22,14 @@ from schemas.limits import is_lowest_weight
 def why_not_yielding(job: Workload, facts: Facts) -> str | None:
     """Why a workload of the class background keeps its weight; None: it gets the lowest."""
     if job.serves is not None:
-        return f"the service {job.serves.name} depends on it, or shares its pod or model"
+        return f"the service {job.serves.name} depends on it"
     if job.labels is not None and job.labels.untouchable:
         return job.labels.refusal(job.name)
     if WEIGHT not in facts.limits:
         return "its CPU weight is not known"
+    if (starvation := facts.record.starvation) is not None and starvation.lasts:
+        remedy = "Give each busy container a CPU limit" if starvation.by else "Reduce that load"
+        return f"{starvation}, so it keeps its own weight until the node has room. {remedy}"
     if is_lowest_weight(facts.limits[WEIGHT]):
         return None
     if facts.policy.observe or facts.paused:
@@ -34,7 +37,7 @@ def why_not_yielding(job: Workload, facts: Facts) -> str | None:
     if (weight := facts.account(WEIGHT)).by_hand and not is_lowest_weight(weight.baseline):
         return f"its weight was set by hand; run `piriscale release {job.name}`"
     refused = job.refusals.get(WEIGHT)
-    lasts = refused and refused.reason is Reason.UNSUPPORTED and facts.now - refused.at < tuning.RETRY_S
+    lasts = refused and refused.reason is Reason.UNSUPPORTED and facts.now < refused.retry_at
     return refused.text.removeprefix(f"{refused.reason}: ") if refused and lasts else None
 
 
@@ -52,8 +55,8 @@ def drop_need(facts: Facts) -> Record:
     if not facts.has_loan or (account := facts.record.accounts.get(CPU_LIMIT)) is None:
         return facts.record
     cause = CauseType.LEND if account.given > account.baseline else account.cause
-    account = replace(account, need=account.baseline, with_spare=0, why="", cause=cause)
-    return replace(facts.record.with_accounts(cpu_limit=account), search=None, headroom=None)
+    account = replace(account, need=account.baseline, with_spare=0, why="", cause=cause, preallocated=False)
+    return replace(facts.record.with_accounts(cpu_limit=account), search=None)
 
 
 def use_of_others(node: Node, involved: Mapping[Workload, Facts], now: float) -> MovingMean | None:
@@ -71,7 +74,7 @@ def loans(node: Node, plans: Iterable[Plan]) -> dict[Plan, Demand]:
         return {plan: Demand(plan.facts.limits[CPU_LIMIT], CauseType.LEND, BORROWS) for plan in claims}
     capacity = node.capacity.total.cpu - node.capacity.reserved.cpu  # overcommit makes no processor idle
     shares = allocate(capacity - round(node.use_of_others.value), claims.values())
-    step = tuning.LOAN_DEADBAND * capacity
+    step = tuning.LOAN_DEADBAND * capacity / max(1, len(claims))
     return {
         plan: Demand(
             _limit(plan, shares[plan.facts.name], step),

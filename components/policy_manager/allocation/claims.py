@@ -8,7 +8,7 @@ from components.policy_manager.allocation.allocate import Claim
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
 from components.policy_manager.measurement import tuning
-from components.policy_manager.rules.demand import baseline_in_mode
+from components.policy_manager.rules.demand import baseline_in_mode, used_preallocation
 from schemas.limits import ROOMS, Amount, Limits
 
 LENDER_KEEPS: Final = 1.25
@@ -33,10 +33,14 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
     """
     limit, policy = facts.limits[name], facts.policy
     baseline = min(wanted, baseline_in_mode(facts, name))
-    lends = is_idle_lender(facts) and wanted <= baseline
-    least = _lender_keeps(facts, name, peak) if lends else baseline
+    # Headroom does not stop a service from lending. It gets the headroom back when nobody needs the capacity.
+    keeps = _lender_keeps(facts, name, peak) if is_idle_lender(facts) else None
+    lends = keeps is not None and (
+        wanted <= baseline or (name == CPU_LIMIT and policy.reclaim and keeps < baseline)
+    )
+    least = keeps if lends and keeps is not None else baseline
     kept = min(limit, wanted) if facts.paused is not None or not policy.reclaim else 0
-    need = facts.account(name).need
+    need = max(facts.account(name).need, used_preallocation(facts, name))
     if name == MEMORY_LIMIT:  # cache yields to a higher rank, so it is need and no floor
         need = max(need, facts.usage.cache_need)
         least = max(least, facts.safe_memory(baseline, this_run=not lends) or limit)
@@ -55,6 +59,8 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
         return found
     if facts.boosted:
         return replace(found, use=found.need)
+    if lends and facts.service:
+        return replace(found, service=True, peak=min(wanted, need) if wanted > baseline else 0)
     return _of_service(facts, found) if facts.service else replace(found, service=False)
 
 

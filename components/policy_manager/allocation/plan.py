@@ -32,5 +32,9 @@ class Plan:
     """Why a limit stays below what it needs now."""
     holders: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """Who holds the capacity that it lacks."""
+    not_preallocated: dict[str, str] = field(default_factory=dict)
+    """Why a limit stays below the target of its preallocation, if it does."""
+    dry_run: bool = False
+    """Whether the moves are only proposed."""
     overbooked: str = ""
     """Why a service cannot always have its peak need; empty: it can."""

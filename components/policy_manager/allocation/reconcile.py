@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from components.policy_manager.allocation import background
+from components.policy_manager.allocation import background, preallocation
 from components.policy_manager.allocation.allocate import Claim, allocate
 from components.policy_manager.allocation.claims import claim, is_idle_lender
 from components.policy_manager.allocation.plan import Move, Plan
@@ -33,33 +33,57 @@ class _Shortfall(NamedTuple):
     for_lender: bool
 
 
-def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float) -> list[Plan]:
-    """The plan for each involved workload of a node."""
+def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float, *, informed: bool = True) -> list[Plan]:
+    """The plan for each involved workload of a node. `informed`: all retained messages have arrived."""
     plans = [
-        Plan(one, facts, {name: _demand(facts, name) for name in facts.limits}) for one, facts in involved.items()
+        Plan(one, facts, {name: _demand(facts, name) for name in facts.limits}, dry_run=facts.policy.observe)
+        for one, facts in involved.items()
     ]
     for name in SCALED:
-        free, sharing = node.free(name, now), {}
-        for plan in plans:
-            if name == CPU_LIMIT and plan.facts.borrows:
-                continue
-            if (wanted := _attainable_demand(plan, name, now)) is None:
-                continue
-            if free is None or node.in_full_pod(plan.workload, name):
-                _move(plan, name, wanted)  # it takes no capacity, or none that is known
-            else:
-                sharing[plan] = wanted
-        real = {plan: wanted for plan, wanted in sharing.items() if not plan.facts.policy.observe}
-        if free is not None and real != sharing:  # what the observed would get changes nothing for the others
-            stand_ins = {
-                replace(plan, moves={}, lacks={}, holders={}, claims={}) if plan in real else plan: it
-                for plan, it in sharing.items()
-            }
-            _share(node, name, free, stand_ins, now)
-        if free is not None and real:
-            _share(node, name, free, real, now)
+        _plan_limit(node, name, plans, preallocation.levels(node, name, plans, informed=informed), now)
+    for plan in plans:
+        if plan.dry_run:
+            _return_temporary_limits(plan, now)
     _lend_idle_cpu(node, plans, now)
     return plans
+
+
+def _plan_limit(node: Node, name: str, plans: Sequence[Plan], levels: Mapping[Plan, int], now: float) -> None:
+    """Find the moves of one kind of limit. `levels` has the limits that preallocation allows."""
+    free, sharing = node.free(name, now), {}
+    for plan in plans:
+        if (name == CPU_LIMIT and plan.facts.borrows) or (wanted := _attainable_demand(plan, name, now)) is None:
+            continue
+        if free is None or node.in_full_pod(plan.workload, name):  # it takes no capacity, or none that is known
+            _move(plan, name, max(wanted, min(levels.get(plan, 0), plan.facts.limits[name])))
+        else:
+            sharing[plan] = wanted
+    if free is None:
+        return
+    real = {plan: wanted for plan, wanted in sharing.items() if not plan.dry_run}
+    if real != sharing:  # what the observed would get changes nothing for the others
+        stand_ins = {
+            replace(plan, moves={}, lacks={}, holders={}, claims={}) if plan in real else plan: it
+            for plan, it in sharing.items()
+        }
+        _share(node, name, free, stand_ins, {}, now)
+    if real:
+        _share(node, name, free, real, {plan: level for plan, level in levels.items() if plan in real}, now)
+
+
+def _return_temporary_limits(plan: Plan, now: float) -> None:
+    """Even an observed workload really gives back its preallocation, or a loan and weight that have ended."""
+    facts = plan.facts
+    ended = [
+        name
+        for name, account in facts.record.accounts.items()
+        if name in facts.limits and (account.preallocated or (account.borrowing and not facts.yields))
+    ]
+    proposed, plan.moves = plan.moves, {}
+    for name in ended:
+        if (wanted := _attainable_demand(plan, name, now)) is not None:
+            _move(plan, name, wanted if name == WEIGHT else min(wanted, facts.limits[name]))
+    plan.moves, plan.dry_run = plan.moves or proposed, not plan.moves
 
 
 def _lend_idle_cpu(node: Node, plans: Sequence[Plan], now: float) -> None:
@@ -75,11 +99,13 @@ def _lend_idle_cpu(node: Node, plans: Sequence[Plan], now: float) -> None:
 
 
 def _demand(facts: Facts, name: str) -> Demand:
-    """A pause holds every limit, but a lender still gets its own back, and a loan can end."""
-    found = demand(facts, name)
+    """A pause holds every limit. But a lender still gets its own back, and loans and preallocation still yield."""
+    found, account = demand(facts, name), facts.account(name)
     if facts.paused is None:
         return found
-    returns = facts.account(name).lent_to or (name == CPU_LIMIT and facts.has_loan)
+    if account.preallocated:
+        return found._replace(limit=min(max(found.limit, account.baseline), facts.limits[name]))
+    returns = account.lent_to or (facts.has_loan if name == CPU_LIMIT else account.borrowing and not facts.yields)
     return found._replace(limit=baseline_in_mode(facts, name) if returns else facts.limits[name])
 
 
@@ -100,34 +126,42 @@ def _attainable_demand(plan: Plan, name: str, now: float) -> int | None:
     if refused is not None and now < refused.retry_at:
         if (refused.action.target.number(name) or 0) < limit:
             return None
-        rises = False
+        rises = rises and bool(refused.action.cause.preallocation)  # a refused preallocation delays no need
     frees_capacity = workload.stopped and name in workload.reported.desired and name in ROOMS
     if not rises and state.actual is None and not frees_capacity:
         return None
     return plan.demands[name].limit if rises else min(limit, plan.demands[name].limit)
 
 
-def _share(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: float) -> None:
+def _share(
+    node: Node, name: str, free: int, wanted: Mapping[Plan, int], levels: Mapping[Plan, int], now: float
+) -> None:
     """Share one resource, and turn the shares into moves."""
     has = {plan: _held(plan, name, now) for plan in wanted}
     waiting, capacity = sorted(node.waiting(name, now)), free + sum(has.values())
     claims = dict(zip(wanted, _claims(name, capacity, wanted, now), strict=True))
+    for turn, (plan, level) in enumerate(levels.items()):
+        claims[plan] = replace(claims[plan], preallocation=level, turn=turn)
     shares = _attainable_shares(name, capacity, claims, [amount for _, amount in waiting])
-    rising = _rising(name, claims, shares)
+    needed = {one.name: min(shares[one.name], one.without_preallocation) for one in claims.values()}
+    rising = _rising(name, claims, needed)
     for plan in rising:
-        free -= max(0, shares[plan.facts.name] - has[plan])
-        _move(plan, name, shares[plan.facts.name], waits=free < 0)
+        free -= max(0, needed[plan.facts.name] - has[plan])
+        _move(plan, name, needed[plan.facts.name], waits=free < 0)
     shortfall = _shortfall(node, name, free, rising, waiting)
     for plan in wanted:
         share, plan.claims[name] = shares[plan.facts.name], claims[plan]
         if _falls(plan, name, share, wanted[plan], shortfall):
-            _move(plan, name, share, gainer=shortfall.gainer, for_lender=shortfall.for_lender)
-    note_lacks(node, name, wanted, shares, capacity, now)
+            gainer = shortfall.gainer if shortfall.awaited or shortfall.overdrawn or plan not in levels else None
+            _move(plan, name, share, gainer=gainer, for_lender=shortfall.for_lender)
+    preallocation.hand_out(node, name, {plan: shares[plan.facts.name] for plan in levels}, 0 if waiting else free)
+    note_lacks(node, name, wanted, needed, capacity, now)
 
 
 def _held(plan: Plan, name: str, now: float) -> int:
-    differs = plan.workload.actions or plan.workload.stopped or plan.facts.may_borrow or plan.facts.has_loan
-    return plan.workload.holds(name, now) if differs else plan.facts.limits[name]
+    workload, facts = plan.workload, plan.facts
+    differs = workload.actions or workload.stopped or facts.may_borrow or facts.has_loan
+    return workload.holds(name, now) if differs or facts.is_preallocated(name) else facts.limits[name]
 
 
 def _rising(name: str, claims: Mapping[Plan, Claim], shares: Mapping[str, int]) -> list[Plan]:
@@ -178,7 +212,8 @@ def _attainable_shares(
     stay = {
         plan: replace(one, floor=limit)
         for plan, one in claims.items()
-        if shares[one.name] < (limit := plan.facts.limits[name]) and KINDS[name].same(shares[one.name], limit)
+        if shares[one.name] < (limit := plan.facts.limits[name])
+        and KINDS[name].same(min(shares[one.name], one.without_preallocation), limit)
     }
     return _attainable_shares(name, capacity, {**claims, **stay}, waiting) if stay else shares
 
@@ -215,6 +250,10 @@ def _move(
 ) -> None:
     """Note a change, and name its cause."""
     facts, wanted = plan.facts, plan.demands[name]
+    gave_up = name in facts.episode.given_up
+    if facts.is_preallocated(name) and wanted.limit <= share < facts.limits[name] and not gave_up:
+        preallocation.take_back(plan, name, share, wanted.limit, gainer)
+        return
     if KINDS[name].same(share, facts.limits[name]):
         return
     caller = facts.account(name).caller if wanted.cause is CauseType.PERF else None
@@ -235,10 +274,17 @@ def _move(
 
 
 def next_moves(plan: Plan) -> dict[str, Move]:
-    """The moves of a workload's next action, falls first. One that may well be refused goes alone and last."""
+    """The moves of a workload's next action, falls first. A move that may well be refused goes alone.
+
+    It also goes last, apart from the raises for preallocation, which nobody waits for.
+    """
     limits, moves = plan.facts.limits, plan.moves
     risky = {name for name in moves if moves[name].limit < limits[name] and not KINDS[name].falls_freely}
     risky |= plan.workload.refusals.keys()
-    first = min(moves, key=lambda name: (name in risky, moves[name].limit > limits[name]), default="")
-    alike = {name for name in moves.keys() - risky if moves[name].cause.type is moves[first].cause.type}
+    rises = {name: moves[name].limit > limits[name] for name in moves}
+    causes = {name: (move.cause.type, move.cause.preallocation) for name, move in moves.items()}
+    optional = {name for name in moves if rises[name] and moves[name].cause.preallocation}
+    first = min(moves, key=lambda name: (name in optional, name in risky, rises[name]), default="")
+    alike = {name for name in moves.keys() - risky if causes[name] == causes[first]}
+    alike = {name for name in alike if (name in optional) == (first in optional)}
     return {name: moves[name] for name in moves if name == first or name in alike}

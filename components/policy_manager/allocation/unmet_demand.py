@@ -25,8 +25,11 @@ def note_lacks(
         return
     kind, claims = ROOMS[name], [plan.claims[name] for plan in wanted]
     held = {one.name: shares.get(one.name) or one.holds(name, now) for one in node.workloads.values()}
-    largest = sorted(filter(held.get, held), key=lambda who: (-held[who], who))[: HOLDERS_NAMED + 1]
     exceeded = node.capacity is not None and sum(held.values()) > kind.room(node.capacity.grantable)
+    if node.unexplained.get(name, 0) > 0:  # a container without a limit holds what it uses
+        unlimited = (one for one in node.workloads.values() if not (held[one.name] or one.stopped))
+        held |= {one.name: kind.room(one.used) for one in unlimited if one.used}
+    largest = sorted(filter(held.get, held), key=lambda who: (-held[who], who))[: HOLDERS_NAMED + 1]
     headroom = any(min(shares[one.name], one.peak) > _present(one) for one in claims)
     for plan in lacking:
         holders = tuple(who for who in largest if who != plan.facts.name)[:HOLDERS_NAMED]

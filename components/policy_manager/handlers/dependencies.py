@@ -20,7 +20,10 @@ from schemas.performance import PerfEvent, PerfRecovered
 
 
 class _Graph:
-    """Who depends on whom on one node. The members of a pod or model depend on each other."""
+    """Who depends on whom on one node.
+
+    The members of a pod or model are assumed to depend on each other. A member with the class background is not.
+    """
 
     def __init__(self, node: Node) -> None:
         self._known = [one for one in node.workloads.values() if one.reported]
@@ -29,7 +32,7 @@ class _Graph:
         for one in self._known:
             for name in dict.fromkeys((one.name, stable_name(one.labels) or one.name)):
                 self._named.setdefault(name, []).append(one)
-            if one.report and one.report.group:
+            if one.report and one.report.group and not one.policy.background:
                 self._groups.setdefault(one.report.group, []).append(one)
 
     def named(self, pattern: str) -> list[Workload]:
@@ -45,7 +48,8 @@ class _Graph:
         for caller in sorted(candidates, key=lambda one: -one.policy.priority):
             reached = [caller]
             for one in reached:  # the list grows meanwhile
-                group = self._groups.get(one.report.group or "", ()) if one.report else ()
+                in_group = one.report and not one.policy.background and one.report.group
+                group = self._groups.get(in_group or "", ())
                 for other in chain(group, *map(self.named, one.policy.depends_on)):
                     if other is not caller and other not in found:
                         found[other] = caller

@@ -5,7 +5,7 @@ from typing import Final
 
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.fleet import Foreign, Refused, Workload
-from components.policy_manager.inputs.record import CPU_LIMIT, Record
+from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Record
 from components.policy_manager.output.exposition import EVENT_TO_VERIFIED
 from components.policy_manager.output.messages import action_id_of, identity_of
 from components.policy_manager.rules import episodes
@@ -19,6 +19,8 @@ from schemas.wording import compared
 
 RETRY_S: Final = (0.25, 30.0)
 """The first and the longest delay after a refusal. It doubles each time."""
+UNSUPPORTED_WEIGHT_S: Final = 86_400.0
+"""A weight that cannot be set is tried again after this long, or when the container starts again."""
 ROUNDED_S: Final = 0.001
 """An action's stamp is in whole milliseconds."""
 FOREIGN_S: Final = 15.0
@@ -57,7 +59,8 @@ def _decide(state: State, workload: Workload | None, event: PerfEvent, at: float
     # A new event is worth a new try once the cooldown is over. A crash loop cannot wait: its restarts are counted.
     cooldown_s = 0 if event.strain is not None and event.strain.oom_kills else workload.policy.cooldown_s
     for refused in workload.refusals.values():
-        refused.retry_at = min(refused.retry_at, refused.at + cooldown_s)
+        if not _is_unsupported_weight(refused.action, refused.reason):
+            refused.retry_at = min(refused.retry_at, refused.at + cooldown_s)
     raises = (key for key, one in workload.actions.items() if one.target.at_most(one.replaced) != one.target)
     return episodes.degraded(state.facts(workload, at), event, raising=next(raises, None))
 
@@ -89,11 +92,11 @@ def _ended(facts: Facts, workload: Workload, action: ScalingAction, status: Scal
     times = max((one.times for one in earlier), default=0)
     wait_s = min(RETRY_S[0] * 2 ** min(times, 32), RETRY_S[1])
     began_at = work.at - (work.now.epoch_ms - (action.ts or 0)) / 1000
-    # A newer event waits, or the action is from an earlier episode or container.
-    if facts.record.pending_event_id is not None or (
-        action.cause.event_id and facts.record.recovered_at >= began_at - ROUNDED_S
-    ):
-        wait_s = 0.0
+    outdated = action.cause.event_id and facts.record.recovered_at >= began_at - ROUNDED_S
+    if _is_unsupported_weight(action, status.reason):
+        wait_s = UNSUPPORTED_WEIGHT_S
+    elif facts.record.pending_event_id is not None or outdated:
+        wait_s = 0.0  # a newer event waits, or the action is from an earlier episode or container
     elif status.reason is Reason.UNSUPPORTED and len(action.target.by_name) > 1:
         wait_s = 0.0  # each limit goes alone now, and one of them may well be supported
     elif status.outcome is not ActionOutcome.REJECTED and action.cause.type is CauseType.PERF:
@@ -102,6 +105,10 @@ def _ended(facts: Facts, workload: Workload, action: ScalingAction, status: Scal
         times + 1, work.at, work.at + wait_s, action, status.reason, f"{status.reason}: {status.message}"
     )
     workload.refusals |= dict.fromkeys(action.target.by_name, refused)
+
+
+def _is_unsupported_weight(action: ScalingAction, reason: Reason | None) -> bool:
+    return reason is Reason.UNSUPPORTED and action.target.by_name.keys() == {WEIGHT}
 
 
 def _answer(

@@ -9,13 +9,24 @@ from components.common.repeater import request_id
 from components.policy_manager.allocation import background
 from components.policy_manager.allocation.claims import is_idle_lender
 from components.policy_manager.allocation.plan import Plan
+from components.policy_manager.allocation.preallocation import is_contended
 from components.policy_manager.allocation.reconcile import PEAK_FRESH_S, next_moves, reconcile
 from components.policy_manager.handlers import dependencies
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.fleet import Node, Workload
 from components.policy_manager.output.diagnosis import Survey, diagnose
 from components.policy_manager.output.messages import action_of, demand_of, describe_dry_run, effects_of, loans_of
-from components.policy_manager.rules import control_law, episodes, memory_growth, spare, startup, verdict
+from components.policy_manager.rules import (
+    control_law,
+    episodes,
+    leftovers,
+    memory_growth,
+    preallocation,
+    spare,
+    startup,
+    starvation,
+    verdict,
+)
 from components.policy_manager.state import State, Work
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
@@ -32,9 +43,11 @@ ASK_AGAIN_S: Final = 5.0
 _RULES: Final = (
     startup.end_if_due,
     background.drop_need,
+    preallocation.mark_accounts,
     verdict.reconsider,
     control_law.remember_peaks,
     control_law.next_need,
+    memory_growth.record_preallocated_growth,
     memory_growth.end_trial,
     memory_growth.forget_growth,
     spare.release,
@@ -50,14 +63,15 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
     for workload in node.workloads.values():
         if workload.foreign:
             workload.foreign = {key: one for key, one in workload.foreign.items() if one.until > work.at}
-        outranks = weighted and workload.has_threshold and workload.policy.priority > weighted.priority
-        if workload.involved or outranks:
+        outranks = weighted and workload.is_service and workload.priority > weighted.priority
+        if workload.involved or workload.has_preallocation or outranks:
             facts = _update_record(state, workload, work)
             involved[workload] = replace(facts, outweighed_by=weighted.name) if weighted and outranks else facts
     if involved and informed:
         node.calibrate(work.at)
     node.use_of_others = background.use_of_others(node, involved, work.at)
-    plans = reconcile(node, involved, work.at) if involved else []
+    plans = reconcile(node, involved, work.at, informed=informed) if involved else []
+    node.contended_at |= {name: work.at for name in ROOMS if is_contended(node, name, plans, work.at)}
     asking = _ask_lenders(node, plans, work)
     for plan in sorted(plans, key=lambda one: (_rises(one), -one.facts.policy.priority)):
         if not plan.workload.actions and not (asking and plan.lacks and plan.facts.record.pending_event_id):
@@ -66,9 +80,36 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
     return plans
 
 
+def is_at_rest(node: Node, plans: Sequence[Plan], now: float) -> bool:
+    """Whether only a new input can change a node's plan. Unused preallocation then costs no work each second."""
+    waits = bool(plans) and not all(node.is_calm(name, now) for name in ROOMS)
+    busy = (one.workload.involved or one.workload.refusals or not one.workload.has_preallocation for one in plans)
+    return not (waits or any(busy))
+
+
+def _current_facts(state: State, workload: Workload, work: Work) -> Facts:
+    """The facts of a workload, after the two rules that protect its neighbours. A pause does not stop these."""
+    facts, report, node = state.facts(workload, work.at), workload.report, state.nodes[workload.node]
+    record = facts.record
+    unmanaged = workload.reported is not None and not workload.reported.desired
+    if not record.generation and (unmanaged or work.now.monotonic < state.adopts_until):
+        plan = node.demands.get(workload.name) if not unmanaged else None
+        if own := plan.baseline if plan else report and report.created_with:
+            record = leftovers.recognize(facts, own)
+    if facts.policy.background or record.starvation:
+        lasts = record.starvation is not None and record.starvation.lasts
+        if workload.crowded_at is None or (lasts and starvation.is_crowded(facts)):
+            workload.crowded_at = work.at
+        record = starvation.update(replace(facts, record=record), workload.lost_s, workload.crowded_at)
+    if record is facts.record:
+        return facts
+    work.edit(workload, record)
+    return state.facts(workload, work.at)
+
+
 def _update_record(state: State, workload: Workload, work: Work) -> Facts:
     """Bring a workload's record up to date, and publish the verdicts that are due."""
-    facts = state.facts(workload, work.at)
+    facts = _current_facts(state, workload, work)
     before = facts.record
     if not facts.paused:
         # A restart of MonitoringServer ends an episode without a recovery.
@@ -127,7 +168,7 @@ def _ask_lenders(node: Node, plans: Sequence[Plan], work: Work) -> bool:
 def _open_next_action(state: State, plan: Plan, work: Work) -> None:
     """Open a workload's next action. An event that asks for more gets a raise, or the reason why there is none."""
     facts, record, moves = plan.facts, plan.facts.record, next_moves(plan)
-    answers, observes = record.pending_event_id if _rises(plan) else None, facts.policy.observe
+    answers, observes = record.pending_event_id if _rises(plan) else None, plan.dry_run
     action = action_of(plan, moves, answers, work.stamp()) if moves else None
     if observes:
         proposed = action.target.numbers if action else record.proposed if record.episode else {}
@@ -147,6 +188,8 @@ def _open_next_action(state: State, plan: Plan, work: Work) -> None:
 def _decision(plan: Plan, action: ScalingAction, answers: str | None) -> str:
     """The label of an action in the counter of decisions."""
     episode = plan.facts.record.episode
+    if action.cause.preallocation:
+        return "PREALLOCATE"
     if action.cause.type is CauseType.PERF:
         return ("PART" if plan.lacks else "SCALE") if answers else "REST"
     undoes = action.cause.type is CauseType.RESTORE and episode is not None and episode.given_up

@@ -8,14 +8,16 @@ from components.common.pauses import after
 from components.common.pullpiri.labels import labels_of
 from components.common.signs import Signs, unseen_in
 from components.policy_manager.inputs.fleet import Reported, Workload
-from components.policy_manager.inputs.record import LONG_AGO, Record
+from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, Record
 from components.policy_manager.measurement.usage import Usage
+from components.policy_manager.rules import starvation
 from components.policy_manager.state import State, Work
 from components.policy_manager.storage.migrations import adopted
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
-from schemas.limits import Limits
-from schemas.metrics import ContainerMetrics
+from schemas.labels import OwnPolicy
+from schemas.limits import Limits, is_lowest_weight
+from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.node import ContainerReport, NodeSnapshot, StatusReply
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import NodeLoans, ScalingControl, VehicleMode
@@ -30,12 +32,11 @@ def on_state(state: State, reported: ResourceState, work: Work) -> None:
     node, before = state.mark_changed(workload), workload.reported
     last_seen = before.state.actual or before.last_seen if before else Limits()
     workload.reported, node.state_at = Reported(reported, work.at, last_seen), work.at
-    # A ResourceManager before 0.4.0 drops the class from the labels that the agent has reported.
-    known = workload.report and workload.labels and without(workload.labels, ["workload_class"]) == reported.policy
+    known = workload.report and workload.labels and _same_labels(workload.labels, reported.policy)
     if not known and (before is None or before.state.policy != reported.policy):
         state.resolve_policy(workload, reported.policy)
     if reported.actual is not None and (before is None or before.state.actual is None):
-        node.newest, workload.refusals = workload.name, {}
+        node.newest, workload.refusals, workload.started_at = workload.name, {}, work.at
     if limits := workload.limits(work.at):
         if key in state.earlier:
             earlier = state.earlier[key].record(limits, work.now, work.at)
@@ -44,6 +45,11 @@ def on_state(state: State, reported: ResourceState, work: Work) -> None:
         accounts = workload.valid_record(work.at).accounts
         baseline = {name: accounts[name].baseline if name in accounts else limit for name, limit in limits.items()}
         state.sizing.baseline(*key, Limits.model_validate(baseline))
+
+
+def _same_labels(of_agent: OwnPolicy, of_state: OwnPolicy | None) -> bool:
+    """Whether a state repeats the agent's labels. An older ResourceManager drops those it does not know."""
+    return of_state in (without(of_agent, ["preallocate"]), without(of_agent, ["preallocate", "workload_class"]))
 
 
 def on_capacity(state: State, capacity: NodeCapacity, _work: Work) -> None:
@@ -59,17 +65,31 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
     state.sizing.sample(metrics, state.settings.mode, work.now, {one.name for one in known if one and one.late})
     for use in metrics.containers:
         if workload := state.known(metrics.node, use.workload_id):
-            workload.sample = use
+            _note_starvation(state, workload, use, work.at)
+            workload.sample, workload.sampled_at = use, work.at
             if (unseen := unseen_in(use)) is not None:
                 workload.unseen = unseen
             # A service's queue begins to grow before its first event.
-            queues = use.cpu_throttled_percent and (workload.declared_service or workload.serves)
+            queues = use.cpu_throttled_percent and workload.is_service
             if workload.usage or queues or workload.involved:
                 workload.usage = usage = workload.usage or Usage()
                 late = workload.record.episode is not None
                 usage.add(use, work.at, Signs.of(workload.policy), workload.latency_ms, late=late)
-                if (usage.cpu.saturated or usage.cpu.measured) and workload.involved:
+                news = usage.cpu.saturated or usage.cpu.measured or workload.uses_preallocation
+                if news and workload.involved:
                     state.mark_changed(workload)
+
+
+def _note_starvation(state: State, job: Workload, use: ContainerUse, now: float) -> None:
+    """Count the time that a job at the lowest weight loses. A service may be waiting for it, so this is urgent."""
+    if not (job.policy.background and is_lowest_weight(use.limits.cpu_shares)):
+        job.lost_s = 0.0
+        return
+    account = job.record.accounts.get(CPU_LIMIT)
+    baseline = account.baseline if account else use.limits.cpu_limit
+    job.lost_s = starvation.lost_time(job.lost_s, use, now - job.sampled_at if job.sample else 0, baseline)
+    if job.lost_s >= starvation.STARVED_S:
+        state.mark_changed(job)
 
 
 def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
@@ -131,6 +151,7 @@ def _store_reports(
         before, workload.report = workload.report, report
         if before is not None and before.runtime_id != report.runtime_id:
             workload.usage, workload.sample, workload.refusals = None, None, {}
+            workload.lost_s = 0.0
         if (labels := labels_of(state.settings, report)) != workload.labels:
             state.resolve_policy(workload, labels)
         state.mark_changed(workload)
@@ -142,7 +163,9 @@ def on_demand(state: State, retained: WorkloadDemand, work: Work) -> None:
     workload = state.workload(retained.node, retained.workload_id)
     if workload is not None and workload.name not in state.nodes[workload.node].demands:
         state.mark_changed(workload).demands[workload.name] = retained
-        if work.now.monotonic < state.adopts_until and not workload.record.accounts:
+        record = workload.record  # it may have accounts that `leftovers.py` has guessed, and the plan knows better
+        is_blank = all(one.temporary and not record.generation for one in record.accounts.values())
+        if work.now.monotonic < state.adopts_until and is_blank:
             work.edit(workload, adopted(retained, work.at))
 
 

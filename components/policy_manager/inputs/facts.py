@@ -12,7 +12,7 @@ from components.policy_manager.inputs.record import CPU_LIMIT, Account, Episode,
 from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.cpu_estimate import Interval
 from components.policy_manager.measurement.usage import Usage
-from schemas.limits import CPU
+from schemas.limits import CPU, KERNEL_CPU_SHARES
 from schemas.units import LARGEST_QUANTITY
 
 
@@ -66,6 +66,10 @@ class Facts:
     """Whether it is a background job that gets the lowest weight."""
     may_borrow: bool = False
     """Whether ResourceManager has verified that weight, and allocates only its baseline."""
+    preallocates: frozenset[str] = frozenset()
+    """The limits for which preallocation is switched on."""
+    default_weight: int = KERNEL_CPU_SHARES
+    """The CPU shares of a container on this node whose weight nobody has set."""
     outweighed_by: str | None = None
     """A workload of a lower priority whose weight piriscale raises."""
 
@@ -90,6 +94,14 @@ class Facts:
             return self.record.accounts[name]
         limit = self.limits[name]
         return Account(baseline=limit, given=limit, need=limit, by_hand=name in self.set_by_hand)
+
+    def is_preallocated(self, name: str) -> bool:
+        """Whether a part of the present limit may be preallocated."""
+        return name in self.limits and name in self.record.accounts and self.record.accounts[name].preallocated
+
+    def has_preallocation(self, name: str) -> bool:
+        """Whether a limit is preallocated, or is meant to be. A missing limit stays missing."""
+        return self.is_preallocated(name) or (name in self.preallocates and name in self.limits)
 
     def baseline(self, name: str) -> int:
         """The limit that a raise comes back to."""
@@ -205,6 +217,12 @@ class Facts:
     def cpu_need(self) -> int | None:
         """The millicores at which it is not held back now; None: not known."""
         return self.usage.cpu.need if self.sampled else None
+
+    def memory_need(self, over_s: float) -> int | None:
+        """The MiB at which the memory would not have been short in the last seconds; None: not known."""
+        if (peak := self.usage.memory.since(self.now - over_s)) is None:
+            return None
+        return max(self.usage.cache_need, int(peak * tuning.MEMORY_MARGIN * 100 / self.policy.memory_percent) + 1)
 
     def safe_memory(self, baseline: int, *, this_run: bool = False) -> int | None:
         """The lowest memory limit that kills nothing; None: not known. Its own limit needs no margin."""

@@ -9,13 +9,25 @@ from typing import Final, NamedTuple
 from components.common.settings import PolicySettings
 from components.common.signs import DEFAULT_SIGNS
 from components.policy_manager.inputs.facts import Neighbourhood
-from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, WEIGHT, Record
+from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT, Record
+from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean, Usage
 from schemas.allocation import WorkloadDemand
 from schemas.diagnosis import Diagnosis
 from schemas.enums import CauseType, Reason, SyncState, WorkloadClass
 from schemas.labels import OwnPolicy
-from schemas.limits import CPU, KINDS, ROOMS, SCALED, SHORTAGES, Amount, Limits, parse_cpuset, rooms
+from schemas.limits import (
+    CPU,
+    KERNEL_CPU_SHARES,
+    KINDS,
+    ROOMS,
+    SCALED,
+    SHORTAGES,
+    Amount,
+    Limits,
+    parse_cpuset,
+    rooms,
+)
 from schemas.metrics import ContainerUse
 from schemas.node import ContainerReport
 from schemas.performance import PerfEvent
@@ -101,6 +113,8 @@ class Workload:
     labels: OwnPolicy | None = None
     policy: PolicySettings = _DEFAULT
     high_memory_is_short: bool = False
+    watched: bool = False
+    """Whether MonitoringServer watches it, by a metric or by its usage."""
     has_threshold: bool = False
     """Whether a metric of its application is watched."""
     latency_ms: float | None = None
@@ -111,7 +125,14 @@ class Workload:
     report: ContainerReport | None = None
     peak_at: float = LONG_AGO
     """When `report` came as the answer to a request, with its peak need of that moment."""
+    started_at: float = LONG_AGO
+    """When its container was first seen to run."""
     sample: ContainerUse | None = None
+    sampled_at: float = LONG_AGO
+    lost_s: float = 0.0
+    """The time that a background job has lately lost to others; see `starvation.py`."""
+    crowded_at: float | None = None
+    """When the node last had no room for a starved job; None: that was not checked yet."""
     unseen: tuple[str, ...] = ()
     """The shortages that its kernel does not count."""
     usage: Usage | None = None
@@ -143,6 +164,33 @@ class Workload:
         return self.has_threshold if named is None else named is WorkloadClass.SERVICE
 
     @property
+    def is_service(self) -> bool:
+        """Whether it is declared a service, or a service depends on it."""
+        return self.declared_service or self.serves is not None
+
+    @property
+    def preallocates(self) -> frozenset[str]:
+        """The limits for which preallocation is on: CPU and memory for a service, memory for a watched job."""
+        switch = self.policy.preallocate
+        cpu = self.is_service and switch in (True, "cpu")
+        memory = (self.is_service or self.watched) and switch in (True, "memory")
+        return frozenset(name for name, on in ((CPU_LIMIT, cpu), (MEMORY_LIMIT, memory)) if on)
+
+    @property
+    def has_preallocation(self) -> bool:
+        """Whether it holds preallocated capacity, or is meant to."""
+        marked = any(one.preallocated for one in self.record.accounts.values())
+        return self.reported is not None and bool(marked or self.preallocates)
+
+    @property
+    def uses_preallocation(self) -> bool:
+        """Whether it uses more than its baseline would allow. Until its first sample, that must be assumed."""
+        if (sample := self.sample) is None:
+            return not self.stopped and any(one.preallocated for one in self.record.accounts.values())
+        used = {CPU_LIMIT: sample.usage.cpu, MEMORY_LIMIT: sample.memory_working_set or sample.usage.memory}
+        return any(one.preallocated and used[name] > one.baseline for name, one in self.record.accounts.items())
+
+    @property
     def priority(self) -> int:
         """Its priority, or that of a service which depends on it if that is higher."""
         return max(one.policy.priority for one in (self, self.serves, self.caller) if one)
@@ -160,9 +208,9 @@ class Workload:
 
     @property
     def involved(self) -> bool:
-        """Whether there may be anything to decide or to tell. The others only hold capacity."""
+        """Whether time or samples may change its plan. The others only hold capacity, or unused preallocation."""
         record, policy = self.record, self.policy
-        changed = any(one.raised or not one.baseline == one.given == one.need for one in record.accounts.values())
+        changed = not all(one.at_rest for one in record.accounts.values()) or self.uses_preallocation
         pending = (
             record.episode
             or record.pending_event_id
@@ -226,7 +274,7 @@ class Workload:
         """Its record, without what others have made void. Nothing is deleted for that: the state may be stale.
 
         A limit that is not what piriscale gave is its owner's, whoever set it. So is one that was released.
-        Only a loan stays one after a release: as a baseline it would not fit the node.
+        Only a loan or a preallocation stays what it is after a release.
         """
         record, limits = self.record, self.limits(now)
         if not record.container and self.report is not None:
@@ -249,7 +297,7 @@ class Workload:
                 name
                 for name, one in accounts
                 if not KINDS[name].same(one.given, limits.get(name, 0))
-                or (one.cause and name not in managed and not one.borrowing)
+                or (one.cause and name not in managed and not one.temporary)
             }
         )
 
@@ -289,6 +337,8 @@ class Node:
     """When the node's agent was last asked what lenders need."""
     use_of_others: MovingMean | None = None
     """The millicores that background jobs cannot borrow."""
+    contended_at: dict[str, float] = field(default_factory=dict)
+    """For each resource, when a workload or a person last took more of it."""
     demands: dict[str, WorkloadDemand] = field(default_factory=dict)
     loans: NodeLoans | None = None
     """Both as they are retained."""
@@ -302,6 +352,10 @@ class Node:
             held = [one.reported.held for one in self.workloads.values() if one.reported]
             allocated = rooms(self.capacity.allocated)
             self.unexplained = {name: allocated[name] - sum(one[name] for one in held) for name in ROOMS}
+
+    def is_calm(self, name: str, now: float) -> bool:
+        """Whether nobody has taken more of a resource for some seconds, so that it can be preallocated."""
+        return now - self.contended_at.get(name, LONG_AGO) >= CALM_S
 
     def free(self, name: str, now: float) -> int | None:
         """The capacity that nobody holds, negative if the node is overcommitted; None: not known."""
@@ -344,8 +398,8 @@ class Node:
     def waiting(self, name: str, now: float) -> Iterator[tuple[str, int]]:
         """The workloads whose people or whose withheld limits wait for capacity, and how much each lacks."""
         for one in self.workloads.values():
-            borrowed = name in one.record.accounts and one.record.accounts[name].borrowing
-            withheld = one.reported if one.reported and one.reported.withheld and not borrowed else None
+            temporary = name in one.record.accounts and one.record.accounts[name].temporary
+            withheld = one.reported if one.reported and one.reported.withheld and not temporary else None
             if withheld and (lacks := withheld.desired.get(name, 0) - one.holds(name, now)) > 0:
                 yield one.name, lacks
             for foreign in one.foreign.values():
@@ -366,12 +420,19 @@ class Node:
             if one is service or one.reported is None or one.stopped:
                 continue
             short = one.record.search or (one.sample and DEFAULT_SIGNS.cpu_in(one.sample).short)
-            if short and (one.declared_service or one.serves):
+            if short and one.is_service:
                 parts += 1
             else:
                 account = one.record.accounts.get(CPU_LIMIT)
                 cpu -= account.baseline if account else one.reported.held[CPU_LIMIT]
         return cpu // parts
+
+    @property
+    def default_weight(self) -> int:
+        """The CPU shares of a container whose weight nobody has set. That depends on the node's OCI runtime."""
+        return next(
+            (one.sample.default_shares for one in self.workloads.values() if one.sample), KERNEL_CPU_SHARES
+        )
 
     def lowest_weighted(self) -> Workload | None:
         """The workload of the lowest priority whose weight is raised."""

@@ -47,6 +47,20 @@ class Account:
     """The cause of the action that set `given`; None: no action has changed it yet."""
     lent_to: str | None = None
     """The workload for which it was lowered below its baseline."""
+    preallocated: bool = False
+    """Whether the part of `given` above the workload's demand is preallocated."""
+
+    @property
+    def temporary(self) -> bool:
+        """Whether the limit is a loan or preallocated. Such a limit never becomes a baseline."""
+        return self.borrowing or self.preallocated
+
+    @property
+    def at_rest(self) -> bool:
+        """Whether the workload needs just its baseline, and has nothing else but preallocation."""
+        return (
+            not self.raised and self.need == self.baseline and (self.given == self.baseline or self.preallocated)
+        )
 
     @property
     def raised(self) -> bool:
@@ -100,6 +114,8 @@ class Episode:
     """The late workload that depends on this one; None: the episode is its own."""
     steps: tuple[Step, ...] = ()
     """The raises that have no verdict yet."""
+    preallocation: Step | None = None
+    """The preallocated CPU that a late service uses up. It is judged like a raise: the service may hang."""
     judged: Result | None = None
     """The raises after which the metric was better, but still bad. Each event judges them again."""
     given_up: frozenset[str] = frozenset()
@@ -116,11 +132,33 @@ class Growth:
     last_at: float
     last_mib: int
     limits: tuple[int, ...]
+    leak_from_mib: int = 0
+    """Growth within preallocated memory passes no limits. It counts as a leak only from this usage on."""
 
     @property
     def leaks(self) -> bool:
         """Whether the growth is a likely leak."""
-        return len(self.limits) >= LEAK_AFTER
+        return len(self.limits) >= LEAK_AFTER and self.last_mib >= self.leak_from_mib
+
+
+@dataclass(frozen=True, kw_only=True)
+class Starvation:
+    """A time in which a background job keeps its own weight, because others starved it at the lowest."""
+
+    at: float
+    by: tuple[str, ...]
+    """The busiest containers at that moment; empty: the load was outside the containers."""
+    rest_s: float
+    """How long the node must have had room before the job yields again."""
+    ended_at: float = LONG_AGO
+
+    @property
+    def lasts(self) -> bool:
+        """Whether the job still keeps its own weight."""
+        return self.ended_at == LONG_AGO
+
+    def __str__(self) -> str:
+        return f"{', '.join(self.by) or 'processes outside containers'} left it almost no CPU at the lowest weight"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -160,6 +198,8 @@ class Record:
     """When the workload last needed its baseline, as a lender."""
     borrowed_at: float = LONG_AGO
     """When its loan of CPU last changed."""
+    starvation: Starvation | None = None
+    """The last one of a background job."""
     boosted_run: str = ""
     boost_until: float = LONG_AGO
     ended_at: float = LONG_AGO
@@ -194,6 +234,7 @@ class Record:
             accounts=accounts,
             container=container,
             headroom=self.headroom,
+            starvation=self.starvation,
             pending_event_id=self.pending_event_id,
             recovered_at=now,
             generation=self.generation,

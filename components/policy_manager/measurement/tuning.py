@@ -34,12 +34,22 @@ HEADROOM_S: Final = 3600.0
 PEAK_SLOTS: Final = 10
 """Peaks are stored in so many slots of time. So a steady load is written ten times in `restore_after_s`."""
 
+PREALLOCATION_FACTOR: Final = 4.0
+"""Without a `max`, preallocation aims at this multiple of the baseline. It equals the default bound on memory."""
+CALM_S: Final = 5.0
+"""Capacity is preallocated again when nobody has taken any for this long. The steps of a search come faster."""
+MEMORY_MARGIN: Final = 1.1
+"""A memory need is this much above the limit at which the usage would reach `memory_percent`."""
+
 IDLE_MEAN_S: Final = 20.0
 """Background jobs borrow what was idle in a mean of this time. A shorter one would follow each peak, too late."""
 LOAN_PERIOD_S: Final = 10.0
 """A loan changes at most this often. Nobody waits for it, and each scaling costs CPU."""
 LOAN_DEADBAND: Final = 0.05
-"""A loan changes by at least this share of the node: half of what is reserved by default."""
+"""A loan changes by at least this share of the node, divided by the number of jobs.
+
+So all jobs together deviate by at most half of what is reserved by default.
+"""
 
 DRAIN_S: Final = 20.0
 """After its last raise a workload has this long to work off its queue. Then the episode is judged."""

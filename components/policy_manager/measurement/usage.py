@@ -35,10 +35,15 @@ class Usage:
         self.grew_at = -math.inf
         """When the workload's memory last grew."""
         self._level_mib = self._highest_cache_mib = 0
-        self.cache_need = 0
-        """The memory limit that holds its working set; 0: it rereads no files."""
+        self.working_set = 0
+        """The MiB in use, with the page cache that it reads again; 0: it rereads no files."""
         self.cache_grew_at = -math.inf
         """When the cache that it rereads last reached a new height."""
+
+    @property
+    def cache_need(self) -> int:
+        """The memory limit that holds its working set; 0: it rereads no files."""
+        return math.ceil(self.working_set * CACHE_HEADROOM)
 
     def add(
         self,
@@ -60,7 +65,7 @@ class Usage:
         self._level_mib = min(self._level_mib, used_mib)
 
     def _add_cache(self, sample: ContainerUse, now: float) -> None:
-        self.cache_need = math.ceil((sample.memory_working_set or 0) * CACHE_HEADROOM)
-        cache_mib = (sample.memory_working_set or 0) - sample.usage.memory
+        self.working_set = sample.memory_working_set or 0
+        cache_mib = self.working_set - sample.usage.memory
         if cache_mib > self._highest_cache_mib * GROWS_BY:
             self.cache_grew_at, self._highest_cache_mib = now, cache_mib

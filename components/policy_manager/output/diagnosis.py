@@ -3,21 +3,18 @@
 from collections import Counter
 from collections.abc import Iterator
 from functools import cached_property
-from typing import Final
 
 from components.common.signs import DEFAULT_SIGNS
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.fleet import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
+from components.policy_manager.measurement.threads import uses_whole_processors
+from components.policy_manager.measurement.tuning import DRAIN_S
 from components.policy_manager.rules.demand import ceiling
 from schemas.codec import TEXT_LENGTH_MAX
-from schemas.diagnosis import NAMED_MAX, Bottleneck, Diagnosis
+from schemas.diagnosis import DIAGNOSES_MAX, NAMED_MAX, STARVED_JOB, Bottleneck, Diagnosis
 from schemas.enums import Reason
 from schemas.limits import CPU, MEMORY
-from schemas.units import MILLICORES_PER_CPU
-
-WHOLE_WITHIN: Final = 0.1
-"""CPUs. A use this near to a whole number is that of busy threads."""
 
 
 class Survey:
@@ -68,7 +65,8 @@ def diagnose(survey: Survey, plan: Plan) -> tuple[Diagnosis, ...] | None:
             return (parent, *short)
     if episode.caller is not None:
         return _ranked(plan, short) or None
-    return (*_ranked(plan, short), *_dependencies(survey, plan)) or (_nothing_short(survey, plan),)
+    found = (*_ranked(plan, short), *_dependencies(survey, plan), *_starved_jobs(survey, plan))
+    return found[:DIAGNOSES_MAX] or (_nothing_short(survey, plan),)
 
 
 def _ranked(plan: Plan, short: tuple[Diagnosis, ...]) -> tuple[Diagnosis, ...]:
@@ -97,6 +95,8 @@ def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
     most, refused = ceiling(facts, name), plan.workload.refusals.get(name)
     if refused is not None and refused.reason is Reason.PARENT_LIMIT:
         return _diagnosis(Bottleneck.PARENT_LIMIT, refused.text.removeprefix(f"{refused.reason}: "), name)
+    if refused is not None and refused.reason is Reason.UNSUPPORTED and name == WEIGHT:
+        return _diagnosis(Bottleneck.MAXIMUM, refused.text.removeprefix(f"{refused.reason}: "), name)
     search = facts.record.search
     if name == CPU_LIMIT and plan.overbooked and search and search.from_limit < search.peak_need:
         evidence = "; ".join(filter(None, (plan.lacks.get(name), plan.overbooked)))
@@ -127,11 +127,19 @@ def _dependencies(survey: Survey, plan: Plan) -> Iterator[Diagnosis]:
         yield _diagnosis(Bottleneck.DEPENDENCY, evidence, None, *short)
 
 
+def _starved_jobs(survey: Survey, plan: Plan) -> Iterator[Diagnosis]:
+    """The background jobs that were starved a moment ago. A late service may have waited for a lock of theirs."""
+    for job in survey.node.workloads.values() if plan.facts.episode.urgent else ():
+        starvation = job.record.starvation
+        if job is not plan.workload and starvation is not None and plan.facts.now - starvation.at < DRAIN_S:
+            evidence = f"{job.name} {STARVED_JOB}: {starvation}"
+            yield _diagnosis(Bottleneck.NEIGHBOURS, evidence, None, job.name, *starvation.by)
+
+
 def _nothing_short(survey: Survey, plan: Plan) -> Diagnosis:
     reading = plan.facts.episode.reading
     used = reading.used.cpu if reading else 0
-    processors = round(used / MILLICORES_PER_CPU)
-    if processors and abs(used / MILLICORES_PER_CPU - processors) < WHOLE_WITHIN:
+    if uses_whole_processors(used):
         return _diagnosis(Bottleneck.THREADS, f"it uses {CPU.show(used)} CPU, and a thread can use only one")
     throttled = [name for name in survey.throttled[: NAMED_MAX + 1] if name != plan.workload.name]
     uses = f": it uses {CPU.show(used)} CPU and {MEMORY.show(reading.used.memory)}" if reading else ""

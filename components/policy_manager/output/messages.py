@@ -8,10 +8,11 @@ from components.policy_manager.allocation.background import why_not_borrowing
 from components.policy_manager.allocation.plan import Move, Plan
 from components.policy_manager.inputs.effect import Result, worst_before
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.control_law import phase_of
 from components.policy_manager.rules.demand import baseline_in_mode
+from components.policy_manager.rules.preallocation import target
 from schemas.allocation import WorkloadDemand
 from schemas.codec import TEXT_LENGTH_MAX, BadRequest
 from schemas.enums import CauseType, EventOutcome, OnShortage, Reason
@@ -54,7 +55,7 @@ def action_of(plan: Plan, moves: Mapping[str, Move], event_id: str | None, stamp
         current=Limits.model_validate(facts.limits),
         target=Limits.model_validate({name: move.limit for name, move in moves.items()}),
         base_generation=plan.workload.generation(facts.now),
-        dry_run=facts.policy.observe,
+        dry_run=plan.dry_run,
         on_shortage=OnShortage.WAIT if waits else OnShortage.REJECT,
         wait_s=FREED_WITHIN_S,
         keeps_room=waits,
@@ -96,7 +97,7 @@ def effects_of(
 ) -> Iterator[PerfEffect]:
     """The verdict of an episode, once for each of its raises."""
     before = worst_before(result.steps)
-    for step in result.steps:
+    for step in (one for one in result.steps if one.action_id):  # preallocation has no action to judge
         yield PerfEffect(
             event_id=step.event_id,
             episode_id=result.episode_id,
@@ -120,8 +121,8 @@ def demand_of(
     plan: Plan, unknown_dependencies: Sequence[str], before: WorkloadDemand | None
 ) -> WorkloadDemand | None:
     """A workload's plan as people see it; None: it is in time with its own limits, and is not observed."""
-    facts, limits = plan.facts, plan.facts.limits
-    baseline = _baselines(facts)
+    facts, baseline, preallocated = plan.facts, _baselines(plan.facts), _preallocated(plan)
+    limits = {name: limit - preallocated.get(name, 0) for name, limit in facts.limits.items()}
     wanted = {name: plan.demands[name].limit for name in baseline}
     changed = [name for name in baseline if not baseline[name] == limits[name] == wanted[name]]
     attention = _attention(plan, unknown_dependencies)
@@ -137,7 +138,7 @@ def demand_of(
         priority=facts.policy.priority,
         baseline=Limits.model_validate(baseline),
         demand=Limits.model_validate(wanted),
-        given=Limits.model_validate({name: limits[name] for name in baseline}),
+        given=Limits.model_validate({name: facts.limits[name] for name in baseline}),
         extra=amount_of(extra),
         borrowed=borrowed if facts.yields else None,
         not_borrowing=why_not_borrowing(plan.workload, facts),
@@ -152,7 +153,37 @@ def demand_of(
         peak_need=facts.peak_need or None,
         headroom=headroom,
         reclaimable=reclaimable,
+        preallocated=amount_of(preallocated) if any(preallocated.values()) else None,
+        preallocation_target=Limits.model_validate(_targets(facts)) if facts.preallocates else None,
+        not_preallocated=_why_not_preallocated(plan),
     )
+
+
+def _preallocated(plan: Plan) -> dict[str, int]:
+    """The part of each limit that the workload has only through preallocation."""
+    facts = plan.facts
+    names = (name for name in ROOMS if facts.is_preallocated(name))
+    return {name: max(0, facts.limits[name] - plan.demands[name].limit) for name in names}
+
+
+def _targets(facts: Facts) -> dict[str, int]:
+    return {name: target(facts, name) for name in ROOMS if name in facts.preallocates and name in facts.limits}
+
+
+def _why_not_preallocated(plan: Plan) -> str | None:
+    """Why a workload has less than its target; None: it has all of it, or is about to get it."""
+    facts, targets = plan.facts, _targets(plan.facts)
+    if facts.preallocates and not targets:
+        return "it has no limit to raise"
+    if (labels := plan.workload.labels) and targets and (labels.untouchable or labels.held & targets.keys()):
+        return labels.refusal(facts.name) if labels.untouchable else "the label of one of its bounds is unreadable"
+    coming = {name: move.limit for name, move in plan.moves.items() if not plan.dry_run}
+    for action in (one for one in plan.workload.actions.values() if not one.dry_run):
+        coming |= action.target.numbers
+    short = (
+        name for name, aim in targets.items() if KINDS[name].exceeds(aim, coming.get(name, facts.limits[name]))
+    )
+    return _joined(plan.not_preallocated[name] for name in short) or None
 
 
 def _baselines(facts: Facts) -> dict[str, int]:
@@ -164,7 +195,8 @@ def _baselines(facts: Facts) -> dict[str, int]:
 def _has_more_to_tell(plan: Plan) -> bool:
     """Whether a plan is of interest although it leaves the workload at its own limits."""
     policy = plan.facts.policy
-    return bool(plan.facts.limits and (plan.workload.diagnoses or policy.observe or policy.background))
+    standing = policy.observe or policy.background or plan.workload.has_preallocation
+    return bool(plan.facts.limits and (plan.workload.diagnoses or standing))
 
 
 def _attention(plan: Plan, unknown_dependencies: Sequence[str]) -> str:
@@ -211,10 +243,13 @@ def _steady(plan: Plan, millicores: int, before: int | None) -> int | None:
 
 
 def _not_borrowing_texts(plan: Plan) -> Iterable[str]:
-    """While its weight is on its way, or a person holds it, nobody need act."""
+    """Nobody needs to act while its weight is about to change, a person holds it, or the node is just busy."""
     facts, reported = plan.facts, plan.workload.reported
     coming = facts.yields and reported and facts.now - reported.at < tuning.SETTLED_S
-    if not (coming or facts.paused or facts.policy.observe) and (why := why_not_borrowing(plan.workload, facts)):
+    starved = facts.record.starvation is not None and facts.record.starvation.lasts
+    if not (coming or starved or facts.paused or facts.policy.observe) and (
+        why := why_not_borrowing(plan.workload, facts)
+    ):
         yield f"it is background work, but borrows no CPU: {why}"
 
 
@@ -223,19 +258,23 @@ def _attention_texts(plan: Plan) -> Iterable[str]:
     if growth is not None and growth.leaks and MEMORY_LIMIT in limits:
         rate = (growth.last_mib - growth.first_mib) / max(growth.last_at - growth.first_at, 0.1)
         per = f"{rate:.0f} MiB/s" if rate >= 1 else f"{rate * 60:.1f} MiB/min"
+        how = "within its preallocation" if growth.leak_from_mib else f"through {len(growth.limits) - 1} raises"
         yield (
-            f"likely a memory leak: it grew by {per}, from {growth.first_mib}Mi to {growth.last_mib}Mi, through "
-            f"{len(growth.limits) - 1} raises. Mend the application, or give it more memory of its own"
+            f"likely a memory leak: it grew by {per}, from {growth.first_mib}Mi to {growth.last_mib}Mi, {how}. "
+            "Mend the application, or give it more memory of its own"
         )
     if plan.facts.episode.gave_up.spins:
         yield "likely hung: it used all the CPU that it got, and was no better for it. Look at the application"
-    if plan.facts.policy.observe and any(limits[name] < baseline_in_mode(plan.facts, name) for name in limits):
-        yield "it has less than its own limits, and is only observed; scale it by hand"
+    lower = {name for name in limits if plan.dry_run and limits[name] < baseline_in_mode(plan.facts, name)}
+    if lower:
+        what = "a lower CPU weight than its own" if lower == {WEIGHT} else "less than its own limits"
+        yield f"it has {what}, and is only observed; `piriscale restore {plan.facts.name}` changes that"
     mode, most, peak = plan.facts.policy.mode, plan.facts.policy.max.memory_limit, plan.facts.memory_peak
     if mode and most and peak and MEMORY_LIMIT in limits and plan.demands[MEMORY_LIMIT].limit > most:
         yield f"the maximum of {most}Mi in the mode {mode} is not applied: it has taken up to {peak}Mi"
     for name, refused in plan.workload.refusals.items():
-        if refused.times >= ATTENTION_AFTER and refused.action.cause.type is not CauseType.PERF:
+        cause = refused.action.cause
+        if refused.times >= ATTENTION_AFTER and cause.type is not CauseType.PERF and not cause.preallocation:
             wanted = KINDS[name].words(refused.action.target.number(name))
             yield f"{wanted} ({refused.action.cause.message}) was refused: {refused.text}"
 

@@ -86,9 +86,10 @@ def _measured_need(facts: Facts) -> int:
 def remember_peaks(facts: Facts) -> Record:
     """The record with a service's newest need among its peaks, and without those whose time is over."""
     record, found = facts.record, facts.usage.cpu.load
-    if not (record.headroom or facts.helped):
+    above_baseline = facts.helped or facts.is_preallocated(CPU_LIMIT)
+    if not (record.headroom or above_baseline):
         return record
-    counts = facts.service and facts.helped and not facts.starting and CPU_LIMIT not in facts.episode.given_up
+    counts = facts.service and above_baseline and not facts.starting and CPU_LIMIT not in facts.episode.given_up
     need = found.millicores if counts and found and found.since > record.useless_until and facts.sampled else 0
     need = min(need, ceiling(facts, CPU_LIMIT).limit) if need else 0
     if kept := facts.headroom:

@@ -5,12 +5,12 @@ from typing import Final, NamedTuple
 
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
+from components.policy_manager.measurement import tuning
 from schemas.diagnosis import Bottleneck
 from schemas.enums import CauseType
-from schemas.limits import CPU_SHARES_MIN, KINDS
+from schemas.limits import CPU_SHARES_MIN, KERNEL_CPU_SHARES, KINDS
 from schemas.units import LARGEST_QUANTITY, MILLICORES_PER_CPU
 
-DEFAULT_WEIGHT: Final = 1024
 BORROWS: Final = "it borrows the CPU that others leave idle"
 _TEMPORARY: Final = {CauseType.STARTUP_BOOST: "its start is over", CauseType.MODE: "the mode is over"}
 
@@ -34,7 +34,7 @@ class Ceiling(NamedTuple):
 def demand(facts: Facts, name: str) -> Demand:
     """The demand for one limit. Each layer may replace the one before."""
     found = _baseline(facts, name)
-    for layer in (_needed, _spare, _weight_by_priority, _boosted, _bounded, _safe, _yielding):
+    for layer in (_needed, _spare, _in_use, _weight_by_priority, _boosted, _bounded, _safe, _yielding):
         found = layer(facts, name, found)
     return found
 
@@ -62,6 +62,27 @@ def _needed(facts: Facts, name: str, found: Demand) -> Demand:
 def _spare(facts: Facts, name: str, found: Demand) -> Demand:
     """Spare is kept, but never asked for."""
     return found._replace(limit=max(found.limit, min(facts.account(name).with_spare, facts.limits[name])))
+
+
+def used_preallocation(facts: Facts, name: str) -> int:
+    """The part of a preallocated limit that the workload's present usage needs; 0: its baseline is enough."""
+    if not facts.is_preallocated(name) or (name == CPU_LIMIT and name in facts.episode.given_up):
+        return 0
+    if name == CPU_LIMIT:
+        used = round(facts.usage.cpu.use) if facts.sampled else 0
+        need = facts.limits[name] if facts.saturated else round(used * tuning.MARGIN)
+    else:
+        used = max(facts.usage.memory.since(facts.now - tuning.STALE_S) or 0, facts.usage.working_set)
+        need = facts.memory_need(tuning.STALE_S) or 0
+    return min(need, facts.limits[name]) if used > facts.account(name).baseline else 0
+
+
+def _in_use(facts: Facts, name: str, found: Demand) -> Demand:
+    """Preallocated capacity that is in use ranks as any other need."""
+    used = used_preallocation(facts, name)
+    return (
+        found._replace(limit=used, why="it uses this much of its preallocation") if used > found.limit else found
+    )
 
 
 def _weight_by_priority(facts: Facts, name: str, found: Demand) -> Demand:
@@ -119,7 +140,7 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
     )
     bounds = [Ceiling(LARGEST_QUANTITY, "")]
     if name == WEIGHT:
-        weight = weight_for(policy.priority, policy.max_shares)
+        weight = weight_for(policy.priority, policy.max_shares, facts.default_weight)
         return Ceiling(max(weight, baseline), f"the maximum weight for priority {policy.priority} is {weight}")
     if (most := policy.max.number(name)) is not None:
         spared = policy.mode is None and limit == baseline
@@ -134,10 +155,15 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
     if name == CPU_LIMIT and (threads := facts.usage.cpu.threads) and not facts.boosted:
         most = threads * MILLICORES_PER_CPU
         why = f"its {'one busy thread' if threads == 1 else f'{threads} busy threads'} can use only {show(most)}"
-        bounds.append(Ceiling(max(most, baseline, policy.min.cpu_limit or 0), why, Bottleneck.THREADS))
+        # A remembered peak proves that the program can use more, even if its start has a single thread.
+        least = max(baseline, policy.min.cpu_limit or 0, facts.peak_need)
+        bounds.append(Ceiling(max(most, least), why, Bottleneck.THREADS))
     return min(bounds, key=lambda one: one.limit)
 
 
-def weight_for(priority: int, max_shares: int) -> int:
-    """The raised weight of a priority. By default 2048 for 0, 4096 for 50, and `max_shares` for 100."""
-    return min(max_shares, round(DEFAULT_WEIGHT * math.pow(max_shares / DEFAULT_WEIGHT, (priority + 50) / 150)))
+def weight_for(priority: int, max_shares: int, default: int = KERNEL_CPU_SHARES) -> int:
+    """The raised weight of a priority, between the node's `default` weight and `max_shares`.
+
+    With 1024 and 8192, that is 2048 for priority 0, 4096 for priority 50, and 8192 for priority 100.
+    """
+    return min(max_shares, round(default * math.pow(max_shares / default, (priority + 50) / 150)))

@@ -11,6 +11,7 @@ from components.policy_manager.inputs.record import (
     MEMORY_LIMIT,
     UNTIL_NEXT_RAISE,
     WEIGHT,
+    Account,
     Episode,
     Record,
 )
@@ -27,7 +28,7 @@ from schemas.diagnosis import Bottleneck
 from schemas.enums import CauseType, Reason
 from schemas.limits import KINDS
 from schemas.performance import PerfEvent
-from schemas.scaling import ScalingAction
+from schemas.scaling import Cause, ScalingAction
 
 STEPS_MAX: Final = 64
 
@@ -190,6 +191,7 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
             cause=cause.type,
             lent_to=lent_to if lends else None,
         )
+        account = _with_preallocation(account, cause, switched_on=name in facts.preallocates)
         record = record.with_accounts(**{name: account})
     shrinks = record.growth is not None and 0 < target.get(MEMORY_LIMIT, 0) < record.growth.limits[-1]
     record = replace(record, ended_at=facts.now, generation=generation, growth=None if shrinks else record.growth)
@@ -206,6 +208,14 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
     ):
         return record  # a job has only got back what it had
     return _with_step(record, action, facts.now)
+
+
+def _with_preallocation(account: Account, cause: Cause, *, switched_on: bool) -> Account:
+    """The account after an action. When preallocation ends, what the workload keeps of it is ordinary spare."""
+    preallocated = account.given > account.baseline and bool(account.preallocated or cause.preallocation)
+    if preallocated and cause.preallocation and not switched_on:
+        return replace(account, preallocated=False, with_spare=account.given)
+    return replace(account, preallocated=preallocated)
 
 
 def _with_step(record: Record, action: ScalingAction, now: float) -> Record:

@@ -7,9 +7,11 @@ from typing import Final
 from components.common.signs import cache_is_short
 from components.policy_manager.inputs.effect import used_by
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.record import MEMORY_LIMIT, Growth, Record
+from components.policy_manager.inputs.record import LEAK_AFTER, MEMORY_LIMIT, Growth, Record
+from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.usage import GROWS_BY
 from components.policy_manager.rules.bottlenecks import memory_ran_out
+from components.policy_manager.rules.demand import ceiling, used_preallocation
 from schemas.metrics import Strain
 from schemas.performance import PerfEvent
 
@@ -27,6 +29,27 @@ def record_growth(facts: Facts, record: Record, event: PerfEvent) -> Record:
     elif limit > known.limits[-1] and used > known.last_mib:
         known = replace(known, last_at=facts.now, last_mib=used, limits=(*known.limits[-LIMITS_MAX:], limit))
     return replace(record, growth=known)
+
+
+def record_preallocated_growth(facts: Facts) -> Record:
+    """The record after the usage has grown within preallocated memory, where no event would show a leak in time.
+
+    Without preallocation, a leak is reported when the second raise runs short. This reports it at the same usage,
+    or when it nears a lower maximum. With a baseline of 100 MiB and default settings, that is at 320 MiB.
+    """
+    record, known, policy = facts.record, facts.record.growth, facts.policy
+    used = facts.usage.memory.since(facts.now - tuning.SETTLED_S) or 0
+    if not facts.is_preallocated(MEMORY_LIMIT) or used <= (baseline := facts.account(MEMORY_LIMIT).baseline):
+        return record
+    last_limit = min(baseline * policy.factor ** (LEAK_AFTER - 1), ceiling(facts, MEMORY_LIMIT).limit)
+    leak_from_mib = math.floor(last_limit * policy.memory_percent / 100)
+    if known is None or used * tuning.MARGIN < known.last_mib:
+        known = Growth(first_at=facts.now, first_mib=used, last_at=facts.now, last_mib=used, limits=(used,))
+    elif used >= known.last_mib * tuning.MARGIN or known.last_mib < leak_from_mib <= used:
+        known = replace(known, last_at=facts.now, last_mib=used, limits=(*known.limits[-LIMITS_MAX:], used))
+    else:
+        return record
+    return replace(record, growth=replace(known, leak_from_mib=leak_from_mib))
 
 
 def on_trial(facts: Facts, record: Record, event: PerfEvent) -> Record:
@@ -58,6 +81,14 @@ def forget_growth(facts: Facts) -> Record:
     record, growth = facts.record, facts.record.growth
     if growth is not None and facts.now - growth.last_at > GROWTH_KEPT_S + 3 * (growth.last_at - growth.first_at):
         memory = record.accounts.get(MEMORY_LIMIT)
-        if growth.leaks or memory is None or memory.given <= memory.baseline:  # else a slow leak may be under way
+        if (
+            growth.leaks or memory is None or _needed_limit(facts) <= memory.baseline
+        ):  # else a slow leak may be under way
             return replace(record, growth=None)
     return record
+
+
+def _needed_limit(facts: Facts) -> int:
+    """The memory limit without its unused preallocation."""
+    account = facts.account(MEMORY_LIMIT)
+    return used_preallocation(facts, MEMORY_LIMIT) if account.preallocated else account.given

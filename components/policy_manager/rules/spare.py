@@ -10,8 +10,6 @@ from components.policy_manager.measurement import tuning
 from schemas.enums import WorkloadClass
 from schemas.limits import KINDS
 
-MEMORY_MARGIN: Final = 1.1
-"""Memory stays this far from `memory_percent`, so that a step back does not begin the next episode."""
 WEIGHT_AFTER_S: Final = 60.0
 """A weight returns after this long even if `restore_after_s` is "never": nobody could take it back otherwise."""
 
@@ -69,7 +67,5 @@ def _peak_need(facts: Facts, name: str, over_s: float) -> int | None:
         return max(facts.account(name).need, round(lately / tuning.MARGIN))
     if name != MEMORY_LIMIT:
         return 0
-    peak, safe = facts.usage.memory.since(facts.now - over_s), facts.safe_memory(facts.account(name).baseline)
-    if peak is None or safe is None:
-        return None
-    return max(safe, facts.usage.cache_need, int(peak * MEMORY_MARGIN * 100 / facts.policy.memory_percent) + 1)
+    need, safe = facts.memory_need(over_s), facts.safe_memory(facts.account(name).baseline)
+    return None if need is None or safe is None else max(safe, need)

@@ -11,6 +11,7 @@ from components.policy_manager.inputs.effect import Reading, Result, Step, round
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, GaveUp, Record
 from components.policy_manager.measurement import tuning
+from components.policy_manager.measurement.threads import uses_whole_processors
 from components.policy_manager.rules.demand import ceiling
 from schemas.diagnosis import Bottleneck
 from schemas.performance import Ending, PerfEvent, PerfRecovered, RaiseVerdict
@@ -43,8 +44,10 @@ def at_recovery(facts: Facts, event: PerfEvent) -> Record:
 def while_late(facts: Facts, previous: Reading | None) -> Record:
     """The record after an event of an episode that goes on. `previous` is the reading of the event before."""
     facts = replace(facts, record=_after_relapse(facts))
+    facts = replace(facts, record=_with_preallocation_on_trial(facts))
     record, episode = facts.record, facts.episode
     steps = episode.steps or (episode.judged.steps if episode.judged else ())
+    steps = steps or ((episode.preallocation,) if episode.preallocation else ())
     if (now := episode.reading) is None or not steps:
         return _resumed(record) if now and _worse_since_giving_up(episode.gave_up, now) else record
     if now.in_time or (not _out_of_patience(facts, now) and _may_still_help(facts, steps, now, previous)):
@@ -61,6 +64,34 @@ def while_late(facts: Facts, previous: Reading | None) -> Record:
     if better and not _out_of_patience(facts, now):
         return record.with_episode(judged=result if now.is_app_metric else None)
     return _give_up(replace(facts, record=record), result, undo=facts.policy.undo and not better)
+
+
+def _with_preallocation_on_trial(facts: Facts) -> Record:
+    """The record in which preallocated CPU is judged like a raise, for as long as a late service uses it up.
+
+    A hung service spins at its preallocated limit. It may never get a raise whose verdict would expose it.
+    """
+    record, episode, reading = facts.record, facts.episode, facts.episode.reading
+    if not facts.is_preallocated(CPU_LIMIT) or reading is None or not reading.is_app_metric:
+        return record
+    spins = CPU_LIMIT in episode.short or uses_whole_processors(reading.used.cpu)
+    if not spins or CPU_LIMIT in episode.given_up:
+        return record.with_episode(preallocation=None)
+    # The spinning itself may have been recorded as a peak, just before the episode began.
+    peaks = facts.headroom.peaks if facts.headroom else ()
+    peak_need = next((it.millicores for it in peaks if facts.running_s - it.running_s > tuning.DRAIN_S), 0)
+    needed = max(facts.account(CPU_LIMIT).baseline, peak_need)
+    if episode.preallocation is not None or reading.used.cpu <= needed:
+        return record
+    step = Step(
+        action_id="",
+        event_id=episode.event_id,
+        before=reading,
+        came_from={CPU_LIMIT: needed},
+        target={CPU_LIMIT: facts.limits[CPU_LIMIT]},
+        at=facts.now,
+    )
+    return record.with_episode(preallocation=step, peak_need=peak_need)
 
 
 def _after_relapse(facts: Facts) -> Record:
@@ -199,21 +230,24 @@ def _was_needed(facts: Facts, result: Result) -> bool | None:
 
 def _give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
     """No more raises of the result's limits. With `undo` they go back to where they came from."""
-    record, count = facts.record, len(result.steps)
-    why = f"{'one scaling' if count == 1 else f'{count} scalings'} did not help"
+    record, count = facts.record, sum(bool(step.action_id) for step in result.steps)
+    why = {0: "preallocated CPU", 1: "one scaling"}.get(count, f"{count} scalings") + " did not help"
     why += f"{' enough' if result.better else ''}: {result}"
-    names = result.came_from.keys() & facts.limits.keys()
+    on_trial = facts.episode.preallocation
+    came_from = {**result.came_from, **(on_trial.came_from if on_trial else {})}
+    names = came_from.keys() & facts.limits.keys()
     for name in names:
         need = facts.limits[name]
         if undo:
-            need = min(need, max(result.came_from[name], facts.policy.min.number(name) or 0))
+            need = min(need, max(came_from[name], facts.policy.min.number(name) or 0))
         if undo and name == CPU_LIMIT:
             record = record.without_peaks_above(facts.episode.peak_need, facts.now)
         account = replace(facts.account(name), need=need, with_spare=need, why=why, urgent=False)
         record = record.with_accounts(**{name: account})
     used = result.after.used.cpu
-    gave_up = GaveUp(at=facts.now, why=why, reading=result.after, cpu=used, spins=CPU_LIMIT in facts.episode.short)
-    return record.with_episode(given_up=facts.episode.given_up | names, gave_up=gave_up)
+    spins = CPU_LIMIT in facts.episode.short or on_trial is not None
+    gave_up = GaveUp(at=facts.now, why=why, reading=result.after, cpu=used, spins=spins)
+    return record.with_episode(given_up=facts.episode.given_up | names, gave_up=gave_up, preallocation=None)
 
 
 def _worse_since_giving_up(gave_up: GaveUp, now: Reading) -> bool:

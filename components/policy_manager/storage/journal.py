@@ -84,6 +84,8 @@ _MIGRATIONS: Final = (
     ALTER TABLE clock ADD COLUMN stopped_s REAL NOT NULL DEFAULT 0;
     UPDATE record SET body = json_remove(body, '$.falls') WHERE json_valid(body);
     """,
+    # Records can mark preallocated limits and starved jobs. An earlier release would drop those marks.
+    "",
 )
 _RECORD: Final = TypeAdapter(Record)
 

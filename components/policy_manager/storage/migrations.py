@@ -11,7 +11,7 @@ from components.policy_manager.inputs.headroom import Headroom, Peak
 from components.policy_manager.inputs.record import LONG_AGO, Account, Episode, Record
 from schemas.allocation import WorkloadDemand
 from schemas.enums import CauseType
-from schemas.limits import ROOMS, SCALED, Amount
+from schemas.limits import ROOMS, SCALED, Amount, rooms
 from schemas.performance import LOWER_IS_WORSE
 from schemas.scaling import Loan
 
@@ -85,15 +85,16 @@ def _episode(stored: Mapping[str, Any], at: float) -> Episode:
 def adopted(retained: WorkloadDemand, at: float) -> Record:
     """The record that a retained plan shows. Extra returns in steps, and what is missing returns at once."""
     baseline, given = retained.baseline.numbers, retained.given.numbers
-    why = "it was raised earlier"
+    preallocated = rooms(retained.preallocated or Amount())
     accounts = {
         name: Account(
             baseline=baseline[name],
             given=given[name],
-            need=max(baseline[name], given[name]),
-            why=why,
+            need=max(baseline[name], given[name] - preallocated.get(name, 0)),
+            why="it was raised earlier",
             cause=CauseType.PERF if given[name] > baseline[name] else CauseType.LEND,
             lent_to=retained.workload_id if given[name] < baseline[name] and name in ROOMS else None,
+            preallocated=bool(preallocated.get(name)),
         )
         for name in baseline.keys() & given.keys()
         if baseline[name] != given[name]

@@ -1,0 +1,59 @@
+"""Gives a background job its own weight back while others starve it. Pure.
+
+At the lowest weight, a job gets almost no CPU beside a busy container that has no limit. If the job holds a lock
+that a service needs, the service then waits for seconds. So a starved job is an ordinary job until its node has
+room again.
+"""
+
+import math
+from dataclasses import replace
+from typing import Final
+
+from components.common.signs import spends_quota
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.record import CPU_LIMIT, Record, Starvation
+from components.policy_manager.measurement import tuning
+from schemas.metrics import ContainerUse
+
+UNLIMITED_BASELINE: Final = 100
+"""The millicores that a job without a CPU limit must get while it has work to do."""
+USUAL_WAIT: Final = 0.25
+"""A job may lose this share of its time to others. Each burst of a service delays it a little."""
+STARVED_S: Final = 0.7
+"""A job is starved when it has lost this much time beyond that. One second without any CPU is enough."""
+REST_S: Final = (60.0, 3600.0)
+"""How long the node must have room before a job yields again, at first and at most. A relapse doubles it."""
+RIVALS_NAMED: Final = 3
+
+
+def lost_time(lost_s: float, sample: ContainerUse, span_s: float, baseline: int | None) -> float:
+    """The seconds that a job has lately waited for a CPU while it got less than its baseline, after a sample."""
+    baseline = baseline or UNLIMITED_BASELINE
+    if spends_quota(sample.usage.cpu, baseline) or sample.cpu_throttled_percent:
+        return 0.0
+    waits = min(1.0, (sample.cpu_pressure_percent or 0) / 100) * (1 - sample.usage.cpu / baseline)
+    return max(0.0, lost_s + min(span_s, tuning.SETTLED_S) * (waits - USUAL_WAIT))
+
+
+def is_crowded(facts: Facts) -> bool:
+    """Whether the node still lacks room for a starved job. Load on the host shows only in the job's waiting."""
+    others, node_cpu = facts.neighbourhood()
+    baseline = facts.account(CPU_LIMIT).baseline if CPU_LIMIT in facts.limits else UNLIMITED_BASELINE
+    usable = facts.possible[CPU_LIMIT][0] if CPU_LIMIT in facts.possible else node_cpu or math.inf
+    use = facts.usage.cpu.last(tuning.MEAN_S)
+    signs = use and use.shows(facts.signs, facts.limits.get(CPU_LIMIT))
+    return sum(others.values()) + baseline > usable or bool(signs and signs.waits and not signs.throttled)
+
+
+def update(facts: Facts, lost_s: float, crowded_at: float) -> Record:
+    """The record in which a starvation has begun or ended. `crowded_at` is when `is_crowded` was last true."""
+    record, last = facts.record, facts.record.starvation
+    if facts.yields and lost_s >= STARVED_S:
+        relapse = last is not None and facts.now - last.ended_at < REST_S[1]
+        rest_s = min(2 * last.rest_s, REST_S[1]) if last and relapse else REST_S[0]
+        others = facts.neighbourhood().cpu_by_name
+        busy = sorted((name for name in others if others[name] >= UNLIMITED_BASELINE), key=lambda it: -others[it])
+        return replace(record, starvation=Starvation(at=facts.now, by=tuple(busy[:RIVALS_NAMED]), rest_s=rest_s))
+    if last is not None and last.lasts and facts.now - max(last.at, crowded_at) >= last.rest_s:
+        return replace(record, starvation=replace(last, ended_at=facts.now))
+    return record

@@ -1,0 +1,372 @@
+"""Free capacity is handed out before it is needed, and never costs another workload anything."""
+
+from contextlib import ExitStack, closing
+
+import pytest
+
+from components.common.settings import Settings
+from schemas.allocation import WorkloadDemand
+from schemas.codec import Cleared
+from schemas.enums import CauseType
+from schemas.limits import Amount, Limits
+from schemas.node import Parent
+from schemas.performance import PerfEffect
+from schemas.resources import ResourceState, ValidateReply, ValidateRequest
+from schemas.scaling import Cause, ScalingAction, ScalingControl, ScalingStatus
+from tests.integration.queues import QueueVehicle
+from tests.integration.vehicle import NODE
+
+CPU, MEMORY = 1800, 7373
+"""What the node has for containers."""
+ON = {"preallocate": "true"}
+
+
+@pytest.fixture
+def make(tmp_path):
+    with ExitStack() as made:
+        yield lambda *size, **sections: made.enter_context(
+            closing(QueueVehicle(*size, journal=tmp_path / "journal", **sections))
+        )
+
+
+@pytest.fixture
+def car(make):
+    """One idle service, created with 200m and 256 MiB."""
+    car = make(policy=[{"mode": "hot", "max": {"cpu": "500m"}}, {"mode": "plain", "preallocate": False}])
+    car.serve("web", 200, ON, load=0.02)
+    car.wait(2)
+    assert limits(car, "web") == (800, 1024), car.history()
+    return car
+
+
+@pytest.fixture
+def full(make):
+    """Three idle services hold all CPU and all memory."""
+    car = make()
+    for name, priority in (("a", "90"), ("b", "50"), ("c", "50")):
+        add(car, name, 200, 800, priority=priority, **ON)
+    car.wait(3)
+    assert [limits(car, name) for name in "abc"] == [(800, 3200), (800, 3200), (200, MEMORY - 6400)], car.history()
+    return car
+
+
+def add(car, name, cpu, memory, needs=0, **labels):
+    car.add(name, cpu, memory, needs=needs, **labels)
+    del car.needs[name]
+
+
+def use(car, name, memory):
+    car.runtime.set_usage(name, Amount(memory=memory))
+
+
+def limits(car, name):
+    return car.cpu(name), car.memory(name)
+
+
+def fits(car):
+    capacity = car.retained[f"resources/capacity/{NODE}"]
+    return capacity.allocated.cpu <= CPU and capacity.allocated.memory <= MEMORY
+
+
+def scaled_since(car, moment):
+    return {one.workload_id for at, one in car.said if at >= moment and isinstance(one, ScalingAction)}
+
+
+def test_the_label_alone_makes_a_service_and_its_plan_tells_what_is_preallocated(make):
+    car = make()
+    add(car, "web", 200, 256, **ON)
+    car.wait(0.5)
+    plan = car.plan("web")
+    assert (plan.preallocated, plan.extra) == (Amount(cpu=600, memory=768), Amount())
+    assert plan.preallocation_target == plan.given == Limits(cpu_limit=800, memory_limit=1024)
+    assert plan.baseline == plan.demand and (plan.need, plan.not_preallocated, plan.attention) == (None,) * 3
+    assert [(one.cause.type, one.cause.preallocation) for one in car.actions("web")] == [(CauseType.RESTORE, True)]
+
+
+@pytest.mark.parametrize(
+    ("for_all", "policy", "labels", "expected"),
+    [
+        (False, {}, {"class": "service"}, (200, 256)),
+        (True, {}, {"class": "service"}, (800, 1024)),
+        (True, {}, {"latency_ms": "100"}, (800, 1024)),
+        (True, {}, {}, (200, 256)),
+        (True, {}, {"class": "service", "preallocate": "off"}, (200, 256)),
+        (True, {}, {"class": "service", "preallocate": "perhaps"}, (200, 256)),
+        (True, {}, {"preallocate": "CPU"}, (800, 256)),
+        ("memory", {}, {"class": "service"}, (200, 1024)),
+        (True, {"preallocate": False}, ON, (200, 256)),
+        (False, {"preallocate": True}, {}, (800, 1024)),
+        (False, {"max_memory_factor": 2}, ON, (800, 512)),
+        (False, {"max_memory_factor": "off"}, ON, (800, 1024)),
+        (False, {}, {**ON, "cpu_max": "1.5", "memory_max": "300Mi"}, (1500, 300)),
+        (False, {}, {**ON, "cpu_max": "100m"}, (200, 1024)),
+        (False, {}, {**ON, "memory_max": "much"}, (800, 256)),
+        (False, {}, {**ON, "observe": "true"}, (200, 256)),
+        (False, {}, {**ON, "enabled": "false"}, (200, 256)),
+    ],
+)
+def test_the_switch_and_the_bounds_decide_the_target(make, for_all, policy, labels, expected):
+    car = make(policy_manager={"preallocate": for_all}, policy=[policy])
+    add(car, "web", 200, 256, **labels)
+    car.wait(2)
+    assert limits(car, "web") == expected, car.history()
+
+
+@pytest.mark.parametrize(
+    "sections", [{"policy_manager": {"preallocate": True}}, {"policy": [{"preallocate": True}]}]
+)
+def test_a_watched_job_gets_only_memory_and_a_missing_limit_stays_missing(make, sections):
+    car = make(**sections)
+    add(car, "job", 200, 256)
+    add(car, "web", None, 256, **{"class": "service"})
+    car.wait(2)
+    assert (limits(car, "job"), limits(car, "web")) == ((200, 1024), (0, 1024))
+
+
+def test_a_wrong_value_in_the_configuration_names_what_is_allowed():
+    with pytest.raises(ValueError, match='must be true, false, "cpu" or "memory"'):
+        Settings.model_validate({"policy_manager": {"preallocate": "both"}})
+
+
+@pytest.mark.parametrize("labels", [ON, {}])
+def test_a_first_peak_is_late_only_without_preallocation(make, labels):
+    car = make()
+    web = car.serve("web", 200, labels, load=0.02)
+    car.wait(4)
+    web.load = 0.5
+    car.wait(6)
+    assert (web.late_s() == 0 and len(car.actions("web")) == 1) == bool(labels)
+
+
+def test_an_idle_node_is_neither_scaled_nor_planned_each_second(full):
+    began = full.seconds
+    full.wait(40)
+    assert not scaled_since(full, began) and not full.components[2]._active
+    assert not [one for at, one in full.said if at >= began and isinstance(one, WorkloadDemand)]
+    assert full.plan("a").not_preallocated is None and "no free CPU left" in full.plan("c").not_preallocated
+
+
+def test_a_new_container_takes_from_the_last_holder_alone_and_that_gets_it_back(full):
+    began = full.seconds
+    add(full, "new", 300, 100)
+    full.wait(1)
+    assert (full.cpu("a"), full.cpu("b"), fits(full)) == (800, 500, True)
+    assert full.memory("b") == 3200 and scaled_since(full, began) == {"b", "c"}
+    assert full.actions("b")[-1].cause.for_workload == "new"
+    full.runtime.remove("new")
+    full.changed()
+    full.wait(2)
+    assert full.cpu("b") == 500
+    full.until(lambda: (full.cpu("b"), full.memory("c")) == (800, MEMORY - 6400), 8)
+
+
+def test_a_new_service_of_a_higher_priority_gets_its_target_at_once(full):
+    full.wait(10)
+    add(full, "z", 100, 100, priority="100", **ON)
+    full.wait(1)
+    assert limits(full, "z") == (400, 400) and fits(full), full.history()
+
+
+@pytest.mark.parametrize("name", ["job", "late"])
+def test_a_need_of_the_lowest_priority_takes_preallocation(full, name):
+    if name == "job":
+        full.add_job(cpu_max="900m")
+    else:
+        full.serve(name, 200, {"priority": "0"}, load=0.65)
+    full.until(lambda: full.cpu(name) >= 850, 20)
+    assert fits(full) and full.cpu("b") == 200
+
+
+@pytest.mark.parametrize(
+    "target",
+    [{"cpu_limit": 1400}, {"cpu_limit": 205}, {"memory_limit": 5700}, {"cpu_limit": 900, "memory_limit": 3000}],
+)
+@pytest.mark.parametrize("paused", [False, True])
+def test_a_manual_action_and_its_dry_run_are_not_refused(full, target, paused):
+    full.publish(ScalingControl(paused=paused))
+    wanted = Limits(**target)
+    asked = {"requested_cpu": wanted.cpu_limit, "requested_memory": wanted.memory_limit}
+    full.publish(ValidateRequest(id="ask", node=NODE, workload_id="c", **asked))
+    assert (full.all(ValidateReply)[-1].allowed, full.all(ValidateReply)[-1].takes_preallocated) == (True, True)
+    for dry_run in (True, False):
+        action = {"node": NODE, "workload_id": "c", "target": wanted, "cause": Cause(type=CauseType.CLI)}
+        full.publish(ScalingAction(action_id=f"by-hand-{dry_run}", dry_run=dry_run, **action))
+        full.wait(1)
+        assert [one.outcome for one in full.all(ScalingStatus) if one.action_id == f"by-hand-{dry_run}"][
+            -1
+        ] == "COMPLETED"
+    assert fits(full)
+
+
+def test_what_does_not_fit_even_then_is_refused_and_moves_nothing(full):
+    began = full.seconds
+    full.scale("c", cpu_limit=1500)
+    full.wait(2)
+    refusal = full.all(ScalingStatus, "c")[-1]
+    assert refusal.outcome == "REJECTED" and "1200m of that is only preallocated" in refusal.message
+    assert scaled_since(full, began) == {"c"}
+
+
+def test_memory_in_use_is_never_taken(full):
+    use(full, "b", 2000)
+    full.wait(2)
+    add(full, "new", 100, 3500)
+    full.wait(2)
+    assert full.memory("b") >= 2000 + 32 and full.memory("a") < 3200 and fits(full), full.history()
+
+
+def test_cpu_in_use_is_a_need_and_others_are_lowered_instead(make):
+    car = make()
+    busy, _ = car.serve("z", 200, ON, load=0.02), car.serve("a", 200, ON, load=0.02)
+    car.wait(4)
+    busy.load = 0.5
+    car.wait(1.5)
+    add(car, "new", 700, 100)
+    car.wait(5)
+    assert car.cpu("z") >= 550 and car.cpu("a") <= 550 and busy.late_s() == 0, car.history()
+    assert 600 < car.plan("z").peak_need < 800
+
+
+def test_memory_that_grows_beside_holders_is_raised_in_time(full):
+    add(full, "grows", 100, 128, **{"class": "service"})
+    for step in range(24):
+        use(full, "grows", used := 64 + 15 * step)
+        assert used < full.memory("grows")
+        full.wait(0.5)
+    assert full.memory("grows") == 512 and fits(full)
+
+
+@pytest.mark.parametrize(("cpu", "labels"), [(200, {}), (200, {"cpu_max": "700m"}), (400, {})])
+def test_a_hung_service_loses_its_preallocated_cpu_until_it_recovers(make, cpu, labels):
+    car = make()
+    web = car.serve("web", cpu, {**ON, **labels}, load=0.02)
+    car.wait(4)
+    target = car.cpu("web")
+    web.load, car.latency["web"] = 3, 5000
+    car.until(lambda: car.cpu("web") == cpu, 65)
+    car.wait(30)
+    plan = car.plan("web")
+    assert limits(car, "web") == (cpu, 1024) and "likely hung" in plan.attention and plan.peak_need is None
+    assert plan.not_preallocated == "more CPU did not help it"
+    assert all(one.action_id for one in car.all(PerfEffect))
+    web.load = 0.02
+    del car.latency["web"]
+    car.until(lambda: car.cpu("web") == target, 30)
+
+
+def test_a_service_that_is_late_for_another_reason_keeps_the_cpu_that_it_uses(car):
+    car.runtime.services["web"].load, car.latency["web"] = 0.4, 900
+    car.wait(70)
+    assert car.cpu("web") == 800
+
+
+@pytest.mark.parametrize(("most", "step"), [(1024, 8), (1024, 90), (400, 8), (4000, 40)])
+def test_a_leak_is_reported_before_it_reaches_its_maximum(make, most, step):
+    car = make()
+    add(car, "leak", 200, 256, memory_max=f"{most}Mi", **ON)
+    for used in range(100, round(most * 0.95), step):
+        use(car, "leak", used)
+        car.wait(1)
+    assert "likely a memory leak" in car.plan("leak").attention and car.memory("leak") == most
+
+
+def test_a_memory_peak_is_no_leak(car):
+    for used in (*range(100, 600, 50), 100, 300, 600, 100):
+        use(car, "web", used)
+        car.wait(1)
+    assert not any(one.attention for one in car.all(WorkloadDemand))
+
+
+def test_members_of_a_pod_stay_below_its_limit_together(make):
+    car = make()
+    for name in "ab":
+        add(car, name, 200, 256)
+        car.runtime._named(name).parents = (Parent(id="/pod", limits=Limits(memory_limit=1500)),)
+    car.changed()
+    car.settings = car.settings.model_copy(update={"policy": Settings(policy=[{"preallocate": True}]).policy})
+    car.restart_policy_manager()
+    car.wait(20)
+    assert (car.memory("a"), car.memory("b")) == (1024, 475) and len(car.actions("b")) == 1
+    assert "its pod" in car.plan("b").not_preallocated
+
+
+def test_a_mode_bounds_it_and_a_pause_hands_out_nothing(car):
+    car.enter("hot")
+    car.wait(1)
+    assert car.cpu("web") == 500
+    car.publish(ScalingControl(paused=True))
+    car.enter(None)
+    car.wait(10)
+    assert car.cpu("web") == 500 and "paused" in car.plan("web").not_preallocated
+    car.publish(ScalingControl(paused=False))
+    car.until(lambda: car.cpu("web") == 800, 1)
+
+
+def release(car):
+    car.publish(Cleared(ResourceState, {"node": NODE, "workload_id": "web"}))
+
+
+def lose_journal_and_plans(car):
+    del car.retained[f"scaling/demand/{NODE}/web"]
+    car.restart_policy_manager(loses_journal=True)
+
+
+def returns_after_its_hold(car):
+    car.runtime.stop("web")
+    car.changed()
+    car.idle(310)
+    car.runtime.restart("web")
+    car.changed()
+
+
+@pytest.mark.parametrize(
+    "event",
+    [
+        release,
+        lambda car: car.restart_policy_manager(away_s=3600),
+        lambda car: car.restart_policy_manager(loses_journal=True),
+        lose_journal_and_plans,
+        lambda car: (release(car), car.wait(1), lose_journal_and_plans(car)),
+        lambda car: (car.runtime.restart("web"), car.changed()),
+        returns_after_its_hold,
+    ],
+    ids=["release", "restart", "lost journal", "lost plans too", "all lost", "restart of web", "long absence"],
+)
+def test_it_never_becomes_a_baseline_or_a_need_and_switching_it_off_returns_the_limits(car, event):
+    event(car)
+    car.wait(12)
+    assert limits(car, "web") == (800, 1024), car.history()
+    assert car.plan("web").baseline == car.plan("web").demand == Limits(cpu_limit=200, memory_limit=256)
+    car.enter("plain")
+    car.wait(1)
+    assert limits(car, "web") == (200, 256) and car.plan("web") is None, car.history()
+
+
+@pytest.mark.parametrize("labels", [{"class": "service"}, {**ON, "observe": "true"}])
+def test_a_new_container_without_the_switch_or_with_observe_gives_it_back(car, labels):
+    car.runtime.remove("web")
+    add(car, "web", 200, 256, **labels)
+    car.wait(3)
+    assert limits(car, "web") == (200, 256), car.history()
+
+
+def test_switching_it_off_leaves_the_memory_that_is_in_use(car):
+    use(car, "web", 500)
+    car.wait(2)
+    car.enter("plain")
+    car.wait(30)
+    assert car.changes("web", "memory_limit") == [1024, 688]
+
+
+def test_a_limit_by_hand_is_the_new_baseline(car):
+    car.scale("web", cpu_limit=300)
+    car.wait(7)
+    assert (car.cpu("web"), car.plan("web").baseline.cpu_limit) == (1200, 300)
+
+
+def test_overcommit_lets_more_targets_fit(make):
+    car = make(resource_manager={"overcommit": {"cpu": 2.0}}, policy_manager={"preallocate": "cpu"})
+    for name in "abcd":
+        car.serve(name, 200)
+    car.wait(2)
+    assert [car.cpu(name) for name in "abcd"] == [800] * 4
