@@ -152,3 +152,18 @@ def test_a_lender_that_is_killed_gets_memory_as_well_as_its_cpu(vehicle):
     event = {"event_id": "e", "episode_id": "p", "node": NODE, "workload_id": "sleeper", "usage": Amount()}
     vehicle.publish(PerfDegraded(**event, limits=vehicle.runtime.limits_of("sleeper"), strain=Strain(oom_kills=1)))
     vehicle.until(lambda: (vehicle.cpu("sleeper"), vehicle.memory("sleeper")) == (800, 512), 1)
+
+
+def test_a_lender_that_was_helped_once_lends_again_after_a_minute(queues):
+    car = queues()
+    lender = car.serve("lender", 600, {"lend": "true"}, load=0.7, threads=2)
+    urgent = car.serve("urgent", 400, {"priority": "100"}, load=0.02, threads=2)
+    car.wait(15)
+    assert car.plan("lender").peak_need > 800
+    lender.load = 0.0
+    car.wait(70)
+    assert car.cpu("lender") > 800
+    urgent.load = 1.2
+    car.until(lambda: car.cpu("urgent") >= 1400, 4)
+    lender.load = 0.5
+    car.until(lambda: car.cpu("lender") >= 600, 2)

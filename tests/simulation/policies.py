@@ -1,4 +1,7 @@
-"""Boosts, modes, loans and priorities together. In the end every container has limits that its owner chose."""
+"""Boosts, modes, loans, preallocation and priorities together.
+
+In the end every container has the limits that its owner chose, and any preallocation on top fits its node.
+"""
 
 from random import Random
 
@@ -6,7 +9,7 @@ from components.common.settings import MonitoringSettings, PolicySettings, Start
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.enums import SyncState
-from schemas.limits import Amount, Limits
+from schemas.limits import ROOMS, Amount, Limits
 from schemas.scaling import VehicleMode
 from tests.simulation.background import JOB
 from tests.simulation.bus import once
@@ -26,6 +29,7 @@ class Policies:
         everything = rng.random() < 0.2
         drawn = (not system.staged and (everything or rng.random() < 0.2) for _ in range(4))
         self.has_modes, self.lends, self._boosts, self._ranks = drawn
+        self.preallocates = not system.staged and Random(f"preallocation {system.world.seed}").random() < 0.3
         self.mode = None
         self.forgotten = False
         """Whether a database was lost, or a state forged. Then extra may have become a workload's own."""
@@ -37,6 +41,7 @@ class Policies:
                 workload=name,
                 mode=mode,
                 lend=self.lends,
+                preallocate=self.preallocates,
                 priority=priority if self._ranks else 50,
                 startup=BOOST if self._boosts and name != "*" else None,
                 restore_after_s=RESTORE_AFTER_S,
@@ -103,8 +108,23 @@ class Policies:
             plan = self._plan(node, name)
             lacks = plan is not None and (plan.demand.cpu_limit or 0) > cpu + free
             cpu = min(cpu, record.borrows_above or cpu)
+            if plan is not None and plan.preallocated is not None:
+                yield from self._unfit(plan, truth.limits)
+                cpu = plan.given.cpu_limit - plan.preallocated.cpu
             if cpu not in (most, least, *self._chosen(node, truth)) and not (lacks or self.forgotten):
                 yield f"22: {node}/{name} has {cpu}m, which nobody chose; its plan: {plan}"
+
+    def _unfit(self, plan, limits):
+        """Preallocated limits that exceed their target, or that the node has no room for."""
+        kept = self._system.broker.retained[f"resources/capacity/{plan.node}"][1]
+        capacity = once(kept.topic, kept.payload)
+        for name, kind in ROOMS.items():
+            if kind.room(plan.preallocated) <= kind.rounding(limits.number(name) or 0):
+                continue
+            if kind.exceeds(limits.number(name), plan.preallocation_target.number(name) or 0):
+                yield f"23: {plan.node}/{plan.workload_id} has {limits}, more than its target; its plan: {plan}"
+            if kind.exceeds(kind.room(capacity.allocated), kind.room(capacity.grantable)):
+                yield f"23: {plan.node}/{plan.workload_id} holds preallocation that does not fit: {capacity}"
 
     def _plan(self, node, name):
         kept = self._system.broker.retained.get(f"scaling/demand/{node}/{name}")
