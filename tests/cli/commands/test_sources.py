@@ -5,6 +5,7 @@ import json
 import pytest
 
 from components.common.settings import load_settings
+from components.common.source_settings import DEFAULT_PORTS
 from tests.cli.system import NODE, configuration, until
 from tests.metrics_adapter.endpoint import ok, serving
 
@@ -66,6 +67,7 @@ def test_each_source_shows_its_value_or_its_error(tmp_path):
             until(lambda: "value" in listed().get("sim-1", {}), "a value")
             until(lambda: "error" in listed()["sim-2"], "an error")
             found, table = listed(), settings.cli("sources", "--workload", "sim-2").stdout
+            named = settings.cli("sources", "sim-2").stdout
             whole = settings.cli("sources").stdout
             assert child.end() == 0
     assert (found["sim-1"]["node"], found["sim-1"]["value"]) == (NODE, 7)
@@ -73,3 +75,10 @@ def test_each_source_shows_its_value_or_its_error(tmp_path):
     assert "value of go_goroutines" in whole
     assert "no container named typo" in found["typo"]["error"]
     assert "no metric go_routines, but go_goroutines" in table and "sim-1" not in table
+    assert "no metric go_routines" in named and "sim-1" not in named
+
+
+def test_a_name_that_no_workload_has_is_still_read_as_a_host(tmp_path, monkeypatch):
+    with serving(ok(PAGE)) as (url, _):
+        monkeypatch.setitem(DEFAULT_PORTS, "http", int(url.rpartition(":")[2]))
+        assert "go_goroutines" in configuration(tmp_path).cli("sources", "localhost").stdout

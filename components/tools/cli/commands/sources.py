@@ -21,6 +21,7 @@ from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.options import Configured, Json, Scope
 from components.tools.cli.screen import ago, console, printable, show_table
+from schemas.message import is_name
 from schemas.node import ContainerReport, NodeSnapshot
 from schemas.operations import ComponentStatus
 from schemas.sources import NodeSources, SourceStatus
@@ -31,18 +32,24 @@ _NONE = "no sources; give a container the label piriscale.probe=:PORT/PATH, or t
 
 def sources(
     settings: Configured,
-    url: Annotated[str | None, typer.Argument(help="List the metrics there, and print a [[source]].")] = None,
+    url: Annotated[
+        str | None,
+        typer.Argument(
+            metavar="[URL|WORKLOAD]",
+            help="A URL: list the metrics there, and print a [[source]]. A name: only this workload.",
+        ),
+    ] = None,
     node: Scope = None,
     workload: Scope = None,
     as_json: Json = False,
     ca_file: Annotated[Path | None, typer.Option(help="The CA of an https URL.")] = None,
 ) -> None:
     """Show where metrics are read, or what a URL offers."""
-    if url is not None:
+    nodes = None if url is None or workload or ca_file else _nodes_with(url, settings)
+    if url is not None and nodes is None:
         _show_offers(url, workload or "CONTAINER", ca_file, as_json=as_json)
         return
-    with Session(settings.broker, subscriptions_to(NodeSources, NodeSnapshot, ComponentStatus)) as session:
-        nodes = _Nodes([delivery.decoded for delivery in session.retained()])
+    nodes, workload = nodes or _read_nodes(settings), workload or url
     rows = [
         (name, source)
         for name, source in nodes.sources(settings)
@@ -90,6 +97,12 @@ class _Nodes:
             )
             yield entry.node or "", status.model_copy(update={"workload_id": entry.workload})  # may be a pattern
 
+    def knows(self, workload: str) -> bool:
+        """Whether a container or a source has this name."""
+        containers = (one for snapshot in self._snapshots.values() for one in snapshot.containers)
+        sourced = (one for report in self._reports.values() for one in report.sources)
+        return workload in {one.workload_id for one in containers} | {one.workload_id for one in sourced}
+
     def warnings(self, only: str | None) -> Iterator[str]:
         """Why the list may not be whole."""
         for node in sorted(self._snapshots.keys() | self._reports.keys()):
@@ -109,6 +122,22 @@ class _Nodes:
             running = {one.workload_id: one for one in snapshot.containers if one.running}
             names = workloads_of(entry, snapshot.node, running, aliases)
             yield from ((name, running[name]) for name in names if name in running)
+
+
+def _read_nodes(settings: Settings) -> _Nodes:
+    with Session(settings.broker, subscriptions_to(NodeSources, NodeSnapshot, ComponentStatus)) as session:
+        return _Nodes([delivery.decoded for delivery in session.retained()])
+
+
+def _nodes_with(name: str, settings: Settings) -> _Nodes | None:
+    """The nodes, if `name` is a workload's. None: it is a URL, which may be a bare host, and needs no broker."""
+    if not is_name(name):
+        return None
+    try:
+        nodes = _read_nodes(settings)
+    except CliError:
+        return None
+    return nodes if nodes.knows(name) or any(entry.workload == name for entry in settings.source) else None
 
 
 def _why_unread(entry: SourceSettings, containers: dict[str, ContainerReport]) -> dict[str, Any]:
@@ -133,6 +162,7 @@ def _row(node: str, source: SourceStatus) -> tuple[str | Text, ...]:
 
 
 def _show_offers(url: str, workload: str, ca_file: Path | None, *, as_json: bool) -> None:
+    nor = ". No workload of this name was found either" if is_name(url) else ""
     if "://" not in url:
         url = f"http://{'127.0.0.1' if url.startswith(':') else ''}{url}"
     if ca_file and not url.lower().startswith("https://"):
@@ -141,7 +171,7 @@ def _show_offers(url: str, workload: str, ca_file: Path | None, *, as_json: bool
         answer = get(check_url(url), TIMEOUT_S, ca_file)
         offers, keys, remark = offers_of(url, answer.content())
     except SourceError as error:
-        raise CliError(printable(f"{url}: {error}")) from error
+        raise CliError(printable(f"{url}: {error}{nor}")) from error
     except ValueError as error:
         raise UsageError(f"URL: {error}") from error
     entry: dict[str, Any] = {"workload": workload, **keys}
