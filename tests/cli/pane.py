@@ -93,12 +93,14 @@ class Pane:
 
 
 @contextmanager
-def watching(settings: Configuration, width: int = 80, height: int = 24, within: str = "") -> Iterator[Pane]:
+def watching(
+    settings: Configuration, width: int = 80, height: int = 24, within: str = "", *, workload: str = ""
+) -> Iterator[Pane]:
     """`piriscale watch`, started by the command `within` in a terminal of this size, when it is live."""
     require(shutil.which("tmux") is not None, "tmux (apt-get install tmux)")
     pane = Pane(width, height, {"PIRISCALE_CONFIG": str(settings.path), "PS1": "$ "})
     try:
-        command = shlex.join([sys.executable, "-c", PROGRAM, "watch"])
+        command = shlex.join([sys.executable, "-c", PROGRAM, "watch", *workload.split()])
         pane.type(f"COLUMNS=60 {within} {command}; echo {LEFT} $?")
         pane.press("Enter")
         pane.wait("● live")

@@ -3,6 +3,7 @@
 import pytest
 
 from components.common.http_settings import FormUse
+from components.common.labels import own_policy
 from components.tools.cli.commands.status import Selection
 from components.tools.cli.watch.texts import cells, facts, node_list
 from components.tools.dashboard.picture import sections_of
@@ -14,7 +15,7 @@ from components.tools.overview.timeline import Timelines
 from schemas.enums import ActionOutcome, Phase, Reason
 from schemas.limits import Amount
 from tests.cli.commands.test_status import printed
-from tests.cli.fleet import NOW_MS, capacity, picture
+from tests.cli.fleet import NOW_MS, capacity, picture, well
 from tests.overview.shared_node import NODE, demand, full_of_preallocation, holds, preallocating
 
 GOT_NONE = "no CPU or memory is preallocated for cache; no CPU is preallocated for db"
@@ -34,6 +35,7 @@ def test_status_shows_what_can_be_reclaimed_and_who_got_none_and_all_is_well(wid
 
     assert lines[0] == "✓ all is well"
     assert f"reclaimable (preallocated): 1.5 CPU, 3 GiB · {GOT_NONE}" in text
+    assert "20 MiB of 2 GiB" in text, "a small use is not rounded to nothing beside a large limit"
     assert "preallocated 1.5 CPU, 1.5 GiB" in text and "preallocated 1.5 GiB, no CPU preallocated" in text
     assert ("the target is 2 CPU, 2 GiB; the node has no free CPU" in text) == wide
 
@@ -90,3 +92,11 @@ def test_a_preallocation_that_waits_or_is_refused_is_no_warning():
     refused = final.model_copy(update={"outcome": ActionOutcome.REJECTED, "reason": Reason.INSUFFICIENT_CPU})
     assert picture([action, refused]).events[-1].level is Level.QUIET
     assert page_rows([action, refused])[0]["level"] is Level.QUIET
+
+
+def test_an_unreadable_label_is_reported_with_its_remedy():
+    labels = own_policy({"piriscale.preallocate": "all"})
+    (need,) = attention(picture([*well(NODE), holds("web", 500).model_copy(update={"policy": labels})]))
+    assert need.text.endswith(
+        """piriscale.preallocate cannot be read: 'all' counts as off; write "true", "false", "cpu" or "memory\""""
+    )

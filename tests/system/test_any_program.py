@@ -166,7 +166,7 @@ def test_status_and_why_tell_of_an_ffmpeg_that_starves(system, podman):
         assert (
             status.exit_code == 0 and "all is well" not in status.stdout and "nothing watches it" in status.stdout
         )
-        assert "throttled in" in " ".join(why["text"]) and why["remedy"]["paste"].endswith("class=service")
+        assert "throttled in" in " ".join(why["text"]) and why["text"][-1].endswith("class=service")
         assert box.quota_and_period[0] == 5000, "no released label begins to scale"
 
 

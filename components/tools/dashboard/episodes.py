@@ -50,7 +50,7 @@ def _row(episode: Episode) -> Document:
         "node": episode.node,
         "workload": episode.workload_id,
         "since": episode.since,
-        "level": _LEVELS.get(episode.state, Level.QUIET),
+        "level": Level.BAD if episode.killed else _LEVELS.get(episode.state, Level.QUIET),
         "text": f"{how_long(episode)} · {cause_of(episode)}",
         "lines": list(lines_of(episode)),
     }

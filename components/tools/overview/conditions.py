@@ -32,6 +32,7 @@ WAITS_LONG_MS: Final = 5_000
 """An action that waits longer needs attention."""
 
 DEGRADED: Final = "degraded"
+NODE_LOST: Final = "node lost"
 KILLS: Final = "kills"
 """The kind of the remark on OOM kills. It comes before everything else that is said about a workload."""
 ABSENCES: Final[dict[Reason | None, str]] = {Reason.NOT_RUNNING: "stopped", Reason.UNKNOWN_WORKLOAD: "gone"}
@@ -86,7 +87,7 @@ def condition_of(overview: Overview, key: Key, now_ms: int) -> Condition:
     managed = state.desired is not None or state.generation > 0
     agent = overview.components.get((Role.NODE_AGENT, key[0]))
     if agent is None or away(agent):
-        return Condition("node lost", Level.WARN if managed else Level.QUIET, in_force=False)
+        return Condition(NODE_LOST, Level.WARN if managed else Level.QUIET, in_force=False)
     if absence := overview.measures.absence_of(key) or (
         ABSENCES.get(state.reason) if state.actual is None else ""
     ):

@@ -8,6 +8,7 @@ from components.common.presence import away
 from components.tools.overview.conditions import (
     DEGRADED,
     KILLS,
+    NODE_LOST,
     Condition,
     Remark,
     condition_of,
@@ -219,7 +220,7 @@ def _chart(overview: Overview, key: Key) -> str:
 def _plain_state(overview: Overview, key: Key, condition: Condition, *, has_remarks: bool) -> str:
     if overview.ended_by_oom_kill(key):
         return "OOM-killed"
-    if overview.has_oom_kills(key):
+    if overview.has_oom_kills(key) and condition.word != NODE_LOST:
         return "OOM kills"
     if condition.word == DEGRADED:
         service = key in overview.health and overview.health[key].watched_by == WatchedBy.KERNEL
@@ -259,4 +260,9 @@ def _used(kind: Kind, usage: Amount | None, limit: int | None) -> Part:
     if usage is None:
         return Part("–" if limit is None else f"? of {kind.plain(limit)}")
     used = kind.room(usage)
-    return Part(kind.portion(used, limit), used / limit) if limit else Part(kind.plain(used))
+    if not limit:
+        return Part(kind.plain(used))
+    text = kind.portion(used, limit)
+    if used and text.startswith("0 of"):  # in the unit of a much larger limit, it was rounded to nothing
+        text = f"{kind.plain(used)} of {kind.plain(limit)}"
+    return Part(text, used / limit)

@@ -255,3 +255,11 @@ def test_without_a_broker_it_says_so_and_leaves_the_terminal_alone(tmp_path: Pat
     assert result.exit_code == 1
     assert "piriscale up" in result.stderr
     assert "\x1b" not in result.stdout
+
+
+def test_a_bare_name_opens_that_workload(system: Configuration) -> None:
+    with watching(system, workload="sim-2") as pane:
+        pane.wait("● live sim-2 · hpc-1")
+        pane.wait("extra    none")
+        pane.press("Escape")
+        pane.wait("· 3 workloads")

@@ -14,9 +14,9 @@ from rich.text import Text
 from components.common.presence import away
 from components.common.settings import Settings
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
-from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, UsageError
+from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK
 from components.tools.cli.journals import add_journals
-from components.tools.cli.options import Configured, Json, Needs, Scope
+from components.tools.cli.options import Configured, Json, Needs, OneWorkload, Scope, one_workload
 from components.tools.cli.policies import model_warnings, show_policies
 from components.tools.cli.screen import ROOM_HEADS, STYLE_OF_LEVEL, ago, console, printable, show_table, styled
 from components.tools.overview.attention import Need, all_clear, attention, grouped, notes
@@ -39,8 +39,6 @@ WORKLOADS_MAX: Final = 30
 MEASURED_WITHIN_S: Final = 1.2
 """Agents measure every second, by default."""
 
-OnlyWorkload = Annotated[str | None, typer.Argument(metavar="[WORKLOAD]", help="Only this one; as --workload.")]
-
 
 @dataclass(frozen=True, kw_only=True)
 class Selection:
@@ -60,7 +58,7 @@ class Selection:
 
 def status(
     settings: Configured,
-    name: OnlyWorkload = None,
+    name: OneWorkload = None,
     *,
     node: Scope = None,
     workload: Scope = None,
@@ -72,9 +70,7 @@ def status(
 
     Exit code 1 when something needs attention; with --json it is 0.
     """
-    if name and workload and name != workload:
-        raise UsageError(f"two workloads are named, {name} and {workload}; name only one")
-    workload = name or workload
+    workload = one_workload(name, workload)
     topics = subscriptions_to(*RETAINED, ScalingStatus, DeadLetter)
     with Session(settings.broker, (*topics, *subscriptions_to(ContainerMetrics, NodeMetrics, qos=0))) as session:
         overview = session.overview()

@@ -10,13 +10,13 @@ import json
 import os
 import sys
 from datetime import UTC, datetime
-from typing import Annotated, Final, NoReturn
+from typing import Final, NoReturn
 
 import typer
 
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.errors import EXIT_OK
-from components.tools.cli.options import Configured, Json
+from components.tools.cli.options import Configured, Json, OneWorkload, Scope, one_workload
 from components.tools.cli.screen import printable
 from components.tools.cli.watch.live import LiveOverview
 from components.tools.overview.attention import CONNECTION, Need, all_clear, attention, notes
@@ -27,16 +27,13 @@ JUDGE_EVERY_S: Final = 1.0
 """How often it checks what needs attention, even if no message comes."""
 
 
-def watch(
-    settings: Configured,
-    workload: Annotated[str | None, typer.Argument(help="Only this one.")] = None,
-    as_json: Json = False,
-) -> int:
+def watch(settings: Configured, name: OneWorkload = None, workload: Scope = None, as_json: Json = False) -> int:
     """Watch the whole system live.
 
     Workloads in need come first. The last line shows the keys. Without a terminal, or with --json, it prints one
     line for each change.
     """
+    workload = one_workload(name, workload)
     with (
         Session(settings.broker, subscriptions_to(*SUBSCRIBED)) as session,
         contextlib.suppress(KeyboardInterrupt),
@@ -49,8 +46,8 @@ def watch(
             follow_lines(live, workload, as_json=as_json)
         from components.tools.cli.watch.app import WatchApp  # takes half a second
 
-        for name in ("COLUMNS", "LINES"):  # exported by some shells; they would hide the window's real size
-            os.environ.pop(name, None)
+        for variable in ("COLUMNS", "LINES"):  # some shells export them, which hides the real size
+            os.environ.pop(variable, None)
         app = WatchApp(live, workload)
         if failure := app.run():
             raise failure

@@ -14,7 +14,8 @@ export function drawAttention() {
   setText(byId('well'), `✓ ${clear.replace('`piriscale status` has', 'there are')}`);
   show(byId('well'), !items.length);
   keyed(byId('need-list'), items, (item) => item.key, makeNeed, updateNeed);
-  keyed(byId('note-list'), notes, (item) => item.key, makeNeed, updateNeed);
+  const noted = notes.map((item) => ({ ...item, text: `note: ${item.text}` }));
+  keyed(byId('note-list'), noted, (item) => item.key, makeNeed, updateNeed);
 }
 
 /** A line; of a workload it leads there, one that stands for many opens. */

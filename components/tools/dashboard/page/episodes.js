@@ -52,7 +52,7 @@ function update(made, row) {
   set(made.element, 'data-level', row.level);
   setText(made.text, ` · ${row.text}`);
   setText(made.when, WHEN.format(Math.min(row.since, LATEST_MS)));
-  keyed(made.lines, row.lines, ([label]) => label, makeLine, (line, [, text]) => setText(line.text, text));
+  keyed(made.lines, row.lines.map((line, place) => [...line, place]), ([label, , place]) => `${place} ${label}`, makeLine, (line, [, text]) => setText(line.text, text));
 }
 
 function makeLine([label]) {
