@@ -3,9 +3,10 @@
 from dataclasses import replace
 from typing import Final
 
+from components.common.by_hand import RESTORE_ID
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.fleet import Foreign, Refused, Workload
-from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Record
+from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Account, Record
 from components.policy_manager.output.exposition import EVENT_TO_VERIFIED
 from components.policy_manager.output.messages import action_id_of, identity_of
 from components.policy_manager.rules import episodes
@@ -141,6 +142,29 @@ def _by_hand(workload: Workload, status: ScalingStatus, work: Work) -> None:
     elif status.outcome is ActionOutcome.COMPLETED and (status.generation or 0) > workload.record.generation:
         workload.refusals = {}
         names, record = (status.target or Limits()).by_name, workload.record
-        work.edit(
-            workload, replace(record.without(names), headroom=None if CPU_LIMIT in names else record.headroom)
+        if status.action_id.startswith(RESTORE_ID):
+            record = _restored(workload, status, work.at)
+        else:
+            record = replace(record.without(names), headroom=None if CPU_LIMIT in names else record.headroom)
+        work.edit(workload, record)
+
+
+def _restored(workload: Workload, status: ScalingStatus, at: float) -> Record:
+    """The record after `piriscale restore` has undone a change, as if PolicyManager had done so itself.
+
+    The baseline, whether a person set it, and the remembered peaks stay. So scaling goes on as before the pause.
+    """
+    accounts = {}
+    for name, limit in (status.target or Limits()).numbers.items():
+        old = workload.record.accounts.get(name) or Account(baseline=limit, given=limit, need=limit)
+        need = max(old.baseline, min(old.need, limit))
+        accounts[name] = Account(
+            baseline=old.baseline,
+            by_hand=old.by_hand,
+            given=limit,
+            need=need,
+            cause=CauseType.RESTORE,
+            preallocated=old.preallocated and limit > old.baseline,
         )
+    record = workload.valid_record(at).without(accounts).with_accounts(**accounts)
+    return replace(record, generation=status.generation or 0, ended_at=at)
