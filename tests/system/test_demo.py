@@ -72,7 +72,7 @@ def folder() -> "Path":
 @pytest.mark.parametrize(
     "simulated", [pytest.param(False, marks=pytest.mark.alone), True], ids=["podman", "simulated"]
 )
-def test_the_demo_is_late_in_its_first_peak_and_ready_for_the_second(folder: Path, simulated: bool) -> None:
+def test_the_demo_cures_a_cpu_peak_and_survives_a_memory_peak(folder: Path, simulated: bool) -> None:
     require(has_mosquitto(), "mosquitto")
     require(simulated or missing() is None, missing() or "")
     demo = start(folder, "--json", *(["--simulated"] if simulated else []))
@@ -94,6 +94,11 @@ def test_the_demo_is_late_in_its_first_peak_and_ready_for_the_second(folder: Pat
     assert told["again"]["cpu_limit"] > told["before"]["cpu_limit"], "it is ready when the second peak begins"
     assert told["again"]["latency_ms_p50"] < told["threshold_ms"]
     assert told["job"]["borrowed"] > 0
+    peak = told["memory_peak"]
+    assert peak["plain"]["memory_limit"] == peak["created_mib"] < peak["peak_mib"]
+    assert peak["preallocated"]["memory_limit"] == 4 * peak["created_mib"]
+    assert (peak["preallocated"]["survived"], peak["plain"]["survived"]) == (True, False)
+    assert ("would be OOM-killed" if simulated else "was OOM-killed") in err
     assert left_behind(folder) == []
     folder.rmdir()
 

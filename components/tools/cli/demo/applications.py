@@ -1,4 +1,4 @@
-"""What the demo starts: a slow service and a job, in real containers or simulated, and child processes."""
+"""What the demo starts: a slow service, a job and two twins, real or simulated, and child processes."""
 
 import contextlib
 import os
@@ -10,8 +10,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from components.node_agent.simulated import TOTAL_MIN
+from components.node_agent.simulated import AT_FIRST, TOTAL_MIN
 from components.tools.cli.demo.private_podman import PrivatePodman, PrivatePodmanError, missing
+from components.tools.cli.demo.twins import SIMULATED_TWINS, Twins, start_twins
 from components.tools.cli.errors import CliError
 from schemas.limits import Limits
 
@@ -38,7 +39,7 @@ class Application:
     workload: str
     job: str
     total: int
-    """The node's CPU, millicores."""
+    """The node's CPU without that of the twins, millicores."""
     capacity: int
     """The part of it that the two may have. So the job fills any machine with one thread."""
     runtime: str
@@ -47,6 +48,7 @@ class Application:
     """The lines of [node_agent] that lead the agent to it."""
     request: Callable[[int, Limits], Response]
     """One request. It gets its CPU time in ms, and the limits that piriscale reports. Raises OSError."""
+    twins: Twins
 
 
 def _request_simulated(cpu_ms: int, reported: Limits) -> Response:
@@ -57,17 +59,18 @@ def _request_simulated(cpu_ms: int, reported: Limits) -> Response:
 SIMULATED: Final = Application(
     workload="sim-1",
     job="sim-2",
-    total=TOTAL_MIN.cpu,
+    total=TOTAL_MIN.cpu - 2 * AT_FIRST.cpu,
     capacity=1000,
     runtime="simulated: no container, no kernel",
-    agent='runtime = "simulated"\nsimulated_containers = 2',
+    agent=f'runtime = "simulated"\nsimulated_containers = 4\ncapacity = {{ cpu = "{TOTAL_MIN.cpu}m" }}',
     request=_request_simulated,
+    twins=SIMULATED_TWINS,
 )
 
 
 @contextlib.contextmanager
 def contained(folder: Path) -> Iterator[Application]:
-    """A service that does real work and a busy loop, in containers of a Podman of its own. Raises CliError."""
+    """A service that does real work, a busy loop and the twins, in a Podman of its own. Raises CliError."""
     lack = missing() or (None if Path(PYTHON).exists() else f"{PYTHON} (apt-get install python3)")
     if lack is not None:
         raise CliError(f"the demo needs {lack}; without it: compose/demo --simulated")
@@ -81,10 +84,13 @@ def contained(folder: Path) -> Iterator[Application]:
                 name, *command, cpus=CREATED_MILLICORES / 1000, memory_mib=64, options=("--network=host", *mounts)
             )
             podman.run(job, "sh", "-c", "while :; do :; done", cpus=CREATED_MILLICORES / 1000, memory_mib=64)
+            twins = start_twins(podman)
             runtime = f"podman {podman.command('version', '--format', '{{.Client.Version}}')}"
             try:
                 agent = f'podman_url = "{podman.url}"'
-                yield Application(name, job, total, 1000, runtime, agent, lambda cpu_ms, _: _request(port, cpu_ms))
+                yield Application(
+                    name, job, total, 1000, runtime, agent, lambda cpu_ms, _: _request(port, cpu_ms), twins
+                )
             except CliError as error:
                 raise CliError(f"{error}\n{podman.command('logs', name)}".rstrip()) from error
     except PrivatePodmanError as error:
