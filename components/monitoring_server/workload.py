@@ -58,7 +58,6 @@ class Workload:
         self.app: dict[str, tuple[float, float]] = {}
         """The application's newest measures by name, each with its arrival time in monotonic seconds."""
         self.app_at = NEVER
-        self._stated = StatedLatency()
         self.outstanding = 0
         """The number of its events that have no outcome yet."""
         self._rate_limited_until = NEVER
@@ -89,6 +88,8 @@ class Workload:
         self.changed_at = self.acted_at = NEVER
         """When the workload's limits last changed; when they did, or an event was raised. Monotonic seconds."""
         of_app = [one for one in rules.thresholds if one.is_app_metric]
+        latency_ms = next((one.value for one in of_app if one.metric == "latency_ms"), None)
+        self._stated = StatedLatency(latency_ms, rules.settings)
         self._paces = {one.metric: self._paces.get(one.metric) or Pace() for one in of_app}
         self.app_windows = tuple(Window(one, rules.settings, self._paces[one.metric]) for one in of_app)
         self.meters = {window: TrendMeter(window.threshold) for window in self.app_windows}

@@ -26,6 +26,14 @@ def test_fast_requests_do_not_outvote_a_slow_source():
     assert {type(one) for one in events} == {PerfDegraded}
 
 
+def test_a_healthy_source_is_not_shown_in_place_of_the_applications_latency():
+    monitor, pause = MonitorDriver(), inferred(50)
+    for _ in range(5):
+        monitor.latency(20)
+        monitor.hear(pause)
+    assert monitor.server.fleet.node("hpc-1").workloads["nav"].app["latency_ms"][0] == 20
+
+
 def test_viewers_show_the_stated_latency():
     own = AppMetrics(node="hpc-1", workload_id="nav", latency_ms=317)
     seen = picture([inferred(3), own, inferred(4)])
