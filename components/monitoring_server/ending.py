@@ -13,7 +13,7 @@ from schemas.performance import Ending, PerfState
 
 USE_AWAITED_S: Final = 2.1
 """The longest that a recovery waits for a container sample from the good time alone: two usual periods."""
-QUIET_S: Final = 0.9
+LOAD_OVER_S: Final = 0.9
 """A load has ended after so long without work: about one usual period. A fast sample fits between two requests."""
 
 
@@ -35,7 +35,7 @@ def when_calm(workload: Workload, episode: Episode, now: float) -> Ending | None
     load, good_at = episode.load, late_until(workload, episode, now)
     if load is None or load.busy_at >= good_at:
         return Ending.RECOVERED
-    if load.sampled_at >= good_at and workload.used_at - good_at >= QUIET_S:
+    if load.sampled_at >= good_at and workload.used_at - good_at >= LOAD_OVER_S:
         return Ending.LOAD_ENDED
     return None if now - min(good_at, workload.used_at) < USE_AWAITED_S else Ending.RECOVERED
 

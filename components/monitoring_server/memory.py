@@ -2,10 +2,10 @@
 
 from typing import Final
 
+from components.common.memory_forecast import reaches_limit_soon
 from components.monitoring_server.pace import NEVER
 from schemas.metrics import ContainerUse
 
-FILLS_WITHIN_S: Final = 1.0
 SHORTEST_SPAN_S: Final = 0.1
 """Samples that arrive closer together were not measured that close."""
 HEADROOM_USED: Final = 1 / 3
@@ -16,7 +16,7 @@ STEADY_S: Final = 30.0
 def fills(before: ContainerUse | None, after: ContainerUse, span_s: float, limit: int) -> bool:
     """Whether the container's memory will reach the limit within a second at its current growth rate."""
     grown = after.usage.memory - before.usage.memory if before is not None else 0
-    return grown > 0 and after.usage.memory + FILLS_WITHIN_S * grown / max(span_s, SHORTEST_SPAN_S) >= limit
+    return reaches_limit_soon(after.usage.memory, grown, max(span_s, SHORTEST_SPAN_S), limit)
 
 
 class Growth:

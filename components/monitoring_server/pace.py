@@ -15,7 +15,7 @@ FIRST_SAMPLE_S: Final = 30.0
 INTERVAL_MAX_S: Final = 300.0
 TOGETHER_S: Final = 0.03
 """Three samples in a row with this mean distance, or less, are a burst."""
-QUIET_S: Final = 0.5
+BURST_OVER_S: Final = 0.5
 """A burst ends this long after its last samples that came together."""
 BURST_MAX_S: Final = 3.0
 """A sender that keeps up a burst for longer is just fast."""
@@ -43,10 +43,10 @@ class Pace:
         gap = now - self.at
         if now - self._before <= 2 * TOGETHER_S:
             self._together_at = now
-        together = now - self._together_at <= QUIET_S
+        together = now - self._together_at <= BURST_OVER_S
         step = 0.0 if sent_s is None or self._sent_s is None else abs(sent_s - self._sent_s)
         backlog = step > 2 * gap + TOGETHER_S
-        if (together or backlog) and not (self._in_run and (gap <= QUIET_S or backlog)):
+        if (together or backlog) and not (self._in_run and (gap <= BURST_OVER_S or backlog)):
             self._run_at = self.at
         self._in_run = together or backlog
         young = now - self._run_at <= (BACKLOG_MAX_S if backlog else BURST_MAX_S)

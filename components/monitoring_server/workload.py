@@ -87,13 +87,23 @@ class Workload:
         self.last_episode: Episode | None = None
         self.changed_at = self.acted_at = NEVER
         """When the workload's limits last changed; when they did, or an event was raised. Monotonic seconds."""
+        self._saturated = False
+        self._create_windows(rules)
+        self.starving = Stretch(STARVING_S) if all(one is self.memory_window for one in self.windows) else None
+        self.greedy = Stretch(GREEDY_S) if rules.service else None
+        self._confirmation = Confirmation(rules.signs, rules.settings.stale_s) if rules.confirms else None
+        self.recent: Recent | None = None
+        """Container samples are kept only from the first bad sample on. Most workloads never have one."""
+        self._growth: Growth | None = None
+
+    def _create_windows(self, rules: Rules) -> None:
+        """Create an empty window for each threshold. The known sampling interval of a metric is kept."""
         of_app = [one for one in rules.thresholds if one.is_app_metric]
         latency_ms = next((one.value for one in of_app if one.metric == "latency_ms"), None)
         self._stated = StatedLatency(latency_ms, rules.settings)
         self._paces = {one.metric: self._paces.get(one.metric) or Pace() for one in of_app}
         self.app_windows = tuple(Window(one, rules.settings, self._paces[one.metric]) for one in of_app)
         self.meters = {window: TrendMeter(window.threshold) for window in self.app_windows}
-        self._saturated = False
         uses = {one.metric: Window(one, rules.settings) for one in rules.thresholds if one not in of_app}
         self._cpu, self._throttled, self.memory_window = uses.get(CPU), uses.get(THROTTLED), uses.get(MEMORY)
         self._uses = tuple(uses.values())
@@ -102,12 +112,6 @@ class Workload:
         self._held = HeldBack(held, rules, self._rivals) if held else None
         self._awaiting = tuple(one for one in self.windows if one is not self._cpu or CPU in rules.named)
         self._without_cpu = tuple(one for one in self._awaiting if one is not held)
-        self.starving = Stretch(STARVING_S) if all(one is self.memory_window for one in self.windows) else None
-        self.greedy = Stretch(GREEDY_S) if rules.service else None
-        self._confirmation = Confirmation(rules.signs, rules.settings.stale_s) if rules.confirms else None
-        self.recent: Recent | None = None
-        """Container samples are kept only from the first bad sample on. Most workloads never have one."""
-        self._growth: Growth | None = None
 
     @property
     def seen_at(self) -> float:

@@ -165,10 +165,18 @@ def _apply_container_report(
     if container.running and not was_running:
         work.live.retry_at.pop(key, None)
         cause = cause if cause is ReconcileCause.STARTUP else ReconcileCause.CONTAINER_START
+    _judge_container(work, record, container, cause)
+
+
+def _judge_container(
+    work: UnitOfWork, record: WorkloadRecord, container: ContainerReport, cause: ReconcileCause
+) -> None:
+    """Act on a container's report after it was merged into the record: it is unreadable, absent, or may drift."""
     unreadable = container.running and container.actual is None and not container.restarting
     unreadable = unreadable and not (container.busy or record.withheld)
-    if record.managed and unreadable and work.ledger.open_row(key) is None:
-        work.fail(record, Reason.QUERY_FAILED, f"the agent of {node} could not read the limits of {record.name}")
+    if record.managed and unreadable and work.ledger.open_row(record.key) is None:
+        text = f"the agent of {record.node} could not read the limits of {record.name}"
+        work.fail(record, Reason.QUERY_FAILED, text)
     elif not container.running and not record.dormant:
         presence.note_absent(work, record)
     else:

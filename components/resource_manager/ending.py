@@ -23,7 +23,7 @@ from components.resource_manager.records import (
 from components.resource_manager.unit_of_work import UnitOfWork
 from schemas.enums import Reason, Verdict
 from schemas.limits import ROOMS, mismatches
-from schemas.node import StatusReply, StatusRequest
+from schemas.node import ContainerReport, StatusReply, StatusRequest
 from schemas.resources import LastFailure, Reconcile
 from schemas.wording import difference
 
@@ -223,14 +223,22 @@ def judge_expired_lease(work: UnitOfWork, report: StatusReply) -> None:
         return
     if report.boot_id < work.node(report.node).boot_id or (here is not None and here.busy):
         return  # asked again until the container has settled, or the time is over
-    if here is None or not here.running:
-        text = report.message or f"{row.workload} is not running"
-        roll_back(work, record, row, report.reason or Reason.NOT_RUNNING, text)
-    elif here.actual is None:
-        text = f"its lease ended and the limits of {row.workload} cannot be read"
-        roll_back(work, record, row, Reason.QUERY_FAILED, text)
-    elif (wrong := mismatches(record.desired_limits, here.actual)) or record.generation != row.generation:
-        text = f"its lease ended: {difference(record.desired_limits, here.actual, wrong)}"
-        roll_back(work, record, row, Reason.VERIFY_FAILED, text)
+    if failure := _why_not_applied(report, here, row, record):
+        roll_back(work, record, row, failure.reason, failure.message)
     else:
         confirm_desired(work, record, (report.boot_id, report.seq))
+
+
+def _why_not_applied(
+    report: StatusReply, container: ContainerReport | None, row: ActionRow, record: WorkloadRecord
+) -> Refusal | None:
+    """Why the agent's report does not confirm an action whose lease has ended; None if it does."""
+    if container is None or not container.running:
+        return Refusal(report.reason or Reason.NOT_RUNNING, report.message or f"{row.workload} is not running")
+    if container.actual is None:
+        return Refusal(Reason.QUERY_FAILED, f"its lease ended and the limits of {row.workload} cannot be read")
+    wrong = mismatches(record.desired_limits, container.actual)
+    if wrong or record.generation != row.generation:
+        text = f"its lease ended: {difference(record.desired_limits, container.actual, wrong)}"
+        return Refusal(Reason.VERIFY_FAILED, text)
+    return None

@@ -14,7 +14,7 @@ CPU_LONGEST_S: Final = 1.0
 """Enough for a window of samples, and for the scaling that it leads to."""
 MEMORY_LONGEST_S: Final = 10.0
 """Memory is watched for longer, because running out of it kills."""
-QUIET_S: Final = 1.0
+SHORTAGE_OVER_S: Final = 1.0
 """Fast sampling ends after this long without a sign of shortage."""
 REST_S: Final = 30.0
 """The pause after the longest time."""
@@ -60,7 +60,7 @@ class FastPeriods:
         for key, period in list(self.running.items()):
             if at >= period.until:
                 self._rests_until[key] = at + REST_S
-            if at >= period.until or at - period.short_at > QUIET_S:
+            if at >= period.until or at - period.short_at > SHORTAGE_OVER_S:
                 del self.running[key]
         self._rests_until = {key: until for key, until in self._rests_until.items() if until > at}
 

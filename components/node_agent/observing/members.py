@@ -60,8 +60,8 @@ class Members:
         ports = {key: listened.get(key, frozenset()) for key in policies}
         waits = False
         for (source, endpoint), peers in _shared_sources(members, policies).items():
-            port = urlsplit(endpoint if endpoint[0].isalpha() else f"//{endpoint}").port or 0
             seen = {one.id: self._listening_ports(one) for one in peers if one.alive}
+            port = _port_of(endpoint)
             ports |= {key: ports[key] | {port} for key, found in seen.items() if found and port in found}
             owners = [one.id for one in peers if port in ports[one.id]]
             if not owners:
@@ -72,9 +72,18 @@ class Members:
                     policies[first] = with_warning(policies[first], source, text)
             for one in peers:
                 if one.id not in owners:
-                    keeps = {"latency_ms"} if source == "prometheus" and labels[one.name].probe else set()
-                    policies[one.id] = without(policies[one.id], _SOURCE_FIELDS[source] - keeps)
+                    policies[one.id] = without(policies[one.id], _labels_to_drop(source, labels[one.name]))
         return _Group(members, policies, ports, waits)
+
+
+def _port_of(endpoint: str) -> int:
+    """The port of an endpoint such as ":8080/health" or "https://:8443/"; 0 if it names none."""
+    return urlsplit(endpoint if endpoint[0].isalpha() else f"//{endpoint}").port or 0
+
+
+def _labels_to_drop(source: str, labels: OwnPolicy) -> frozenset[str]:
+    """The labels that a member loses with a source. The latency threshold stays if a probe may still need it."""
+    return _SOURCE_FIELDS[source] - ({"latency_ms"} if source == "prometheus" and labels.probe else set())
 
 
 def _shared_sources(

@@ -15,6 +15,7 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from components.common.component import Instant, Output
+from components.common.memory_forecast import reaches_limit_soon
 from components.common.peaks import Peaks
 from components.common.settings import NodeAgentSettings
 from components.common.signs import exhausts_limit
@@ -22,7 +23,7 @@ from components.node_agent.meters import REMEMBERED_S
 from components.node_agent.observing.fast_sampling import (
     CPU_LONGEST_S,
     MEMORY_LONGEST_S,
-    QUIET_S,
+    SHORTAGE_OVER_S,
     FastPeriods,
     cpu_is_short,
     memory_is_short,
@@ -47,9 +48,28 @@ USUAL_MAX_S: Final = 10.0
 """A metrics interval longer than this turns fast sampling off."""
 
 
-def _millicores(cpu_time_us: int, seconds: float) -> int:
-    """The CPU use between two quick readings. The highest of them is the size of a container's bursts."""
-    return round(cpu_time_us / seconds / 1000)
+@dataclass(slots=True)
+class _BurstMeter:
+    """Measures a container's CPU usage between quick readings. The highest result is the size of its bursts."""
+
+    period_s: float
+    """The usual time between two readings."""
+    cpu_time_us: int = 0
+    at: float = 0.0
+
+    def measure(self, cpu_time_us: int, at: float) -> int | None:
+        """The millicores since the last reading that counted; None if they cannot be told.
+
+        A reading after less than half a period is skipped, because the kernel updates the counter only in ticks.
+        """
+        if not cpu_time_us:  # the cgroup could not be read
+            return None
+        used_us, span_s = cpu_time_us - self.cpu_time_us, at - self.at
+        continues = self.cpu_time_us > 0 and used_us >= 0
+        if continues and span_s < self.period_s / 2:
+            return None
+        self.cpu_time_us, self.at = cpu_time_us, at
+        return round(used_us / span_s / 1000) if continues else None
 
 
 class _Check(NamedTuple):
@@ -63,6 +83,7 @@ class _Checked(NamedTuple):
 
     at: float
     reading: QuickReading
+    meter: _BurstMeter
     ran_at: float
     """When a check last found that it had run."""
     exhausted_at: float = -math.inf
@@ -82,7 +103,7 @@ class _Memory:
     def fills(self, before: int, now: int) -> bool:
         """Whether memory will reach the limit within a second, at the rate between the last two checks."""
         self.in_use = self.in_use or now
-        return 0 < before < now and self.used + now - self.in_use + (now - before) / CHECK_S >= self.limit
+        return before > 0 and reaches_limit_soon(self.used + now - self.in_use, now - before, CHECK_S, self.limit)
 
 
 class Sampler:
@@ -243,21 +264,21 @@ class Sampler:
     def _compare(self, check: _Check, at: float) -> None:
         """Learn from two checks in a row who is short, and how much CPU each took."""
         for key, reading in check.readings.items():
-            last = self._checked.get(key) or _Checked(check.at, reading, check.at)
-            before, memory, millicores = last.reading, self._memory.get(key), 0
-            if 0 < before.cpu_time_us < reading.cpu_time_us and check.at - last.at >= FAST_S:
-                millicores = _millicores(reading.cpu_time_us - before.cpu_time_us, check.at - last.at)
+            last = self._checked.get(key) or _Checked(check.at, reading, _BurstMeter(CHECK_S), check.at)
+            before, memory = last.reading, self._memory.get(key)
+            if millicores := last.meter.measure(reading.cpu_time_us, check.at) or 0:
                 self._cpu_peaks[key] = max(millicores, self._cpu_peaks.get(key, 0))
             throttled = reading.throttled > before.throttled and key in self._limits
             exhausted = exhausts_limit(millicores, self._limits.get(key, NO_LIMITS).cpu_limit, throttled=throttled)
-            if exhausted and check.at - last.exhausted_at > QUIET_S:
+            if exhausted and check.at - last.exhausted_at > SHORTAGE_OVER_S:
                 self._for_cpu.restart(key, at)
             elif throttled:
                 self._for_cpu.note_shortage(key, at)
             if memory is not None and memory.fills(before.memory_bytes, reading.memory_bytes):
                 self._for_memory.note_shortage(key, at)
             ran_at = last.ran_at if reading == before else check.at
-            self._checked[key] = _Checked(check.at, reading, ran_at, check.at if exhausted else last.exhausted_at)
+            exhausted_at = check.at if exhausted else last.exhausted_at
+            self._checked[key] = _Checked(check.at, reading, last.meter, ran_at, exhausted_at)
             if reading != before:
                 self._check_at, self._all_sleep = min(self._check_at, at + CHECK_S), False
 
@@ -273,8 +294,7 @@ class Sampler:
 @dataclass(slots=True)
 class _Burst:
     since: float
-    cpu_time_us: int
-    at: float
+    meter: _BurstMeter
     highest: Peaks = field(default_factory=partial(Peaks, keep_s=REMEMBERED_S))
     most: int = 0
 
@@ -321,15 +341,13 @@ class Bursts:
         at, times = found
         for run, cpu_time_us in times.items():
             known = self._seen.get(run)
-            if known is None or 0 < cpu_time_us < known.cpu_time_us:
-                self._seen[run] = _Burst(at, cpu_time_us, at)
-            elif cpu_time_us and at - known.at >= FAST_S / 2:
-                millicores = _millicores(cpu_time_us - known.cpu_time_us, at - known.at)
-                known.cpu_time_us, known.at = cpu_time_us, at
+            if known is None or 0 < cpu_time_us < known.meter.cpu_time_us:
+                known = self._seen[run] = _Burst(at, _BurstMeter(FAST_S))
+            if (millicores := known.meter.measure(cpu_time_us, at)) is not None:
                 known.most = known.highest.add(millicores, at)
         return []
 
     def most(self, container: Container) -> int | None:
         """The peak in millicores; None: the container does not lend, or was not watched for a minute yet."""
         known = self._seen.get((container.id, container.pid))
-        return known.most if known is not None and known.at - known.since >= REMEMBERED_S else None
+        return known.most if known is not None and known.meter.at - known.since >= REMEMBERED_S else None

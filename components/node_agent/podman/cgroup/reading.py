@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from components.node_agent.meters import MemoryUse, RecentPeaks, WorkingSet
 from components.node_agent.podman.cgroup.formats import Format, number, throttling
@@ -160,6 +160,31 @@ def _limit_files(form: Format, placement: Placement) -> Iterator[str]:
             yield from (f"{level}/{name}" for name in names)
 
 
+class _Found(NamedTuple):
+    """One kind of limit, as read from a container's cgroup and those above it. None means unlimited."""
+
+    in_force: Any
+    of_parents: Any
+    shared: dict[str, int]
+    """For CPU and memory, the limit of each parent that is not a part of the node's size, by its path."""
+
+
+def _read_limit(form: Format, name: str, levels: Levels, enclosure: frozenset[str]) -> _Found:
+    kind = CGROUP_KINDS[name]
+    own = kind.binds(kind.read(form, level) for level in levels.own)
+    above = {level: kind.read(form, level) for level in levels.above if kind.inherited}
+    of_parents = kind.binds(above.values())
+    if name not in ROOMS:
+        return _Found(kind.binds((own, of_parents)), of_parents, {})
+    shared = {
+        level.removeprefix(levels.above[-1]): limit
+        for level, limit in above.items()
+        if limit is not None and level not in enclosure
+    }
+    # The node's size is not the container's limit, or one container without a limit would fill the node.
+    return _Found(kind.binds((own, of_parents)) if own is not None or shared else None, of_parents, shared)
+
+
 def _limits(form: Format, placement: Placement, around: Surroundings) -> Enforced:
     """The limits in force: the minimum from the container's own cgroup up to the root."""
     unit = unit_of(placement)
@@ -167,20 +192,9 @@ def _limits(form: Format, placement: Placement, around: Surroundings) -> Enforce
     parents, limits, shared = {}, {}, {}
     for name, kind in CGROUP_KINDS.items():
         levels = placement.levels.get(kind.controller, _NO_LEVELS)
-        if unit and (name == WEIGHT or (scaled and name in UNIT_LIMITS)):
+        if unit and (name == WEIGHT or (scaled and name in UNIT_LIMITS)):  # the unit's value is the workload's
             levels = Levels((levels.above[0], *levels.own), levels.above[1:])
-        own = kind.binds(kind.read(form, level) for level in levels.own)
-        above = {level: kind.read(form, level) for level in levels.above if kind.inherited}
-        parents[name] = kind.binds(above.values())
-        limits[name] = kind.binds((own, parents[name]))
-        if name in ROOMS:
-            shared[name] = {
-                level.removeprefix(levels.above[-1]): limit
-                for level, limit in above.items()
-                if limit is not None and level not in around.enclosure
-            }
-            if own is None and not shared[name]:  # else one container without a limit would fill the node
-                limits[name] = None
+        limits[name], parents[name], shared[name] = _read_limit(form, name, levels, around.enclosure)
     ceiling = {name: shared[name].get(unit.cgroup) for name in UNIT_LIMITS if unit}
     quotas = [form.quota(level) for level in placement.levels["cpu"].own] or [(None, DEFAULT_PERIOD_US)]
     memory = placement.levels["memory"]

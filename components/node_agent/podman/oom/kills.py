@@ -74,6 +74,42 @@ class _Death:
     by_signal: bool
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Evidence:
+    """What speaks for an OOM kill as the cause of a death. "Lately" means since the run's last sign of life."""
+
+    death: _Death
+    watched: bool
+    """Whether the machine's counter of kills was read before the death and soon after it."""
+    unclaimed: list[float]
+    """When the machine lately counted kills that no living container showed."""
+    unexplained: bool
+    """Whether the run failed, and one of those kills may be the reason."""
+    suspects: list[Suspect] | None
+    """The limits above the run that ran out; None if nobody watched them."""
+    run_had_kills: bool
+    run_killed_lately: bool
+    any_run_killed_lately: bool
+
+    @property
+    def uncounted_kill(self) -> bool:
+        """Whether the run was ended by an OOM kill that no reading of its cgroup has shown."""
+        event = self.death.container
+        killed = event.exit_code == KILLED and not self.death.by_signal
+        inferred = killed and self.unexplained and self.suspects != []
+        return inferred or bool(event.oom_killed and not self.run_had_kills)
+
+    @property
+    def oom_killed(self) -> bool | None:
+        """Whether an OOM kill ended the run; None if that cannot be decided."""
+        event = self.death.container
+        if self.uncounted_kill or (event.exit_code and (self.run_killed_lately or event.oom_killed)):
+            return True
+        # In a crash loop, the kill may have been counted for another run.
+        doubt = self.unexplained or (event.exit_code == KILLED and self.any_run_killed_lately)
+        return False if self.watched and not doubt else None
+
+
 class OomDeaths:
     """Counts each OOM kill once, under the limits at which it happened. Thread-safe."""
 
@@ -92,7 +128,7 @@ class OomDeaths:
         self._witness = witness
         self._began = clock()
         self._counted = machine()
-        self._spare: list[float] = []
+        self._unclaimed: list[float] = []
         """When kills were seen that no living container showed."""
         self._shown = 0
         self._histories: OrderedDict[str, _History] = OrderedDict()
@@ -192,45 +228,53 @@ class OomDeaths:
         more = counted - self._counted - self._shown
         self._counted, self._shown = counted, 0
         # Negative: a container shows only now a kill that the machine had counted before.
-        spare = self._spare[:more] if more < 0 else [*self._spare, *[now] * min(more, CONTAINERS_MAX)]
-        self._spare = [moment for moment in spare if moment >= now - CLEANUP_S][-CONTAINERS_MAX:]
+        unclaimed = self._unclaimed[:more] if more < 0 else [*self._unclaimed, *[now] * min(more, CONTAINERS_MAX)]
+        self._unclaimed = [moment for moment in unclaimed if moment >= now - CLEANUP_S][-CONTAINERS_MAX:]
 
     def _judge(self, death: _Death) -> Container:
         """The run that ended, and whether an OOM kill ended it. A kill that no reading showed is counted now."""
-        told, history = death.container, self._history(death.container)
+        event, history = death.container, self._history(death.container)
         runs = [run for run in history.runs if not run.ended and run.container.started_at <= death.at * 1000]
         last = runs[-1] if runs else _Run(history.container, history.container.starts_with or NO_LIMITS)
+        evidence = self._evidence(death, last, history)
+        for run in runs:
+            run.ended = True
+            run.dismiss_witness()
+        container = replace(
+            last.container,
+            state=ContainerState.STOPPED,
+            started_at=last.container.started_at or event.started_at,
+            address=None,
+            exit_code=event.exit_code,
+            oom_killed=evidence.oom_killed,
+        )
+        if evidence.uncounted_kill:
+            if evidence.unclaimed:
+                self._unclaimed.remove(evidence.unclaimed[0])
+            history.killed_at = death.at
+            self._kills.append(_attributed(container, 1, last.limits, evidence.suspects))
+        return container
+
+    def _evidence(self, death: _Death, last: _Run, history: _History) -> _Evidence:
+        """Collect what is known about the end of the run `last`. Its witness must still be open."""
+        event = death.container
         watched = self._counted is not None and death.at >= max(self._began, self._clock() - TOGETHER_S)
         # The run died between its last sign of life and the date that Podman gives.
         alive_at = last.read_at or last.container.started_at / 1000 or death.at
         since = max(min(alive_at, death.at) - TOGETHER_S, death.at - CLEANUP_S)
-        spare = [moment for moment in self._spare if moment >= since]
-        shown = bool(told.exit_code) and last.killed_at >= since
-        unexplained = watched and bool(told.exit_code and spare)
-        killed_at = min(max(spare[-1], alive_at), death.at) if spare else death.at
-        suspects = last.suspects(killed_at) if unexplained or told.oom_killed else None
-        for run in runs:
-            run.ended = True
-            run.dismiss_witness()
-        inferred = told.exit_code == KILLED and unexplained and not death.by_signal and suspects != []
-        unseen = inferred or (told.oom_killed and not last.kills)
-        oom_killed = bool(unseen or shown or (told.oom_killed and told.exit_code))
-        # In a crash loop, the kill may have been counted for another run.
-        doubt = unexplained or (told.exit_code == KILLED and history.killed_at >= since)
-        container = replace(
-            last.container,
-            state=ContainerState.STOPPED,
-            started_at=last.container.started_at or told.started_at,
-            address=None,
-            exit_code=told.exit_code,
-            oom_killed=oom_killed if oom_killed or (watched and not doubt) else None,
+        unclaimed = [moment for moment in self._unclaimed if moment >= since]
+        unexplained = watched and bool(event.exit_code and unclaimed)
+        killed_at = min(max(unclaimed[-1], alive_at), death.at) if unclaimed else death.at
+        return _Evidence(
+            death=death,
+            watched=watched,
+            unclaimed=unclaimed,
+            unexplained=unexplained,
+            suspects=last.suspects(killed_at) if unexplained or event.oom_killed else None,
+            run_had_kills=bool(last.kills),
+            run_killed_lately=last.killed_at >= since,
+            any_run_killed_lately=history.killed_at >= since,
         )
-        if unseen:
-            if spare:
-                self._spare.remove(spare[0])
-            history.killed_at = death.at
-            self._kills.append(_attributed(container, 1, last.limits, suspects))
-        return container
 
 
 def _attributed(container: Container, number: int, limits: Limits, suspects: list[Suspect] | None) -> OomKills:

@@ -101,12 +101,7 @@ class Overrides:
     def _review(self, container: Container, unit: Unit, enforced: object) -> _Review:
         loaded = systemd.load(unit, SETTINGS, self._timeout_s)
         fingerprint = (enforced, _times(loaded.files))
-        drop_ins = {name: DropIn(loaded.drop_ins, name) for name in SETTINGS}
-        active = {
-            name: one
-            for name, one in drop_ins.items()
-            if one.value is not None or (str(one.path) in loaded.files and not one.emptied)
-        }
+        active = _active_drop_ins(loaded)
         own = {name: value for name, value in loaded.properties.items() if name not in active}
         try:
             own |= _hidden(loaded, active)
@@ -120,19 +115,13 @@ class Overrides:
         }
         ours = {name: one.mark for name, one in active.items() if one.mark and SETTINGS[name].limit in stated}
         outdated = {
-            name
-            for name, mark in ours.items()
-            if mark.stated != stated[SETTINGS[name].limit]
-            or (mark.container != container.id and mark.deployment != self._deployment(container))
+            name for name, mark in ours.items() if self._is_outdated(mark, container, stated[SETTINGS[name].limit])
         }
         # Also where systemd shows the owner's value: a daemon-reload may not have brought it to the kernel yet.
         hiding -= self._restore(container, unit, {name: own[name] for name in outdated})
         try:
             for name, mark in ours.items():
-                if name not in hiding:
-                    active[name].empty()
-                elif name not in outdated and mark.container != container.id:
-                    active[name].set_mark(mark.model_copy(update={"container": container.id}))
+                _renew(active[name], mark, container, hides=name in hiding, outdated=name in outdated)
         except OSError as error:
             self._warn(container, f"the override of {unit.name} cannot be taken back: {error}")
         report = UnitReport(
@@ -143,6 +132,11 @@ class Overrides:
             overrides={str(active[name].path): SETTINGS[name].limit for name in sorted(hiding)},
         )
         return _Review(report, loaded.files, None if outdated else fingerprint)
+
+    def _is_outdated(self, mark: Mark, container: Container, stated: str) -> bool:
+        """Whether the owner has edited this limit, or deployed the container differently, since the override."""
+        redeployed = mark.container != container.id and mark.deployment != self._deployment(container)
+        return mark.stated != stated or redeployed
 
     def _restore(self, container: Container, unit: Unit, own: Properties) -> set[str]:
         """Give the unit its owner's values, but never less memory than it uses. Returns the names that it got."""
@@ -158,6 +152,24 @@ class Overrides:
         if container.id not in self._warned:
             self._warned.add(container.id)
             _log.warning("%s; see 'Workloads from quadlets' in deployment.md", text)
+
+
+def _active_drop_ins(loaded: Loaded) -> dict[str, DropIn]:
+    """The run-time drop-ins that set a property of the unit, by the property's name."""
+    drop_ins = {name: DropIn(loaded.drop_ins, name) for name in SETTINGS}
+    return {
+        name: one
+        for name, one in drop_ins.items()
+        if one.value is not None or (str(one.path) in loaded.files and not one.emptied)
+    }
+
+
+def _renew(drop_in: DropIn, mark: Mark, container: Container, *, hides: bool, outdated: bool) -> None:
+    """Empty a drop-in of ours that hides nothing, or pass it on to the unit's new container. Raises OSError."""
+    if not hides:
+        drop_in.empty()
+    elif not outdated and mark.container != container.id:
+        drop_in.set_mark(mark.model_copy(update={"container": container.id}))
 
 
 def _hidden(loaded: Loaded, names: Collection[str]) -> Properties:
