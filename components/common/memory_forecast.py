@@ -1,4 +1,4 @@
-"""Predicts whether a container is about to reach its memory limit. NodeAgent and MonitoringServer both ask here."""
+"""Predicts whether a container is about to reach its memory limit, for NodeAgent and MonitoringServer."""
 
 from typing import Final
 

@@ -1,11 +1,15 @@
-"""MonitoringServer: watches metrics against thresholds, and raises performance events.
+"""MonitoringServer: compares metrics with thresholds, and raises performance events.
 
 It decides nothing about scaling, allocates nothing, and touches no runtime.
 
-`server` is the component. `fleet` holds the nodes and workloads. A `workload` is judged by its `rules`, with a
-`window` for each metric; `pace` and `memory` tell bursts and growth, and `evidence` goes with an event.
-`judgement` says which event is due, and `ending` how an episode ended. `episodes` and `health` keep the retained
-topics, `unmatched` reports unusable input, and `exposition` serves Prometheus.
+`server` is the component, and `fleet` holds the nodes and their workloads. Each `workload` is judged by its
+`rules`, with one `window` of samples for each metric. `held_back` derives a metric from the kernel's counters for
+a service that has none. `pace` recognizes bursts of samples, `memory` recognizes growth, and `confirmation` lets
+one bad sample count when the CPU usage confirms it.
+
+`judgement` decides which event is due, `evidence` and `trend` supply its contents, and `ending` decides why an
+`episode` ended. `episodes` and `health` maintain the retained topics, `lasting` detects long-lasting conditions
+for `health`, `unmatched` reports unusable input, and `exposition` serves Prometheus.
 """
 
 import uuid

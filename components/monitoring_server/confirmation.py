@@ -1,6 +1,9 @@
-"""When one bad sample of an application counts as a full window: if its container stays at its CPU limit.
+"""Lets a single bad application sample start an episode, if the container's CPU usage confirms it.
 
-Every slow burst is at the limit while it lasts. So what counts is the time before the burst, or after it.
+Normally `needed` bad samples must arrive, which takes three seconds at one sample a second. One is enough if the
+container stays near its CPU limit. The usage during the slow request itself proves nothing, because even a
+harmless burst runs at the limit while it lasts. So the usage in the second before the sample counts, or that
+shortly after it.
 """
 
 from typing import Final
@@ -11,42 +14,46 @@ from components.monitoring_server.window import Window
 from schemas.metrics import ContainerUse
 
 BEFORE_S: Final = 1.0
-"""The use before a sample is a moving mean over about this time. A burst is shorter."""
+"""The usage before a sample is a moving mean over about this time, which is longer than a typical burst."""
 AFTER_S: Final = 0.15
-"""By then a CPU period of 0.1 s has passed."""
+"""The usage after a sample is checked this much later, when a whole CFS period of 0.1 s has passed."""
 
 
 class Confirmation:
-    """The CPU use of one container under its present limit, and the bad samples that wait for it."""
+    """Tracks one container's CPU usage under its present limit, and the bad samples that await confirmation."""
 
-    __slots__ = ("_at", "_limit", "_signs", "_stale_s", "_used", "_waiting")
+    __slots__ = ("_at", "_limit", "_mean_cpu", "_signs", "_stale_s", "_unconfirmed")
 
     def __init__(self, signs: Signs, stale_s: float) -> None:
         self._signs, self._stale_s = signs, stale_s
         self._limit: int | None = None
-        self._waiting: dict[Window, float] = {}
-        """From when a container sample decides about each."""
+        self._unconfirmed: dict[Window, float] = {}
+        """For each window with an unconfirmed bad sample, the time from which a container sample decides."""
         self.reset()
 
     def reset(self) -> None:
         """Forget what was measured under another limit."""
-        self._used, self._at = 0.0, NEVER
-        self._waiting.clear()
+        self._mean_cpu, self._at = 0.0, NEVER
+        self._unconfirmed.clear()
 
     def add_app(self, window: Window, now: float, *, suspect: bool, in_episode: bool) -> None:
-        """A window has got a sample. In an episode, a bad one is known to be no single burst."""
+        """Note that `window` has received an application sample. `suspect` says that the sample is bad.
+
+        During an episode the problem is known to be more than one burst, so the next container sample decides
+        without a delay.
+        """
         if not suspect:
-            self._waiting.pop(window, None)
-        elif self._signs.near_limit(self._used, self._limit) and now - self._at <= self._stale_s:
+            self._unconfirmed.pop(window, None)
+        elif self._signs.near_limit(self._mean_cpu, self._limit) and now - self._at <= self._stale_s:
             window.fill()
         else:
-            self._waiting.setdefault(window, now + (0 if in_episode else AFTER_S))
+            self._unconfirmed.setdefault(window, now + (0 if in_episode else AFTER_S))
 
     def add_use(self, use: ContainerUse, now: float, span_s: float) -> None:
         """Add a container sample. `span_s` is the time since the previous one."""
-        self._used += (use.usage.cpu - self._used) * min(1.0, span_s / BEFORE_S)
+        self._mean_cpu += (use.usage.cpu - self._mean_cpu) * min(1.0, span_s / BEFORE_S)
         self._at, self._limit = now, use.limits.cpu_limit
-        for window in [one for one, due_at in self._waiting.items() if now >= due_at]:
-            del self._waiting[window]
+        for window in [one for one, due_at in self._unconfirmed.items() if now >= due_at]:
+            del self._unconfirmed[window]
             if self._signs.near_limit(use.usage.cpu, self._limit):
                 window.fill()

@@ -1,6 +1,7 @@
-"""How an episode ended. It is decided here, and everybody else only shows it. Pure.
+"""Decides why an episode ended. Other components only display the result. Pure.
 
-The server names the endings that need no judgement: other rules, another container, and an agent that went away.
+Three endings need no judgement, and are set by the server itself: the rules changed, the container was replaced,
+or its agent went away.
 """
 
 from collections.abc import Collection
@@ -12,24 +13,38 @@ from components.monitoring_server.workload import Workload
 from schemas.performance import Ending, PerfState
 
 USE_AWAITED_S: Final = 2.1
-"""The longest that a recovery waits for a container sample from the good time alone: two usual periods."""
+"""How long a recovery event waits for a container sample that was taken entirely after the recovery.
+
+Only such a sample shows whether the load is still there. This is a little more than two regular sampling periods.
+"""
 LOAD_OVER_S: Final = 0.9
-"""A load has ended after so long without work: about one usual period. A fast sample fits between two requests."""
+"""The load counts as ended after the container has been idle for this long, about one regular sampling period.
+
+A shorter time would not do, because a fast sample of 0.1 s can fall between two requests.
+"""
 
 
 def _judged_by(workload: Workload, episode: Episode) -> Collection[Window]:
-    """The episode's metrics; the application's own, if it has any."""
+    """The metrics that decide when an episode is over: the application's own, or all if it has none of those."""
     return episode.windows.intersection(workload.app_windows) or episode.windows
 
 
 def late_until(workload: Workload, episode: Episode, now: float) -> float:
-    """When the last of the episode's metrics came within its threshold, or else had its last sample."""
+    """The time until which the workload was late.
+
+    For each metric that is when it came within its threshold, or when its last sample arrived if it never did. The
+    latest of these times counts.
+    """
     ends = (min(one.within_since, one.arrived_at) for one in _judged_by(workload, episode))
     return max((at for at in ends if at >= episode.first_bad_at), default=now)
 
 
 def when_calm(workload: Workload, episode: Episode, now: float) -> Ending | None:
-    """The ending of an episode in which nothing misses a threshold any more; None: it is not known yet."""
+    """The ending of an episode in which no metric violates its threshold any more; None if it is too early to say.
+
+    The workload has recovered if it is still busy. If it is idle, its metrics may be good only because the load
+    has gone.
+    """
     if not all(one.arrives(now) for one in episode.windows.intersection(workload.app_windows)):
         return Ending.SAMPLES_STOPPED
     load, good_at = episode.load, late_until(workload, episode, now)
@@ -41,7 +56,7 @@ def when_calm(workload: Workload, episode: Episode, now: float) -> Ending | None
 
 
 def when_silent(workload: Workload | None, now: float) -> Ending | None:
-    """The ending of an episode that no sample can end; None: samples still come."""
+    """The ending of an episode whose samples have stopped; None if samples are still arriving."""
     if workload is None or workload.episode is None:
         return Ending.CONTAINER_ENDED
     last_at = max(workload.changed_at, workload.episode.raised_at)
@@ -51,7 +66,10 @@ def when_silent(workload: Workload | None, now: float) -> Ending | None:
 
 
 def after_restart(workload: Workload, earlier: PerfState) -> Ending | None:
-    """The ending of an episode of an earlier process run; None: no whole window has shown it over yet."""
+    """The ending of an episode that was open when MonitoringServer restarted.
+
+    Returns None until each of its metrics has a whole window of samples within the threshold.
+    """
     named = {one.metric for one in earlier.indicators}
     windows = [one for one in workload.windows if one.threshold.metric in named]
     windows = windows or [*workload.app_windows] or [*workload.windows]

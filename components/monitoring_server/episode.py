@@ -10,23 +10,33 @@ from schemas.metrics import ContainerUse
 from schemas.performance import Ending, PerfOutcome
 
 LOAD_MILLICORES: Final = 50
-"""Less use is no load whose end could be seen."""
+"""Below this CPU usage, the end of a load cannot be told from noise, so the load is not tracked."""
 LOAD_LEFT: Final = 0.7
-"""A load goes on while its peaks reach this share of what the workload got when it became late."""
+"""A load continues while its peaks reach this share of the usage at which the workload became late.
+
+A workload that became late at 500m is still under load as long as it reaches 350m.
+"""
 
 
 @dataclass
 class Load:
-    """Whether the work that made a workload late still comes. Times are those at which a sample's span began."""
+    """Tracks whether the load that made a workload late is still there.
+
+    Each time is the beginning of the period that a sample covers.
+    """
 
     cpu: int
-    """The millicores that it used when it became late. It wanted at least that."""
+    """The millicores that the workload used when it became late. Its demand was at least this high."""
     memory_limit: int | None
     busy_at: float = NEVER
     sampled_at: float = NEVER
 
     def add(self, use: ContainerUse, began_at: float) -> None:
-        """Add a container sample. With more memory the same work may take less CPU, so less use shows nothing."""
+        """Add a container sample.
+
+        After a change of the memory limit, the load is assumed to continue. With more memory the same work may
+        take less CPU, so lower usage would prove nothing.
+        """
         self.sampled_at = began_at
         busy = max(use.usage.cpu, use.cpu_peak or 0) >= LOAD_LEFT * self.cpu
         if busy or use.limits.memory_limit != self.memory_limit:
@@ -47,7 +57,7 @@ class Episode:
     event_id: str = ""
     """The id of the newest event."""
     reported_values: dict[str, float] = field(default_factory=dict)
-    """The metrics as that event told them."""
+    """The value of each metric in that event."""
     outcome: PerfOutcome | None = None
     """The newest outcome of its events."""
     raised_at: float = NEVER
@@ -55,16 +65,26 @@ class Episode:
     due_at: float = NEVER
     """When the next event is due, if nothing changes."""
     grade: Grade = Grade.CONCLUSIVE
-    """The evidence of the newest event. If PolicyManager finds no cause in it, a better one is worth another."""
+    """How good the evidence in the newest event was.
+
+    If PolicyManager found no cause in it, another event is sent as soon as the evidence is better.
+    """
     killed_at_limit_mib: int = 0
-    """The memory limit of a kill that the newest event reported. More kills under it wait for a regular event."""
+    """The memory limit at the OOM kill that the newest event reported.
+
+    Further kills under the same limit do not cause an immediate event, and wait for the next regular one.
+    """
     load: Load | None = None
-    """None: it is only busy, or it used next to no CPU."""
-    untold: Ending | None = None
-    """How it ended in silence. Its recovery event follows when good samples come again."""
+    """None if the workload is only busy and not late, or if it used almost no CPU."""
+    unreported_ending: Ending | None = None
+    """The ending, if the samples stopped and no event has reported it. The event follows with good samples."""
 
     def note_load(self, cpu: int, memory_limit: int | None, changed_at: float) -> None:
-        """Note the use in an event that tells it late. After a raise, that may be a queue's draining."""
+        """Record the CPU usage from an event that reports the workload as late.
+
+        The usage is not updated once the limits have changed in this episode, because it may then come from
+        draining a backlog.
+        """
         counts = self.load is None or changed_at < self.first_bad_at
         if counts and cpu >= (self.load.cpu if self.load else LOAD_MILLICORES):
             self.load = Load(cpu, memory_limit)

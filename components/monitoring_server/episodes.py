@@ -20,7 +20,10 @@ Key = tuple[str, str]
 
 
 class OpenEpisodes:
-    """What is retained in `perf/state`, by node and workload. Bounded by the workloads."""
+    """The episodes that are retained in `perf/state`, by node and workload.
+
+    There is at most one for each workload.
+    """
 
     def __init__(self) -> None:
         self._published: dict[Key, PerfState] = {}
@@ -39,11 +42,17 @@ class OpenEpisodes:
         return Episode(found[0].episode_id, now.monotonic - max(0, now.epoch_ms - found[0].since) / 1000)
 
     def ended_unseen(self, workload: Workload) -> tuple[str, Ending] | None:
-        """Id and ending of an episode that silence or a restart cut off, once the workload is in time again."""
+        """The id and ending of an episode whose recovery event is still owed, once the workload is in time.
+
+        That happens if the samples stopped during the episode, or if MonitoringServer was restarted.
+        """
         last = workload.last_episode
-        if last is not None:  # a retained state is only the broker's echo then
+        # This process has seen the episode itself, so a retained state is only the echo of its own message.
+        if last is not None:
             return (
-                (last.episode_id, last.untold) if last.untold and all(one.clear for one in last.windows) else None
+                (last.episode_id, last.unreported_ending)
+                if last.unreported_ending and all(one.clear for one in last.windows)
+                else None
             )
         found = self._earlier.get((workload.node, workload.name)) if self._earlier else None
         if found is None or found[0].ending is not None:
@@ -78,16 +87,19 @@ class OpenEpisodes:
         """Forget an earlier run's episode whose topic was cleared."""
         self._earlier.pop(key, None)
 
-    def ended(self, key: Key, untold: Ending | None = None) -> list[Output]:
-        """Clear the topic of an episode. An ending that no event has told is its last state."""
+    def ended(self, key: Key, unreported_ending: Ending | None = None) -> list[Output]:
+        """Clear the retained topic of an episode.
+
+        An ending that no event has reported is published there first.
+        """
         known = self._published.pop(key, None) or self._earlier.pop(key, (None,))[0]
         if known is None:
             return []
         cleared = Cleared(PerfState, {"node": key[0], "workload_id": key[1]})
-        if untold is None or known.ending is not None:
+        if unreported_ending is None or known.ending is not None:
             return [cleared]
         same = known.model_dump(include={"node", "workload_id", "episode_id", "since"})
-        return [PerfState(**same, ending=untold, message=untold.words), cleared]
+        return [PerfState(**same, ending=unreported_ending, message=unreported_ending.words), cleared]
 
     def end_all(self, node: str, ending: Ending) -> list[Output]:
         """End the episodes of a node."""

@@ -18,28 +18,31 @@ SHORTEST_SPAN_S: Final = 0.001
 SPAN_MAX_S: Final = 1.0
 """The first sample, or one after a gap, weighs as much as one at the usual rate."""
 
-_SHARES: Final = (
+_PERCENTAGES: Final = (
     "cpu_throttled_percent",
     "cpu_pressure_percent",
     "memory_pressure_percent",
     "memory_fill_percent",
 )
 _COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "memory_refaults", "oom_kills")
-_strain_of: Final = attrgetter(*_SHARES, *_COUNTS)
+_strain_of: Final = attrgetter(*_PERCENTAGES, *_COUNTS)
 
 Sample = tuple[float, float, int, tuple[float | None, ...]]
-"""Arrival time, seconds since the previous sample, CPU used, strain. A whole message takes 10 times the memory."""
+"""The arrival time, the seconds since the previous sample, the CPU usage, and the values of `Strain`.
+
+Keeping the whole message instead would take ten times as much memory.
+"""
 
 
 class Grade(IntEnum):
-    """How much evidence tells about the cause of a degradation, from little to much."""
+    """How much the evidence says about the cause of a degradation, from least to most."""
 
     FEW_SAMPLES = auto()
     NO_SHORTAGE = auto()
-    """The samples may have fallen between two bursts, or the load may still come."""
+    """No shortage is visible. The samples may have fallen between two bursts, or the load may not have begun."""
     CONCLUSIVE = auto()
     CACHE_SHORT = auto()
-    """A cache takes time to fill. So this is news even after a shortage of CPU was told."""
+    """The page cache is too small. That takes time to show, so it is worth an event even after a CPU shortage."""
 
 
 class Recent:
@@ -74,9 +77,9 @@ class Recent:
 
 
 def _strain(samples: Sequence[Sample]) -> Strain:
-    """Average the shares over time and add up the counts. A field that no sample reports stays absent."""
+    """Average the percentages over time and add up the counts. A field that no sample reports stays absent."""
     found: dict[str, float] = {}
-    for index, name in enumerate((*_SHARES, *_COUNTS)):
+    for index, name in enumerate((*_PERCENTAGES, *_COUNTS)):
         known = [(span, value) for _, span, _, strain in samples if (value := strain[index]) is not None]
         if known and name in _COUNTS:
             found[name] = sum(value for _, value in known)

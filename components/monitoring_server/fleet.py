@@ -45,22 +45,28 @@ class Node:
         self.info: NodeInfo | None = None
         self.workloads: dict[str, Workload] = {}
         self.aliases = Aliases()
-        """Snapshots fill them. Samples add ids, because a snapshot may come later or be truncated."""
+        """The other names of the workloads. Samples add ids too, because a snapshot may be late or truncated."""
         self.policies: dict[str, OwnPolicy] = {}
         """The policies from container labels, by container name."""
         self.departed: dict[str, float] = {}
-        """When the containers among them went. Their labels are kept, because a kill may be reported later."""
+        """When each labelled container disappeared.
+
+        Its labels are kept, because an OOM kill may be reported later.
+        """
         self.paused: set[str] = set()
         """The containers that are frozen. No threshold applies to them: they are not meant to answer."""
         self.groups: dict[str, str] = {}
         """The pod or model of each container that has one."""
 
     def rivals_of(self, use: ContainerUse) -> float:
-        """The millicores of those who can keep one of its containers waiting."""
+        """The CPU usage, in millicores, of all processes that can keep this container waiting."""
         return rivals_of(use, filter(None, (one.shown_use for one in self.workloads.values())), self.metrics)
 
     def learn_id(self, workload: Workload) -> bool:
-        """Make the id in a workload's samples its alias. False: it has none, or a container has it as its name."""
+        """Make a workload's container id an alias.
+
+        Returns False if it has none, or if that is a container's name.
+        """
         other = self.workloads.get(workload.runtime_id)
         if not workload.runtime_id or (other is not None and other.runtime_id):
             return False
@@ -115,7 +121,8 @@ class Fleet:
         loans = self._loans.get(node.name)
         lends = loans is not None and any(one.lender == name for one in loans.loans)
         rules = rules_of(self._settings, name, node.policies.get(name), lends=lends)
-        if loans and name in (loans.background or ()) and not lends:  # it is meant to use all that it gets
+        if loans and name in (loans.background or ()) and not lends:
+            # A background job is meant to use all the CPU that it gets, so high usage is no degradation.
             rules = replace(
                 rules, thresholds=tuple(one for one in rules.thresholds if one.metric not in (CPU, THROTTLED))
             )
@@ -151,7 +158,11 @@ class Fleet:
         return found.workloads.get(name) if found else None
 
     def called(self, node: Node) -> set[str]:
-        """The workloads with a metric, and all that they depend on. Only a metric shows a slow dependency."""
+        """The workloads with an application metric, and all that they depend on, directly or not.
+
+        Only an application metric shows that a dependency is slow, so these dependencies are watched through their
+        caller.
+        """
         found = [name for name, one in node.workloads.items() if one.app_windows]
         rest = node.workloads.keys() - found
         for name in found:  # the list grows meanwhile

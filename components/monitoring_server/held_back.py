@@ -1,4 +1,7 @@
-"""The kernel's word on whether a service is late, for the time in which it has no metric of its own. Pure."""
+"""Judges from the kernel's counters whether a service is late, while it has no metric of its own. Pure.
+
+A container is held back if its CPU limit throttles it, or if it waits for a CPU that other processes occupy.
+"""
 
 import math
 from collections.abc import Callable, Iterable
@@ -11,26 +14,29 @@ from schemas.limits import CPU_SHARES
 from schemas.metrics import ContainerUse, NodeMetrics
 
 STARVED_PERCENT: Final = 50.0
-"""Some waiting remains at any weight. So a service with more than the default is late only from here on."""
+"""A service whose weight is above the default is late only if it waits for this percentage of the time.
+
+Some waiting remains at any weight, so the usual threshold would report such a service for ever.
+"""
 OUTWEIGHED: Final = 10
-"""A container with so many times less weight yields its processor almost at once."""
+"""A container whose weight is lower by this factor gives up its CPU almost at once, so it is no competitor."""
 SLOW_START_S: Final = 1.0
-"""Nearly every start fills a small quota for a moment."""
+"""A start is slow if it uses the whole CPU limit for this long. Nearly every start does so for a moment."""
 
 Rivals = Callable[[ContainerUse], float]
-"""The millicores of those who can keep a container waiting."""
+"""Returns the CPU usage, in millicores, of all processes that can keep a container waiting."""
 
 
 def rivals_of(use: ContainerUse, containers: Iterable[ContainerUse], node: NodeMetrics | None) -> float:
-    """The millicores of the host's processes, and of the other containers that `use` does not outweigh."""
+    """The CPU usage of the host's own processes, plus that of the containers that `use` does not outweigh."""
     if node is None:
         return math.inf
-    outside, inside = 10 * node.cpu_usage * node.cpu_count, 0
+    of_host, of_containers = 10 * node.cpu_usage * node.cpu_count, 0
     for one in containers:
-        outside -= one.usage.cpu
+        of_host -= one.usage.cpu
         if one is not use and _weight(one) * OUTWEIGHED > _weight(use):
-            inside += one.usage.cpu
-    return inside + max(0, outside)
+            of_containers += one.usage.cpu
+    return of_containers + max(0, of_host)
 
 
 def _weight(use: ContainerUse) -> int:
@@ -45,16 +51,20 @@ class HeldBack:
         self.reset()
 
     def reset(self) -> None:
-        """Forget the samples: another metric decides."""
+        """Forget all samples, because another metric decides now."""
         self._saturated_s = 0.0
-        """Other samples take their time off it, but no throttled fast one: its use may read low by chance."""
-        self._counts = self._rules.service
-        """Without the class nothing counts until the start has proved slow."""
+        """For how long the container has used its whole CPU limit.
+
+        A sample below the limit subtracts its duration. A fast sample that was throttled does not, because its
+        usage can read low by chance.
+        """
+        self._judging = self._rules.service
+        """Whether samples are judged. For a workload that is no service, that begins once its start is slow."""
         self.window.reset()
 
     def add(self, use: ContainerUse, now: float, span_s: float) -> None:
         """Add a sample. `span_s` is the time since the previous one."""
-        rules, enough_s = self._rules, AFTER_S if self._counts else SLOW_START_S
+        rules, enough_s = self._rules, AFTER_S if self._judging else SLOW_START_S
         throttled = 100.0 if use.cpu_throttled_percent is None else use.cpu_throttled_percent
         saturated = rules.signs.saturated(use.usage.cpu, use.limits.cpu_limit, throttled)
         if saturated and span_s <= rules.settings.stale_s:
@@ -62,19 +72,20 @@ class HeldBack:
         elif not use.cpu_throttled_percent or span_s > AFTER_S:
             self._saturated_s = max(0.0, self._saturated_s - span_s)
         proved = saturated and self._saturated_s >= enough_s
-        self._counts |= proved
-        self.window.add(throttled if proved else self._share(use) if self._counts else 0.0, now)
+        self._judging |= proved
+        self.window.add(throttled if proved else self._held_back_percent(use) if self._judging else 0.0, now)
         if proved and rules.confirms:
             self.window.fill()
 
-    def _share(self, use: ContainerUse) -> float:
-        """Its throttled periods, or else its time behind others, in percent; 0: neither is a sign."""
+    def _held_back_percent(self, use: ContainerUse) -> float:
+        """The percentage of throttled periods, or else of time spent waiting for a CPU; 0 if both are low."""
         signs = self._rules.signs.cpu_in(use)
         if signs.throttled:
             return use.cpu_throttled_percent or 0.0
         if not (signs.waits and self._rules.service):
             return 0.0
-        # Its own threads also wait for each other, but it cannot wait for others longer than those run.
+        # The kernel's pressure includes the time that the container's threads wait for each other. It cannot have
+        # waited for competitors longer than those ran: if they use 300m, that is at most 30 % of the time.
         waits = min(use.cpu_pressure_percent or 0.0, self._rivals(use) / 10)
         raised = CPU_SHARES.exceeds(_weight(use), use.default_shares)
         return (

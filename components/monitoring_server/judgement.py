@@ -1,4 +1,4 @@
-"""Which event is due for a workload, and what it tells."""
+"""Decides which event is due for a workload, and collects what the event reports."""
 
 from components.common.signs import cache_is_short
 from components.monitoring_server.episode import Episode
@@ -27,31 +27,34 @@ def new_status(workload: Workload, now: float) -> PerfStatus | None:
 
 
 def _recovered(workload: Workload, episode: Episode, now: float) -> bool:
-    """Whether fresh samples show the episode's metrics well under threshold, and no other one over.
+    """Whether fresh samples show the episode's metrics well within their thresholds, and no other metric violated.
 
-    If the metrics of the episode no longer decide, those that do must show it.
+    The metrics that began the episode may no longer count, such as CPU usage once the application's own metric
+    arrives. Then the metrics that count now must show the recovery.
     """
     deciding = [
         one for one in workload.deciding_windows(now) if one not in workload.app_windows or one.arrives(now)
     ]
-    proofs = [window for window in deciding if window in episode.windows]
-    others = [window for window in deciding if window not in proofs and window.fresh(now)]
-    if proofs:
-        well = all(window.fresh(now) and window.clear for window in proofs)
+    of_episode = [window for window in deciding if window in episode.windows]
+    others = [window for window in deciding if window not in of_episode and window.fresh(now)]
+    if of_episode:
+        in_time = all(window.fresh(now) and window.clear for window in of_episode)
     else:
-        well = any(window.enough or window in workload.app_windows for window in others)
-    return well and all(window.calm for window in others) and not _awaits_app_metric(workload, now)
+        in_time = any(window.enough or window in workload.app_windows for window in others)
+    return in_time and all(window.calm for window in others) and not _awaits_app_metric(workload, now)
 
 
 def _awaits_app_metric(workload: Workload, now: float) -> bool:
-    """Whether an own metric arrives, but has no sample since the limits changed."""
+    """Whether the application publishes a metric, but has not sent a sample since the limits changed."""
     return any(window.arrives(now) and not window.fresh(now) for window in workload.app_windows)
 
 
 def can_judge(workload: Workload, episode: Episode, now: float) -> bool:
     """Whether a metric of the episode has enough fresh samples for another event.
 
-    A change of limits needs a full window, and a new sample of each own metric. Memory cannot wait for that.
+    After a change of limits, this needs a full window of new samples, and at least one new sample of each
+    application metric. A memory shortage does not wait for the application's metrics, because the container could
+    be killed meanwhile.
     """
     changed = workload.changed_at > episode.raised_at
     judged = [
@@ -66,10 +69,11 @@ def can_judge(workload: Workload, episode: Episode, now: float) -> bool:
 
 
 def persists(workload: Workload, episode: Episode, now: float) -> bool:
-    """Whether the degradation continues after a change of limits, or after an event without a cause.
+    """Whether another event is due before the regular repetition.
 
-    The first case needs a full window after the change. The second needs better evidence.
-    An OOM kill that was not reported yet is a reason, too, and so is memory that has begun to run out.
+    That is the case if a full window after a change of limits is still bad, or if the evidence has improved since
+    an event in which PolicyManager found no cause. It is also the case after an OOM kill that was not reported
+    yet, and when memory begins to run out during an episode.
     """
     if workload.pending_kills is not None and workload.memory_window is not None:
         return True
@@ -85,7 +89,7 @@ def persists(workload: Workload, episode: Episode, now: float) -> bool:
 
 
 def grade(workload: Workload, episode: Episode, now: float) -> Grade:
-    """How much the container's samples tell about the cause of the episode."""
+    """How much the container's samples say about the cause of the episode."""
     if (
         workload.recent is None
         or workload.recent.count_since(episode.first_bad_at) < workload.rules.settings.needed
@@ -100,7 +104,7 @@ def grade(workload: Workload, episode: Episode, now: float) -> Grade:
     return Grade.CONCLUSIVE if short else Grade.NO_SHORTAGE
 
 
-# What an event tells
+# The contents of an event
 
 
 def first_bad_at(workload: Workload, now: float) -> float:
@@ -109,7 +113,7 @@ def first_bad_at(workload: Workload, now: float) -> float:
 
 
 def indicators(workload: Workload, now: float) -> tuple[Indicator, ...]:
-    """The metrics that the episode is about, own ones first. Then the other fresh own metrics."""
+    """The metrics that the episode is about, the application's first, followed by its other fresh metrics."""
     about = _reported_windows(workload, now)
     rest = [window for window in workload.app_windows if window.fresh(now) and window not in about]
     return tuple(window.indicator for window in (*about, *rest))
@@ -122,7 +126,11 @@ def trends(workload: Workload, episode: Episode, now: float) -> tuple[Trend, ...
 
 
 def _reported_windows(workload: Workload, now: float) -> list[Window]:
-    """The metrics over their threshold. Else those of the episode that are not well yet, else all of them."""
+    """The metrics that an event is about.
+
+    These are the metrics that violate their threshold. If none does, they are the episode's metrics that have not
+    recovered yet, and failing that, all of the episode's metrics.
+    """
     windows = workload.episode.windows if workload.episode else set()
     of_episode = [window for window in workload.deciding_windows(now) if window in windows and window.fresh(now)]
     return workload.breached_windows(now) or [window for window in of_episode if not window.clear] or of_episode

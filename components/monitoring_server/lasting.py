@@ -1,4 +1,8 @@
-"""Two lasting states that no episode tells: starving unwatched, and taking all the CPU that there is. Pure."""
+"""Detects two long-lasting conditions that do not cause episodes. Pure.
+
+A container that nobody watches may be throttled all the time. And a service may use all the CPU that it can get,
+which suggests an endless loop or a mislabelled background job.
+"""
 
 from typing import Final
 
@@ -7,18 +11,22 @@ from components.monitoring_server.pace import NEVER
 from schemas.metrics import ContainerUse
 
 STARVING_PERCENT: Final = 25.0
-"""Throttling in fewer periods is what a short burst now and then looks like."""
+"""A container starves if it is throttled in this percentage of its periods. Occasional bursts cause less."""
 STARVING_S: Final = 10.0
 GREEDY_S: Final = 120.0
 BREAK_S: Final = 5.0
-"""A state ends when no sample has shown it for so long."""
-PROCESSOR: Final = 1000
+"""A condition ends when no sample has shown it for this long."""
+ONE_CPU: Final = 1000
 FULL_THREAD: Final = 1020
-"""The most millicores that one busy thread is measured with."""
+"""The highest usage that is measured for a single busy thread, in millicores, including measuring error."""
 
 
 class Stretch:
-    """A stretch of time in which a container is mostly in one state."""
+    """Detects that a container is in some condition most of the time.
+
+    Samples that show the condition add their duration to a balance, and other samples subtract theirs. With
+    `long_s` = 10, a container that is throttled three seconds out of four qualifies after about 20 s.
+    """
 
     __slots__ = ("_balance_s", "_long_s", "_shown_at", "lasts")
 
@@ -26,10 +34,10 @@ class Stretch:
         self._long_s = long_s
         self._balance_s, self._shown_at = 0.0, NEVER
         self.lasts = False
-        """Whether its time in the state is `long_s` above its time outside."""
+        """True from when the balance reaches `long_s` until it is back at zero."""
 
     def add(self, now: float, span_s: float, *, shown: bool) -> None:
-        """Add a sample that shows the state, or does not. No single sample makes it last."""
+        """Add a sample that does or does not show the condition. A single sample is never enough."""
         if shown:
             self._balance_s, self._shown_at = min(self._long_s, self._balance_s + min(span_s, BREAK_S)), now
         elif self._balance_s:
@@ -38,13 +46,19 @@ class Stretch:
 
 
 def starves(use: ContainerUse) -> bool:
-    """Whether its limit throttles a container often."""
+    """Whether a container is often throttled by its CPU limit."""
     return (use.cpu_throttled_percent or 0) >= STARVING_PERCENT
 
 
 def takes_all(use: ContainerUse) -> bool:
-    """Whether a container spends its quota, or has threads that never sleep, and so fill whole processors."""
-    used, threads = use.usage.cpu, max(1, round(use.usage.cpu / PROCESSOR))
-    wanted = used + min(10 * (use.cpu_pressure_percent or 0), used / 4)  # more may be its own threads' waiting
-    never_sleeps = spends_quota(wanted, threads * PROCESSOR) and used <= threads * FULL_THREAD
+    """Whether a container uses all the CPU that it can get.
+
+    Either it uses its whole quota, or its threads never sleep. The sign of the latter is a usage close to a whole
+    number of CPUs, such as 995m or 1990m.
+    """
+    used, threads = use.usage.cpu, max(1, round(use.usage.cpu / ONE_CPU))
+    # Time spent waiting for a CPU counts as demand, but only up to a quarter of the usage. Beyond that, the
+    # container's threads may be waiting for each other.
+    wanted = used + min(10 * (use.cpu_pressure_percent or 0), used / 4)
+    never_sleeps = spends_quota(wanted, threads * ONE_CPU) and used <= threads * FULL_THREAD
     return never_sleeps or (starves(use) and spends_quota(used, use.limits.cpu_limit))

@@ -1,4 +1,4 @@
-"""Tells memory that runs out from memory that is just well used, such as a heap sized by the limit."""
+"""Distinguishes memory that is running out from memory that is merely well used, such as a large heap."""
 
 from typing import Final
 
@@ -7,7 +7,7 @@ from components.monitoring_server.pace import NEVER
 from schemas.metrics import ContainerUse
 
 SHORTEST_SPAN_S: Final = 0.1
-"""Samples that arrive closer together were not measured that close."""
+"""Samples are measured at least this grew_much apart, even if the network delivers them closer together."""
 HEADROOM_USED: Final = 1 / 3
 STEADY_S: Final = 30.0
 """Memory that grew is steady again after this long without a new peak."""
@@ -20,26 +20,27 @@ def fills(before: ContainerUse | None, after: ContainerUse, span_s: float, limit
 
 
 class Growth:
-    """The memory of one container while it is above its threshold, under one limit.
+    """Tracks whether a container's memory keeps growing while it is above its threshold, under one limit.
 
-    Only new peaks count, so a garbage collector's sawtooth is steady. A leak of any speed is found when it has
-    used a third of the headroom that was left when it passed the threshold.
+    Only new peaks count, so the sawtooth of a garbage collector is steady. A leak of any speed is detected when it
+    has used a third of the memory that was free when it passed the threshold. With a limit of 1000 MiB and a first
+    sample of 820 MiB, that is at 880 MiB.
     """
 
     def __init__(self) -> None:
-        self._mark = self._peak = 0
-        self._high_at = self._grew_at = NEVER
+        self._reference = self._peak = 0
+        self._above_threshold_at = self._grew_at = NEVER
 
     def grows(self, used: int, limit: int, now: float, *, fast: bool) -> bool:
-        """Add a sample above the threshold, in MiB. `fast`: at this rate the limit is a second away."""
-        if now - self._high_at > STEADY_S:
-            self._mark, self._peak = used, 0
-        self._high_at = now
+        """Add a sample above the threshold, in MiB. `fast` says that the limit will be reached within a second."""
+        if now - self._above_threshold_at > STEADY_S:
+            self._reference, self._peak = used, 0
+        self._above_threshold_at = now
         if used > self._peak:
             self._peak = used
-            far = used - self._mark >= max(1, HEADROOM_USED * (limit - self._mark))
-            if fast or far:
-                self._mark = used
-            if fast or far or now - self._grew_at <= STEADY_S:
+            grew_much = used - self._reference >= max(1, HEADROOM_USED * (limit - self._reference))
+            if fast or grew_much:
+                self._reference = used
+            if fast or grew_much or now - self._grew_at <= STEADY_S:
                 self._grew_at = now
         return now - self._grew_at <= STEADY_S

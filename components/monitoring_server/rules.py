@@ -39,16 +39,16 @@ class Rules:
     settings: MonitoringSettings
     thresholds: tuple[Threshold, ...]
     named: frozenset[str]
-    """The thresholds on use that somebody asked for. The others are defaults, which judge with more care."""
+    """The usage thresholds that the user set explicitly. The others are defaults, and need more evidence."""
     signs: Signs
     confirms: bool
-    """Whether use at the CPU limit confirms a bad sample of the application. Else `needed` of them must come."""
+    """Whether one bad application sample is enough when the container is near its CPU limit."""
     startup: bool
     """Whether the workload gets a start-up boost."""
     service: bool = False
-    """Whether the kernel says when it is late, while it has no metric of its own."""
-    asked: bool = False
-    """Whether a source asks it for its metric. Its start then lasts until the first sample."""
+    """Whether the kernel's counters decide if the workload is late, while it has no metric of its own."""
+    polled: bool = False
+    """Whether a probe or a Prometheus source polls the workload. Its start then lasts until the first sample."""
     depends_on: tuple[str, ...] = ()
 
 
@@ -59,10 +59,10 @@ def rules_of(settings: Settings, workload: str, labels: OwnPolicy | None, *, len
     named = USE_METRICS if lends else named_uses(settings, workload, labels)
     thresholds, has_metric = thresholds_of(found) if found else [], bool(found and found.app_thresholds)
     service = policy.workload_class is WorkloadClass.SERVICE
-    asked = has_metric and _is_asked(settings, workload, labels)
+    polled = has_metric and _is_polled(settings, workload, labels)
     metrics = {one.metric for one in thresholds}
-    kernel_watches = service or (asked and policy.startup is None and CPU in metrics)
-    if kernel_watches and HELD_BACK not in metrics:  # an event cannot tell two metrics of one name apart
+    kernel_watches = service or (polled and policy.startup is None and CPU in metrics)
+    if kernel_watches and HELD_BACK not in metrics:  # two metrics must not share a name
         percent = min(policy.throttled_percent, policy.pressure_percent)
         thresholds.append(Threshold(HELD_BACK, percent, from_kernel=True))
     if service and CPU not in named:  # a service that is only busy is not late
@@ -75,12 +75,12 @@ def rules_of(settings: Settings, workload: str, labels: OwnPolicy | None, *, len
         (has_metric or service) and not settings.monitoring.model_fields_set & {"window", "needed"},
         policy.startup is not None,
         service,
-        asked,
+        polled,
         policy.depends_on,
     )
 
 
-def _is_asked(settings: Settings, workload: str, labels: OwnPolicy | None) -> bool:
+def _is_polled(settings: Settings, workload: str, labels: OwnPolicy | None) -> bool:
     patterns = (one.workload for one in settings.source if one.probe or one.prometheus)
     labelled = bool(labels and (labels.probe or labels.prometheus))
     return labelled or any(names_workload(one, workload, stable_name(labels)) for one in patterns)

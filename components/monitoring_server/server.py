@@ -45,7 +45,10 @@ OUTSTANDING_MAX: Final = 20_000
 HOLD_S: Final = 1.0
 """How long an event waits when it cannot be raised now."""
 UNKNOWN_PAUSE_SHARE: Final = 0.25
-"""While PolicyManager does not know a running container, it is asked again after this share of the episode."""
+"""If PolicyManager does not know a container yet, the event is repeated after this fraction of the episode's age.
+
+That is after 0.25 s at first, and after 2 s when the episode is 8 s old.
+"""
 SWEEP_S: Final = 10.0
 _WITHOUT_CAUSE: Final = frozenset({Reason.NO_BOTTLENECK, Reason.NO_DATA})
 SETTLED_S: Final = 10.0
@@ -55,9 +58,10 @@ SETTLED_S: Final = 10.0
 class MonitoringServer(Component):
     """Watches every workload, and raises events for those with thresholds.
 
-    An event is never dropped before its outcome arrives. So at most 8 events per workload and 20,000 in all may
-    lack an outcome. Above that, a new episode or a follow-up waits and is counted. Nothing is lost, because the
-    degradation persists. The end of an episode never waits.
+    An event is repeated until PolicyManager answers with its outcome. To bound memory, at most 8 events per
+    workload and 20,000 in all may be unanswered. Beyond that, a new episode or a follow-up event is deferred and
+    counted. Nothing is lost, because a degradation that persists is reported later. The end of an episode is never
+    deferred.
     """
 
     role = Role.MONITORING_SERVER
@@ -163,7 +167,8 @@ class MonitoringServer(Component):
             workload = workloads.get(use.workload_id) or self.fleet.admit(node, use.workload_id, at)
             if workload is None:
                 continue
-            if use.oom_kills and use.killed_by_other_limit:  # a higher limit of its own would cure nothing
+            if use.oom_kills and use.killed_by_other_limit:
+                # The pod, slice or node ran out of memory, so raising the container's limit would not help.
                 workload.add_kills(use, at, proof=False)
             elif workload.runtime_id != use.runtime_id:
                 out += self._other_container(node, workload, use, now)
@@ -172,21 +177,25 @@ class MonitoringServer(Component):
         return out
 
     def _other_container(self, node: Node, workload: Workload, use: ContainerUse, now: Instant) -> list[Output]:
-        """A sample with another id: of a new container, or the late kill of the present one's predecessor."""
+        """Handle a sample with another container id.
+
+        It is from a new container, or a late OOM kill of the old one.
+        """
         if use.oom_kills and workload.alive:
             workload.add_kills(use, now.monotonic)
             return self._judge(workload, now)
         out: list[Output] = []
         if workload.runtime_id:
-            workload.start_new_container(now.monotonic)  # no recovery is told: it would end the new one's boost
+            # No recovery event is sent, because PolicyManager would end the new container's start-up boost.
+            workload.start_new_container(now.monotonic)
             out += self._open.ended((workload.node, workload.name), Ending.CONTAINER_ENDED)
         if stray := self.fleet.identify(node, workload, use.runtime_id):
             out += self._end(stray, Ending.RULES_CHANGED, now)
         return out + self._judge(workload, now) if workload.add_use(use, now.monotonic) else out
 
-    def _on_app(self, message: AppMetrics, now: Instant, below: str = "") -> list[Output]:
+    def _on_app(self, message: AppMetrics, now: Instant, topic_suffix: str = "") -> list[Output]:
         settled = now.monotonic >= self._settled_at
-        self._unmatched.check(message, now.monotonic, self._agents if settled else None, below)
+        self._unmatched.check(message, now.monotonic, self._agents if settled else None, topic_suffix)
         node = self.fleet.node(message.node)
         if node is None:
             return []
@@ -199,8 +208,10 @@ class MonitoringServer(Component):
         if workload.just_became_ready(now.monotonic):
             out = [] if workload.episode else self._open.ended((node.name, name), Ending.PIRISCALE_STOPPED)
             workload.episode = workload.episode or Episode(self._new_id(), now.monotonic)
-            out += self._end(workload, Ending.RECOVERED, now)  # the recovery ends its start-up boost
-            workload.reset(now.monotonic)  # the slow samples of its start must not begin another episode
+            # The recovery event tells PolicyManager to end the start-up boost.
+            out += self._end(workload, Ending.RECOVERED, now)
+            # The slow samples from the start must not begin another episode.
+            workload.reset(now.monotonic)
             return out
         return self._judge(workload, now)
 
@@ -235,7 +246,7 @@ class MonitoringServer(Component):
         return []
 
     def _begin(self, workload: Workload, now: Instant) -> list[Output]:
-        if self._no_room(workload) or not workload.may_begin_episode(now.monotonic):
+        if self._too_many_unanswered(workload) or not workload.may_begin_episode(now.monotonic):
             return []
         episode = self._open.inherited(workload, now) or Episode(
             self._new_id(), judgement.first_bad_at(workload, now.monotonic)
@@ -272,12 +283,12 @@ class MonitoringServer(Component):
         return [event, *self._open.ended((workload.node, workload.name))]
 
     def _follow_up_episode(self, workload: Workload, episode: Episode, now: Instant) -> list[Output]:
-        if not judgement.can_judge(workload, episode, now.monotonic) or self._no_room(workload):
+        if not judgement.can_judge(workload, episode, now.monotonic) or self._too_many_unanswered(workload):
             self._schedule(workload, episode, now.monotonic + HOLD_S)
             return []
         return self._degraded(workload, episode, now)
 
-    def _no_room(self, workload: Workload) -> bool:
+    def _too_many_unanswered(self, workload: Workload) -> bool:
         full = workload.outstanding >= OUTSTANDING_PER_WORKLOAD or len(self._repeater) >= OUTSTANDING_MAX
         self._counters.deferred.inc(full)
         return full
@@ -294,7 +305,7 @@ class MonitoringServer(Component):
         use = workload.use if at - workload.used_at <= stale_s else None
         usage, strain = judgement.evidence(workload, at) or (use.usage if use else None, None)
         node = self.fleet.nodes.get(workload.node)
-        busy = node.metrics if node is not None and at - node.metrics_at <= stale_s else None
+        node_metrics = node.metrics if node is not None and at - node.metrics_at <= stale_s else None
         event = kind(
             id=event_id,
             ts=now.epoch_ms,
@@ -307,7 +318,7 @@ class MonitoringServer(Component):
             usage=usage,
             limits=use.limits if use else None,
             strain=strain,
-            node_cpu_percent=busy.cpu_usage if busy else None,
+            node_cpu_percent=node_metrics.cpu_usage if node_metrics else None,
         ).model_copy(update=more)
         self._counters.raised.labels(PerfStatus.DEGRADED if kind is PerfDegraded else PerfStatus.RECOVERED).inc()
         self._events[event_id] = workload
@@ -326,14 +337,16 @@ class MonitoringServer(Component):
             return []
         if message.reason not in _WITHOUT_CAUSE:
             episode.grade = max(episode.grade, Grade.CONCLUSIVE)
-        elif message.reason is Reason.NO_DATA and workload.use is not None:  # samples came before the snapshot
+        elif message.reason is Reason.NO_DATA and workload.use is not None:
+            # PolicyManager has not received a snapshot with this container yet, so ask again soon.
             pause_s = max(HOLD_S, now.monotonic - episode.first_bad_at) * UNKNOWN_PAUSE_SHARE
             self._schedule(workload, episode, now.monotonic + min(pause_s, self._settings.repeat_s))
         episode.outcome = message
         state = self._open.update(workload, episode, now)
         in_force = message.outcome in (EventOutcome.COMPLETED, EventOutcome.INCONSISTENT)
         if in_force and workload.changed_at < episode.raised_at:
-            workload.reset(now.monotonic)  # no sample showed the change yet; older ones no longer count
+            # No sample has shown the new limits yet, but the older samples no longer count.
+            workload.reset(now.monotonic)
         return [state]
 
     # Nodes
@@ -350,9 +363,10 @@ class MonitoringServer(Component):
         out = self._apply(self.fleet.relabelled(node, message, now.monotonic), now)
         self.fleet.compare(node, message, now.monotonic)
         self._unmatched.compare(message, node.workloads)
-        if self.fleet.workloads < watched:  # a sweep looks at the episodes of all nodes
+        if self.fleet.workloads < watched:  # only then, because a sweep visits every node
             out += self._open.sweep(self.fleet, now.monotonic)
-        if message.trigger is SnapshotTrigger.START:  # at ignition, nobody may have listened so far
+        if message.trigger is SnapshotTrigger.START:
+            # The node has just booted, so PolicyManager may have missed the events so far.
             out += self._repeater.repeat_all(now.monotonic, lambda one: self._events[one.id].node == node.name)
         return out
 
@@ -360,7 +374,7 @@ class MonitoringServer(Component):
         return self._apply(self.fleet.lend(message.node, message), now)
 
     def _apply(self, changes: Changes, now: Instant) -> list[Output]:
-        """Other rules end an episode. A kill that was waiting for its threshold is judged by them."""
+        """Apply changed rules. They end any open episode, and may make a pending OOM kill reportable."""
         out: list[Output] = []
         for workload, rules in changes:
             out += self._end(workload, Ending.RULES_CHANGED, now)

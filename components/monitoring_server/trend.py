@@ -1,4 +1,7 @@
-"""The longer course of one metric of an application: its noise, and when it turned for the better. Pure."""
+"""Measures the noise of an application metric, and for how long the metric has been improving. Pure.
+
+PolicyManager needs both to judge whether a raise helped, or whether the metric changed by chance.
+"""
 
 import math
 from array import array
@@ -14,28 +17,35 @@ from schemas.performance import Trend
 
 SAMPLES_KEPT: Final = 64
 SAMPLES_FOR_NOISE: Final = 8
-"""Among fewer, a single step looks like noise."""
+"""Noise is estimated only from this many samples or more. Among fewer, a single step would look like noise."""
 SAMPLES_AT_LIMIT: Final = 3
-"""The first sample of a saturation may tell of the time before it. The median of three does not."""
+"""The first sample at the CPU limit may describe the time before the limit was reached. A median of 3 cannot."""
 DEVIATION_PER_SIGMA: Final = NormalDist().inv_cdf(0.75)
 BEND_PER_SIGMA: Final = math.sqrt(6) * DEVIATION_PER_SIGMA
-"""The median second difference of normal noise. A slope has none, and a step only two."""
+"""The median absolute second difference of normal noise with a standard deviation of 1.
+
+Noise is estimated from second differences, because those ignore real changes: a steady slope has none, and a step
+has only two.
+"""
 CHANCE_SIGMAS: Final = 3
-"""Noise reaches so many standard deviations from the median."""
+"""A value within this many standard deviations of the median may be due to chance."""
 NEAR_WORST: Final = 0.8
-"""A metric has not turned while it misses its threshold by this share of its worst miss."""
+"""A metric is not improving yet while it misses its threshold by this fraction of its worst miss.
+
+With a threshold of 100 ms and a worst latency of 600 ms, the improvement begins below 500 ms.
+"""
 SAMPLES_BEHIND: Final = 2
-"""A sample tells of the interval before it, and that may hold work from the one before."""
+"""A metric lags by this many intervals: a sample describes the last one, whose work may have queued earlier."""
 
 
 def _noise(values: Sequence[float]) -> float:
     """The standard deviation of samples, without their steps and slopes."""
-    bends = [abs(values[at - 2] - 2 * values[at - 1] + values[at]) for at in range(2, len(values))]
-    return median_low(bends or [0.0]) / BEND_PER_SIGMA
+    second_differences = [abs(values[at - 2] - 2 * values[at - 1] + values[at]) for at in range(2, len(values))]
+    return median_low(second_differences or [0.0]) / BEND_PER_SIGMA
 
 
 def _recent_noise(newest_first: Sequence[float]) -> float:
-    """The noise of all samples, or of the newest if that is more: it may have begun only lately."""
+    """The noise of all samples, or that of the newest ones if it is higher, as it may have begun recently."""
     if len(newest_first) < SAMPLES_FOR_NOISE:
         return 0.0
     return max(_noise(newest_first), _noise(newest_first[: 2 * SAMPLES_FOR_NOISE]))
@@ -48,7 +58,7 @@ def _spread(values: Sequence[float]) -> float:
 
 
 class TrendMeter:
-    """Unlike a window, it outlasts changes of limits."""
+    """Keeps the last 64 samples of a metric. Unlike a `Window`, it is not emptied when the limits change."""
 
     def __init__(self, threshold: Threshold) -> None:
         self._threshold = threshold
@@ -79,7 +89,7 @@ class TrendMeter:
         return self._miss(value) <= 0
 
     def begin_episode(self, now: float) -> None:
-        """Note how the metric was before, and forget the worst of earlier times."""
+        """Record the metric's noise and level before the episode, and forget the earlier worst value."""
         values = self._newest_first()
         self._worst_miss, self._worst_at = max([0.0, *map(self._miss, values[:1])]), now
         before, at_limit = [*dropwhile(lambda one: not self._in_time(one), values)], values[: self._saturated]
@@ -90,7 +100,8 @@ class TrendMeter:
     def trend(self, now: float, interval_s: float, *, in_time: bool = False) -> Trend:
         """The trend in the open episode. `interval_s` is the time between two samples.
 
-        Throttling scatters a metric too, and a raise cures that. So `in_time` leaves the late time out.
+        Throttling also makes a metric noisy, and a raise cures that. So if the metric is `in_time` again, the
+        samples from while it was late are left out of the noise.
         """
         values = self._newest_first()
         noise = _recent_noise(values)

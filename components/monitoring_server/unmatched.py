@@ -1,4 +1,4 @@
-"""Tells what is dropped of applications' metrics, and which settings have no effect.
+"""Reports the application metrics that were dropped, and the settings that match no container.
 
 Otherwise a mistyped name would go unnoticed.
 """
@@ -28,7 +28,7 @@ SENDERS_MAX: Final = 32
 SILENT_S: Final = 300.0
 """A sender that is silent for this long is forgotten."""
 MENDED_S: Final = 10.0
-"""A clean message this long after the last faulty one ends the report. Some senders fail only now and then."""
+"""A correct message ends a report only this long after the last faulty one. Some senders fail sporadically."""
 LOGGED_MAX: Final = 1024
 LISTED_MAX: Final = 8
 TEXT_LENGTH_MAX: Final = 480
@@ -40,7 +40,7 @@ UNMATCHED_S: Final = 60.0
 
 class _Fault(NamedTuple):
     text: str
-    worded_at: float
+    text_set_at: float
     seen_at: float
 
 
@@ -66,11 +66,11 @@ class Unmatched:
         """Check a message. `agents` lists all nodes; None: not known yet. `below` is the rest of its topic."""
         topic = f"metrics/{message.node}/app/{message.workload_id}{below}"
         if not message.measured:
-            self._tell(topic, f" measures nothing: {_fields(message.unread)}", now)
+            self._report(topic, f" measures nothing: {_fields(message.unread)}", now)
         elif agents is not None and message.node not in agents:
-            self._tell(topic, f" names a node that has no agent: {_near(message.node, agents)}", now)
+            self._report(topic, f" names a node that has no agent: {_near(message.node, agents)}", now)
         elif dropped := message.dropped:
-            self._tell(topic, f": {'; '.join(dropped)}", now)
+            self._report(topic, f": {'; '.join(dropped)}", now)
         elif topic in self._senders and now - self._senders[topic].seen_at >= MENDED_S:
             del self._senders[topic]
 
@@ -78,13 +78,16 @@ class Unmatched:
         """Note a dead letter, if it is an application's."""
         if _OF_APPLICATION.match(item.topic):
             topic = item.topic if item.topic.isprintable() else ascii(item.topic)
-            self._tell(topic[: TEXT_LENGTH_MAX // 2], f" is dropped: {item.text}", now)
+            self._report(topic[: TEXT_LENGTH_MAX // 2], f" is dropped: {item.text}", now)
 
-    def _tell(self, topic: str, why: str, now: float) -> None:
-        """A report keeps its words for a while, since each change is published. Each cause is logged once."""
+    def _report(self, topic: str, why: str, now: float) -> None:
+        """Record a fault.
+
+        Its text changes at most every 10 s, as each change is published. A cause is logged once.
+        """
         self.total.inc()
         known = self._senders.get(topic)
-        if known is not None and now - known.worded_at < MENDED_S:
+        if known is not None and now - known.text_set_at < MENDED_S:
             self._senders[topic] = known._replace(seen_at=now)
         elif known is not None or len(self._senders) < SENDERS_MAX:
             text = f"{topic}{why}"[:TEXT_LENGTH_MAX]

@@ -1,6 +1,7 @@
-"""One metric of one workload: its last samples, compared with its threshold.
+"""Keeps the last samples of one metric of one workload, and compares them with its threshold.
 
-This code runs for every sample of the fleet. So it judges by bit masks, not by the samples themselves.
+This code runs for every sample of the fleet, so it keeps one bit for each sample and counts bits. "Over" the
+threshold always means on its bad side, which for a frame rate is below it.
 """
 
 import math
@@ -14,15 +15,19 @@ from components.monitoring_server.rules import Threshold
 from schemas.performance import LOWER_IS_WORSE, Indicator
 
 WORSE_BY: Final = 0.25
-"""A value is clearly worse by this share. Less may be noise."""
+"""A value is clearly worse than another if it is worse by this fraction. A smaller difference may be noise."""
 WITHIN_S: Final = 10.0
-"""So long within the threshold is a recovery, however narrowly. A capped frame rate never gets further."""
+"""A metric that meets its threshold for this long has recovered, even without the margin of the hysteresis.
+
+Otherwise a frame rate that is capped at 30 could never recover from a threshold of 29.
+"""
 
 
 class Window:
-    """The last `window` samples. A gap that makes them stale empties the window.
+    """The last `window` samples of a metric. A gap that makes them stale empties the window.
 
-    The metric of an application has a `pace`, by which its samples grow stale. Others do after `stale_s`.
+    An application's metric has a `pace`, which says when its samples become stale. For the kernel's metrics that
+    is after `stale_s`.
     """
 
     def __init__(self, threshold: Threshold, settings: MonitoringSettings, pace: Pace | None = None) -> None:
@@ -33,13 +38,13 @@ class Window:
         self.over = False
         """Whether `needed` of the last samples are over the threshold."""
         self.calm = True
-        """Whether none of them is."""
+        """Whether none of the last samples is over the threshold."""
         self.first_bad_at = NEVER
         """When the first bad sample of the latest series arrived."""
         self.within_since = math.inf
         """Since when all samples are within the threshold, also across changes of limits."""
-        self._within = 0
-        """How many samples those are."""
+        self._within_count = 0
+        """How many consecutive samples have been within the threshold."""
         margin = settings.hysteresis_percent / 100
         self._sign = -1.0 if threshold.lower_is_worse else 1.0
         self._bad = threshold.value * self._sign
@@ -47,56 +52,60 @@ class Window:
         self.needed = settings.needed
         self._least_s = settings.stale_s
         self._stale_s = pace.stale_s(self._least_s) if pace else self._least_s
-        self._full = (1 << settings.window) - 1
+        self._mask = (1 << settings.window) - 1
         self._samples: deque[tuple[float, float]] = deque(maxlen=settings.window)
         self.reset()
 
     def reset(self) -> None:
         """Forget all samples: they are out of date."""
         self._samples.clear()
-        self._over_bits = self._unclear_bits = self._taken = self._unreported = 0
+        self._over_bits = self._lacks_margin_bits = self._sample_count = self._unreported = 0
         self.over, self.calm = False, True
         self.at = NEVER
 
     def add(
         self, value: float, now: float, *, count_as_good: bool = False, already_reported: bool = False
     ) -> None:
-        """Add a sample. With `count_as_good` its value does not matter.
+        """Add a sample. With `count_as_good`, it counts as good whatever its value.
 
-        `already_reported`: the rest of a burst that has had its event. It can show recovery, but not degradation.
+        `already_reported` marks the rest of a burst that has caused an event already. Such a sample can show a
+        recovery, but not a degradation.
         """
         if self._pace is not None:
             self._stale_s = self._pace.stale_s(self._least_s)
         if now - self.at > self._stale_s:
-            self._within = self._within if self.at == NEVER else 0
+            self._within_count = self._within_count if self.at == NEVER else 0
             self.reset()
         signed = value * self._sign
-        unclear = signed > self._good and not count_as_good
-        bad = unclear and signed > self._bad and not already_reported
+        lacks_margin = signed > self._good and not count_as_good
+        bad = lacks_margin and signed > self._bad and not already_reported
         if bad and not self._over_bits:
             self.first_bad_at = now
-        if unclear and signed > self._bad:
-            self._within, self.within_since = 0, math.inf
+        if lacks_margin and signed > self._bad:
+            self._within_count, self.within_since = 0, math.inf
         else:
-            self._within, self.within_since = self._within + 1, self.within_since if self._within else now
-        self._taken += 1
+            self._within_count, self.within_since = (
+                self._within_count + 1,
+                self.within_since if self._within_count else now,
+            )
+        self._sample_count += 1
         self._unreported = 0 if already_reported else self._unreported + 1
         self.at = now
         self._samples.append((now, value))
-        self._over_bits = ((self._over_bits << 1) | bad) & self._full
-        self._unclear_bits = ((self._unclear_bits << 1) | unclear) & self._full
+        self._over_bits = ((self._over_bits << 1) | bad) & self._mask
+        self._lacks_margin_bits = ((self._lacks_margin_bits << 1) | lacks_margin) & self._mask
         self.over = self._over_bits.bit_count() >= self.needed
         self.calm = not self._over_bits
 
     def add_conclusive(self, value: float, now: float) -> None:
-        """Add a sample that is proof by itself: it counts `needed` times."""
+        """Add a sample that proves a degradation by itself, such as an OOM kill. It counts `needed` times."""
         for _ in range(self.needed):
             self.add(value, now)
 
     def fill(self) -> None:
-        """Let the newest sample stand for a full window."""
+        """Fill the whole window with copies of the newest sample."""
         at, value = self._samples[-1]
-        for _ in range(self._full.bit_length()):
+        for _ in range(self._mask.bit_length()):
             self.add(value, at)
 
     def worsened(self, before: float | None, value: float) -> bool:
@@ -123,7 +132,7 @@ class Window:
         return self._pace.interval_s if self._pace else None
 
     def arrives(self, now: float) -> bool:
-        """Whether the metric's sender is not silent."""
+        """Whether samples of this metric are still arriving."""
         return now <= self.stale_at
 
     @property
@@ -139,28 +148,28 @@ class Window:
     @property
     def good(self) -> bool:
         """Whether the newest sample is well under the threshold."""
-        return bool(self._taken) and not self._unclear_bits & 1
+        return bool(self._sample_count) and not self._lacks_margin_bits & 1
 
     @property
     def enough(self) -> bool:
         """Whether there are enough samples to judge by."""
-        return self._taken >= self.needed
+        return self._sample_count >= self.needed
 
     @property
     def full(self) -> bool:
         """Whether the window holds as many samples as it can, and none that was already reported."""
-        return self._unreported >= self._full.bit_length()
+        return self._unreported >= self._mask.bit_length()
 
     @property
     def clear(self) -> bool:
-        """Whether enough samples are all under the threshold by the hysteresis, or within it for long."""
+        """Whether the metric has recovered: by the margin of the hysteresis, or narrowly for `WITHIN_S`."""
         lasts = self.within and self.at - self.within_since >= WITHIN_S
-        return lasts or (self.enough and not self._unclear_bits)
+        return lasts or (self.enough and not self._lacks_margin_bits)
 
     @property
     def within(self) -> bool:
         """Whether a whole window of samples is within the threshold."""
-        return self._within >= self._full.bit_length()
+        return self._within_count >= self._mask.bit_length()
 
     @property
     def indicator(self) -> Indicator:

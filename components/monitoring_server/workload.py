@@ -20,11 +20,11 @@ from schemas.node import ContainerReport
 from schemas.performance import HELD_BACK, START_MAX_S, Ending
 
 EPISODES_SOON: Final = 10
-"""This many episodes may begin in a burst; after that, one per second."""
+"""A workload may begin this many episodes in quick succession. After that, it may begin one per second."""
 KILL_PENDING_S: Final = 30.0
-"""How long a kill waits for its event. The labels that give the threshold may come after it."""
+"""How long an OOM kill is kept for its event. The labels that make the workload watched may arrive later."""
 NAMES_KEPT: Final = 8
-"""Of the values without a threshold, this many are remembered, to tell what an application does publish."""
+"""How many metrics without a threshold are remembered, to show the user what an application does publish."""
 _is_calm: Final = attrgetter("calm")
 _scaled: Final = attrgetter(*SCALED)
 """The values of the limits that a policy scales."""
@@ -65,7 +65,10 @@ class Workload:
         self.start_new_container(now)
 
     def start_new_container(self, now: float) -> None:
-        """The workload is another container now. Of its predecessor only the pending kills are kept."""
+        """Reset the workload, because its name now belongs to another container.
+
+        Only pending OOM kills are kept.
+        """
         self.runs = True
         """Whether the workload's container runs, as far as is known."""
         self.started_at = 0
@@ -86,7 +89,7 @@ class Workload:
         self.episode: Episode | None = None
         self.last_episode: Episode | None = None
         self.changed_at = self.acted_at = NEVER
-        """When the workload's limits last changed; when they did, or an event was raised. Monotonic seconds."""
+        """`changed_at` is when the limits last changed, in monotonic seconds. `acted_at` also counts events."""
         self._saturated = False
         self._create_windows(rules)
         self.starving = Stretch(STARVING_S) if all(one is self.memory_window for one in self.windows) else None
@@ -106,16 +109,18 @@ class Workload:
         self.meters = {window: TrendMeter(window.threshold) for window in self.app_windows}
         uses = {one.metric: Window(one, rules.settings) for one in rules.thresholds if one not in of_app}
         self._cpu, self._throttled, self.memory_window = uses.get(CPU), uses.get(THROTTLED), uses.get(MEMORY)
-        self._uses = tuple(uses.values())
-        self.windows = (*self.app_windows, *self._uses)
+        self._usage_windows = tuple(uses.values())
+        self.windows = (*self.app_windows, *self._usage_windows)
         held = uses.get(HELD_BACK)
-        self._held = HeldBack(held, rules, self._rivals) if held else None
-        self._awaiting = tuple(one for one in self.windows if one is not self._cpu or CPU in rules.named)
-        self._without_cpu = tuple(one for one in self._awaiting if one is not held)
+        self._held_back = HeldBack(held, rules, self._rivals) if held else None
+        self._windows_during_start = tuple(
+            one for one in self.windows if one is not self._cpu or CPU in rules.named
+        )
+        self._windows_beside_app = tuple(one for one in self._windows_during_start if one is not held)
 
     @property
     def seen_at(self) -> float:
-        """When the workload's last sample arrived; later, while a slow sender's sample is still fresh."""
+        """When the workload was last known to exist. A slow sender counts as seen until its sample is stale."""
         return max(self.used_at, self.app_at, *(one.stale_at for one in self.app_windows))
 
     @property
@@ -126,7 +131,7 @@ class Workload:
     # Samples
 
     def add_use(self, use: ContainerUse, now: float) -> bool:
-        """Add a container sample. Returns whether to call `new_status`. Without a limit there is no percentage."""
+        """Add a container sample. Returns whether the workload must be judged again with `new_status`."""
         before, limits = self.use, use.limits
         if use.oom_kills and (limits.memory_limit or 0) < (self._memory_limit or 0):
             return False
@@ -136,7 +141,8 @@ class Workload:
         self.limit_hits += use.memory_limit_hits or 0
         changed = before is not None and before.limits is not limits and _scaled(before.limits) != _scaled(limits)
         if use.oom_kills:
-            # Older agents add kills to an ordinary sample. If that spans a change, either limit may have killed.
+            # Older agents report kills in a regular sample. If the memory limit changed during that sample, the
+            # kill may have happened under the old limit, and does not prove that the new one is too low.
             spans = before is not None and before.limits.memory_limit != limits.memory_limit
             self.add_kills(use, now, proof=not spans or use.memory_limit_hits is None)
         if self.starving is not None:
@@ -144,7 +150,8 @@ class Workload:
         if not self.windows:
             return False
         if changed:
-            self.reset(now)  # this sample spans the change, so it is skipped too
+            # This sample was partly measured under the old limits, so it is discarded too.
+            self.reset(now)
             return self.pending_kills is not None
         self._add_cpu(use, span, now)
         if self.memory_window is not None and limits.memory_limit:
@@ -168,10 +175,10 @@ class Workload:
             self._throttled.add(use.cpu_throttled_percent, now)
         if self._confirmation is not None:
             self._confirmation.add_use(use, now, span_s)
-        if self._held is not None and self._kernel_decides(now):
-            self._held.add(use, now, span_s)
-        elif self._held is not None:
-            self._held.reset()
+        if self._held_back is not None and self._kernel_decides(now):
+            self._held_back.add(use, now, span_s)
+        elif self._held_back is not None:
+            self._held_back.reset()
         if self.greedy is not None:
             self.greedy.add(now, span_s, shown=takes_all(use) and self._kernel_decides(now))
         throttled = use.cpu_throttled_percent
@@ -197,7 +204,10 @@ class Workload:
             window.add(share, now, count_as_good=not named and not self.rules.signs.memory(use))
 
     def add_kills(self, use: ContainerUse, now: float, *, proof: bool = True) -> None:
-        """Count the OOM kills of a sample, which may be of the container's predecessor."""
+        """Count the OOM kills in a sample, which may belong to the container's predecessor.
+
+        `proof` says whether the kills show that the container's own memory limit is too low.
+        """
         self._growth = None
         limit = use.limits.memory_limit or 0
         if proof and limit > (self.episode.killed_at_limit_mib if self.episode else 0):
@@ -276,22 +286,25 @@ class Workload:
     # The metrics that count, and the episode
 
     def starting(self, now: float) -> bool:
-        """Whether the container was seen to start, and its source has had no answer since."""
+        """Whether the container has just started, and its probe or Prometheus source has not got an answer yet."""
         age_s = self.use.age_ms / 1000 if self.use and self.use.age_ms is not None else START_MAX_S
         young = age_s < min(START_MAX_S, now - self.began_at + FIRST_SAMPLE_S)
-        return self.rules.asked and young and all(pace.at < self.began_at for pace in self._paces.values())
+        return self.rules.polled and young and all(pace.at < self.began_at for pace in self._paces.values())
 
     def _kernel_decides(self, now: float) -> bool:
         return self.starting(now) or (self.rules.service and not any(one.arrives(now) for one in self.app_windows))
 
     def deciding_windows(self, now: float) -> tuple[Window, ...]:
-        """The metrics that count now. CPU use does not while an own metric arrives, or is still awaited."""
+        """The metrics that count now.
+
+        CPU usage does not count while an application metric arrives or is awaited.
+        """
         awaited = bool(self.app_windows) and now - self.began_at < FIRST_SAMPLE_S
         awaited = awaited and all(pace.at < self.began_at for pace in self._paces.values())
         if awaited or any(window.arrives(now) for window in self.app_windows):
-            return self._awaiting if self._kernel_decides(now) else self._without_cpu
-        unused = self._held.window if self._held and not self._kernel_decides(now) else None
-        found = self._uses if any(window.fresh(now) for window in self._uses) else self.windows
+            return self._windows_during_start if self._kernel_decides(now) else self._windows_beside_app
+        unused = self._held_back.window if self._held_back and not self._kernel_decides(now) else None
+        found = self._usage_windows if any(window.fresh(now) for window in self._usage_windows) else self.windows
         return tuple(one for one in found if one is not unused)
 
     def breached_windows(self, now: float) -> list[Window]:
@@ -313,10 +326,10 @@ class Workload:
         for meter in self.meters.values():
             meter.begin_episode(now)
 
-    def end_episode(self, untold: Ending | None = None) -> None:
-        """Close the open episode, if there is one. `untold` is its ending if no event has told that."""
+    def end_episode(self, unreported_ending: Ending | None = None) -> None:
+        """Close the open episode, if there is one. Pass its ending if no event has reported that."""
         if self.episode is not None:
-            self.episode.untold = untold
+            self.episode.unreported_ending = unreported_ending
             self.episode, self.last_episode = None, self.episode
 
     def may_begin_episode(self, now: float) -> bool:
