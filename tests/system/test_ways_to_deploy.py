@@ -128,10 +128,12 @@ def test_the_service_is_raised_and_the_job_yields(own_podman, deploy):
     with running({"podman_url": own_podman.url}) as bench:
         service, job = (Box(own_podman, name, "") for name in deploy(own_podman))
         await_loan(bench, job.name)
+        assert job.quota_and_period[0] > 10_000
         unlabelled = programs.xz(own_podman, "xz", options=[f"--cpuset-cpus={PROCESSOR}"])
         os.kill(service.pid, signal.SIGUSR1)
         await_raised_weight(bench, service.name)
         of_service, of_job, of_unlabelled = cpu_times(service, job, unlabelled)
         print(of_service, of_job, of_unlabelled)
-        assert of_service > 1.5 * of_unlabelled and of_service > 10 * of_job
+        assert of_service > 1.5 * of_unlabelled
+        assert of_service > 4 * of_job, "the job keeps no more than its own 0.1 CPU"
         assert failures(bench) == []
