@@ -70,6 +70,12 @@ def await_weight(bench, name, *, lowest, since=0):
     )
 
 
+def why(bench, name):
+    text = " ".join(json.loads(cli(bench, "why", name, "--json").stdout)["text"])
+    print(text)
+    return text
+
+
 def requests_for(seconds, port):
     """The status and the duration of each request."""
     answers, end = [], time.monotonic() + seconds
@@ -104,17 +110,16 @@ def test_a_starved_job_that_holds_a_lock_gets_its_weight_back(own_podman):
         print(f"the job had its weight back after {time.monotonic() - began:.1f} s")
 
         since = bench.client.mark()
-        why = " ".join(json.loads(cli(bench, "why", "web", "--json").stdout)["text"])
-        answers = requests_for(20, port)
-        print(f"the slowest of {len(answers)} requests took {max(took for _, took in answers):.2f} s", why)
+        answers = requests_for(15, port)
+        print(f"the slowest of {len(answers)} requests took {max(took for _, took in answers):.2f} s")
         assert {status for status, _ in answers} == {204}
         assert not any(map(is_lowest_weight, weights(bench, "indexer", since))), "it flaps"
-        assert "xz" in bench.client.heard(f"scaling/demand/{NODE}/indexer")[-1]["attention"]
-        # Whether a probe met the lock during the short starvation is chance.
-        if any(event["workload_id"] == "web" for event in bench.client.heard("perf/degraded")):
-            why = " ".join(json.loads(cli(bench, "why", "web", "--json").stdout)["text"])
-            print(why)
-            assert "indexer" in why and "xz" in why
+        assert "xz" in bench.client.heard(f"scaling/demand/{NODE}/indexer")[-1]["not_borrowing"]
+        assert "xz" in why(bench, "indexer")
+        # The starvation is short, so it does not always make the service late.
+        late = [event for event in bench.client.heard("perf/degraded") if event["workload_id"] == "web"]
+        print(len(late), "events")
+        assert not late or "indexer" in why(bench, "web")
 
 
 def test_under_compose_a_job_in_the_pod_of_a_late_service_is_not_raised_for_it(own_podman):

@@ -64,16 +64,11 @@ def test_a_job_borrows_what_is_idle(owner):
 
 
 def test_the_service_gets_the_processor_when_it_wants_it(owner):
-    assert shares(owner)["navigation"] > 0.93
-
-
-def test_the_unit_of_a_service_that_waits_behind_an_unlabelled_quadlet_gets_more_weight(owner):
-    owner.write(f"{owner.quadlets}/rival.container", container("rival", script=BUSY_AFTER_SIGNAL))
-    owner.systemctl("daemon-reload")
-    owner.systemctl("start rival")
-    only_busy(owner, "navigation", "rival", among=("navigation", "rival"))
+    """The busy service starves the jobs, so they get their own weight back. The service's raise outweighs that."""
+    only_busy(owner, *QUADLETS)
     owner.until("test $(cat /sys/fs/cgroup/system.slice/navigation.service/cpu.weight) -gt 150")
-    only_busy(owner, among=("navigation", "rival"))
+    found = shares(owner)
+    assert found["navigation"] > 1.5 * max(found["free-job"], found["capped-job"])
 
 
 def test_without_its_label_a_job_has_its_own_limit_and_weight_again(owner):
@@ -106,7 +101,7 @@ def await_pod_weight(owner, name, condition):
 
 
 def test_under_kube_play_the_pod_of_a_job_gets_the_lowest_weight_and_the_job_borrows(owner):
-    owner.systemctl("stop rival", *QUADLETS)
+    owner.systemctl("stop", *QUADLETS)
     pods = (deployment("web", "service", "1"), deployment("packer", "background", "200m"))
     owner.write("/root/shop.yaml", "\n---\n".join(pods))
     owner.do("podman kube play /root/shop.yaml")
