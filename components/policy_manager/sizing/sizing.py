@@ -2,7 +2,7 @@
 
 import logging
 import math
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
@@ -19,6 +19,7 @@ from components.policy_manager.sizing.advice import advise
 from components.policy_manager.sizing.profile import Profile
 from components.policy_manager.sizing.run import GAP_S, Run
 from components.policy_manager.sizing.store import ALL_ROWS, MIGRATIONS, PROFILE, Key, parse_rows
+from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
@@ -156,6 +157,12 @@ class Sizing:
         if record is not None and record.baseline != baseline:
             record.baseline = baseline
             self._changed((node, workload))
+
+    def follow(self, plans: Iterable[WorkloadDemand]) -> None:
+        """Take the baselines of these plans. After a lost journal, only they tell own limits from raised ones."""
+        for plan in plans:
+            if record := self._records.get((plan.node, plan.workload_id)):
+                self.baseline(plan.node, plan.workload_id, record.baseline.merged(plan.baseline))
 
     def identify(self, snapshot: NodeSnapshot) -> list[Output]:
         """Let a re-deployed workload inherit the profile of its stable name, and start anew with each image.
