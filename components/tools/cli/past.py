@@ -67,7 +67,7 @@ def parse_moment(text: str) -> int:
     return round(max(0, seconds) * 1000)
 
 
-_WRITE = "3d for three days ago, yesterday, or '2026-05-08 14:30' in UTC."
+_WRITE = "3d for three days ago, yesterday, '2026-05-08 14:30' in UTC, or a time that journalctl prints."
 Since = Annotated[int | None, typer.Option(parser=parse_moment, metavar="WHEN", help=f"Nothing earlier: {_WRITE}")]
 Until = Annotated[int | None, typer.Option(parser=parse_moment, metavar="WHEN", help=f"Nothing later: {_WRITE}")]
 
@@ -84,7 +84,7 @@ def read_file(path: Path, read: Callable[[], T]) -> T | None:
 
 
 def read_episodes(path: Path, wanted: Filter, *, is_copy: bool = False) -> list[Episode] | None:
-    """The newest episodes; None: no history is kept here. In a copy none goes on. Raises CliError."""
+    """The newest episodes; None: no history is kept here. No episode of a copy is open. Raises CliError."""
     found = read_file(
         path, lambda: [Episode.model_validate_json(body) for _, body in read_entries(path, Kind.EPISODE, wanted)]
     )
@@ -101,7 +101,7 @@ def read_kills(path: Path, wanted: Filter) -> list[WorkloadHealth]:
 
 
 def incomplete(path: Path) -> str:
-    """What a copy of the history lacks; empty: nothing, or it cannot be read, which its readers tell."""
+    """What a copy of the history lacks; empty: nothing. An unreadable file is reported by its readers."""
     with suppress(CliError):
         if log := read_file(path, lambda: missing_log(path)):
             return f"{log} is missing, which holds the newest entries: copy the whole folder"
@@ -152,5 +152,5 @@ def no_history(path: Path) -> str:
 
 
 def remark(text: str) -> None:
-    """Tell on stderr what an answer lacks."""
+    """Report on stderr what an answer lacks."""
     console(sys.stderr).print(f"piriscale: {text}", soft_wrap=True)

@@ -79,6 +79,11 @@ def test_the_flags_of_one_workload_stand_alone_and_those_of_several_under_commen
     assert [line for line in printed if not line.startswith("# ")] == [flags] * len(NAMES)
 
 
+def test_a_bare_name_selects_a_workload(advised):
+    assert advised.cli("recommend", "nav", "--format", "podman").stdout == "--cpus=1.25 --memory=96m\n"
+    assert advised.cli("recommend", "nav", "--workload", "gone").exit_code == 2
+
+
 def test_without_a_recommendation_it_says_so(advised, alone):
     for result in (advised.cli("recommend", "--workload", "radio"), alone.cli("recommend", "--format", "podman")):
         assert (result.exit_code, result.stdout) == (1, "")

@@ -16,7 +16,7 @@ from components.common.storage import StorageError, read_rows
 from components.tools.cli.assembly import database_of
 from components.tools.cli.errors import CliError
 from components.tools.cli.journals import as_kept
-from components.tools.cli.options import Configured, Data, Json, Needs, Scope
+from components.tools.cli.options import Configured, Data, Json, Needs, OneWorkload, Scope, one_workload
 from components.tools.cli.past import (
     Decision,
     Since,
@@ -160,6 +160,8 @@ class Notice:
 
 def history(
     settings: Configured,
+    name: OneWorkload = None,
+    *,
     limit: Annotated[
         int | None, typer.Option(min=1, max=LIMIT_MAX, help="How many of the latest: 20, and 200 with --since.")
     ] = None,
@@ -167,7 +169,6 @@ def history(
     workload: Scope = None,
     needs: Needs = False,
     as_json: Json = False,
-    *,
     since: Since = None,
     until: Until = None,
     episodes: Annotated[bool, typer.Option("--episodes", help="Only the times that a workload was late.")] = False,
@@ -177,6 +178,7 @@ def history(
 
     It covers seven days by default. It reads the data folder, so run it on the components' machine, or on a copy.
     """
+    workload = one_workload(name, workload)
     limit = limit or (LIMIT if since is None else LIMIT_SINCE)
     selection = Selection(
         limit=limit, node=node, workload=workload, needs=needs, since_ms=since or 0, until_ms=until
@@ -238,16 +240,18 @@ def _read_journals(settings: Settings, selection: Selection) -> dict[str, Any]:
 
 
 def _show_journals(scalings: list[Entry] | None, decisions: list[Entry] | None, notices: Sequence[Notice]) -> None:
-    """Each thing is told once: a decision that led to a scaling is that scaling, and a recovery is no decision."""
+    """A decision that led to a scaling is shown only as that scaling, and a recovery is not shown at all."""
     observed = {(one.end.node, one.end.workload_id) for one in scalings or () if one.observed}
 
-    def is_told(one: Entry) -> bool:
+    def is_shown_elsewhere(one: Entry) -> bool:
         if one.observed:
             return (one.end.node, one.end.workload_id) in observed
         return scalings is not None if one.end.action_id else not one.needs
 
     _show("scalings", "ENDED", scalings, Role.ACTION_CONTROLLER)
-    rest = decisions and [replace(one, effect=None) if scalings else one for one in decisions if not is_told(one)]
+    rest = decisions and [
+        replace(one, effect=None) if scalings else one for one in decisions if not is_shown_elsewhere(one)
+    ]
     if rest != []:
         _show("other decisions", "DECIDED", rest, Role.POLICY_MANAGER)
     if notices:

@@ -22,7 +22,7 @@ from components.tools.cli.assembly import database_of
 from components.tools.cli.connection import Session, subscriptions_to
 from components.tools.cli.errors import EXIT_TIMED_OUT, CliError, UsageError
 from components.tools.cli.journals import as_kept, belongs_to_broker
-from components.tools.cli.options import Configured, Data, Json, Scope
+from components.tools.cli.options import Configured, Data, Json, OneWorkload, Scope, one_workload
 from components.tools.cli.screen import console, printable, show_table
 from components.tools.overview.words import lasting
 from schemas.codec import Cleared
@@ -63,13 +63,14 @@ _SPELLINGS: Final = {
 
 def recommend(
     settings: Configured,
+    name: OneWorkload = None,
+    *,
     node: Scope = None,
     workload: Scope = None,
     form: Annotated[
         Format | None, typer.Option("--format", case_sensitive=False, help="Print lines to paste, or CSV.")
     ] = None,
     as_json: Json = False,
-    *,
     reset: Annotated[
         str | None, typer.Option(metavar="WORKLOAD", help="Forget what was learnt of it, and begin anew.")
     ] = None,
@@ -79,6 +80,7 @@ def recommend(
 
     They rest on its use in the present mode. Exit code 1 when there is none yet; with --json it is 0.
     """
+    workload = one_workload(name, workload)
     if as_json and form:
         raise UsageError("choose one of --json and --format")
     if reset is not None:
