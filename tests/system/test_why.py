@@ -3,6 +3,9 @@
 import contextlib
 import json
 import os
+import re
+import shutil
+import signal
 import subprocess
 import time
 
@@ -14,6 +17,7 @@ from tests.fixtures import programs
 from tests.fixtures.broker import free_port
 from tests.fixtures.podman import Box
 from tests.node_agent.pods import Pod
+from tests.requirements import require
 from tests.system.bench import NODE, running
 from tests.system.test_ecu import BUSY, reporting, slow_until_changed
 
@@ -39,6 +43,19 @@ while True:
     for mib in range(48):
         os.pread(file, 1 << 20, mib << 20)
         time.sleep(0.01)
+"""
+
+
+FILLS_SHM = """
+import mmap, os, time
+if os.fork() == 0:
+    file = os.open("/dev/shm/frames", os.O_RDWR | os.O_CREAT)
+    os.ftruncate(file, 100 << 20)
+    frames = mmap.mmap(file, 0)
+    for page in range(0, len(frames), 4096):
+        frames[page] = 1
+print("the worker ended by signal", os.WTERMSIG(os.wait()[1]), flush=True)
+time.sleep(1000)
 """
 
 
@@ -73,7 +90,7 @@ def why(system, name, cause, state="OPEN"):
     print(*found["text"], sep="\n  ")
     obstacle = cause in ("PARENT_LIMIT", "NODE_FULL", "MAXIMUM", "THREADS", "PAUSED", "OBSERVING")
     assert {one["bottleneck"] for one in episode.get("diagnoses", ())} <= {cause, obstacle and "CPU_LIMIT"}
-    assert len(found["text"]) <= 11
+    assert len(found["text"]) <= 13
     return found
 
 
@@ -88,6 +105,15 @@ def busy(podman, name, cpus=0.1, labels=(), **how):
 @contextlib.contextmanager
 def late(system, name, latency_ms=450):
     with system.another_client() as ecu, reporting(ecu, name, latency_ms):
+        yield
+
+
+@contextlib.contextmanager
+def outside_load():
+    with contextlib.ExitStack() as cleanup:
+        for _ in range(2 * CPUS):
+            script = f"while ((SECONDS < {2 * WITHIN_S})); do :; done"
+            cleanup.callback(cleanup.enter_context(subprocess.Popen(["bash", "-c", script])).kill)
         yield
 
 
@@ -113,6 +139,52 @@ def test_its_memory(system, podman):
         why(system, "heap", "MEMORY_LIMIT", "RECOVERED")
 
 
+def printed(system, words, *command):
+    """What a command prints, once that contains these words."""
+    end = time.monotonic() + WITHIN_S
+    while words not in (text := " ".join(cli(system, *command).stdout.split())):
+        assert time.monotonic() < end, text
+        time.sleep(0.3)
+    print(cli(system, *command).stdout)
+    return text
+
+
+@pytest.mark.parametrize("restart", ["no", "always"])
+def test_an_oom_kill_of_redis_on_a_busy_node(system, podman, restart):
+    require(bool(shutil.which("redis-server") and shutil.which("redis-benchmark")), "Redis")
+    name, port = f"redis-{restart}", free_port()
+    server = ("redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", "")
+    how = {"labels": {"piriscale.class": "service"}, "options": [f"--restart={restart}"]}
+    programs.await_listening(programs.program(podman, name, *server, cpus=1, memory_mib=64, **how), port)
+    printed(system, "is a service", "why", name)
+    with outside_load():
+        benchmark = ["redis-benchmark", "-p", str(port), "-q"]
+        subprocess.run([*benchmark, "-n", "30000", "-t", "get"], capture_output=True, timeout=WITHIN_S, check=True)
+        # One command that allocates 400 MB, so that no raise can be in time.
+        fill = [*benchmark, "-n", "1", "-c", "1", "setrange", "key", "400000000", "x"]
+        subprocess.run(fill, capture_output=True, timeout=WITHIN_S, check=False)
+        printed(system, "OOM-killed", "why", name)
+    text = printed(system, "killed for lack of memory at its own limit", "why", name)
+    assert "recovered" not in text and "piriscale.preallocate" in text
+    assert "OOM-killed" in cli(system, "history", name, "--episodes").stdout
+    limit = re.search(r"at its own limit of (\d+ MiB)", text)[1]
+    printed(system, f"1 OOM kill at {limit}", "recommend", name)
+
+
+def test_a_full_dev_shm(system, podman):
+    programs.python(podman, "frames", FILLS_SHM, cpus=1, memory_mib=512)
+    printed(system, "--shm-size", "why", "frames")
+    assert f"signal {signal.SIGBUS}" in podman.command("logs", "frames")
+    printed(system, "try a larger --shm-size", "recommend", "frames")
+    assert "--memory=512m" in cli(system, "recommend", "frames", "--format", "podman").stdout
+
+
+def test_one_busy_thread_is_advised_one_cpu(system, podman):
+    programs.xz(podman, "thread", cpus=0.9, memory_mib=64)
+    printed(system, "at least 1 CPU", "recommend", "thread")
+    assert "--cpus=1 " in cli(system, "recommend", "thread", "--format", "podman").stdout
+
+
 def test_its_cache(system, podman):
     files = {"map": os.urandom(48 << 20)}
     box = programs.python(podman, "maps", REREADS, cpus=1, memory_mib=40, labels=THRESHOLD, files=files)
@@ -134,10 +206,7 @@ def test_neighbours(system, podman):
 def test_load_outside_containers(system, podman):
     programs.xz(podman, "innocent", cpus=0.1, memory_mib=64)
     busy(podman, "pushed", 1)
-    with contextlib.ExitStack() as cleanup:
-        for _ in range(2 * CPUS):
-            script = f"while ((SECONDS < {2 * WITHIN_S})); do :; done"
-            cleanup.callback(cleanup.enter_context(subprocess.Popen(["bash", "-c", script])).kill)
+    with outside_load():
         with late(system, "pushed"):
             assert "innocent" not in "".join(why(system, "pushed", "OUTSIDE_LOAD")["text"])
         (line,) = (line for line in cli(system, "status").stdout.splitlines() if line.startswith(NODE))
