@@ -36,6 +36,7 @@ def test_a_kill_on_a_busy_node_is_the_cause_and_no_recovery(drive):
         "killed 1 process was killed for lack of memory at its own limit of 64 MiB",
     ]
     assert text[4:6] == ["cause its own memory limit", f"also load outside containers; {OUTSIDE}"]
+    assert "done raised CPU 0.2 → 0.4, which did not prevent the kill" in text
     assert "result cannot tell; the episode ended after the kill" in text
     assert drive.json("why", "web")["cause"] == "MEMORY_LIMIT"
     assert (

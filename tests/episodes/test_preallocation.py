@@ -1,16 +1,20 @@
 """`why` names preallocation to those who lack it, and never presents it as a raise or as a restore."""
 
+from contextlib import closing
+
 import pytest
 
 from components.tools.cli.commands.why import answer
 from schemas.enums import CauseType
 from schemas.limits import Amount, Limits
-from schemas.performance import PerfDegraded
+from schemas.performance import PerfDegraded, PerfRecovered
 from schemas.scaling import Cause
+from schemas.wording import for_people
 from tests.cli.fleet import picture, well, workload
 from tests.episodes.drive import LATE, NODE, OWN, demand, health
 from tests.episodes.test_answers import OPEN, WEB
 from tests.episodes.test_kills import kill
+from tests.episodes.truth import Play
 from tests.overview.shared_node import scaling
 
 TARGET = Limits(cpu_limit=800, memory_limit=256)
@@ -88,3 +92,26 @@ def test_from_the_broker_alone_a_preallocated_limit_is_no_raise(cpu, preallocate
     done = dict(answer(WEB, picture([*well(NODE), workload("web"), health(), OPEN, has]), None).lines)["done"]
     assert done.startswith("raised CPU 0.2 → 1.6" if raised else "no raise")
     assert "→ 100" not in done
+
+
+def told(play):
+    return "\n".join(answer(WEB, None, play.episodes[0]).document()["text"])
+
+
+def test_on_the_model_a_late_first_peak_names_the_switch():
+    with closing(Play()) as play:
+        play.service(cpu=200).load = 0.35
+        play.until(lambda: play.all(PerfRecovered), 20)
+        assert "--label piriscale.preallocate=true" in told(play)
+
+
+def test_on_the_model_a_service_that_got_none_is_told_why():
+    with closing(Play()) as play:
+        play.serve("first", 450, {"preallocate": "true", "priority": "90"}, load=0.02)
+        web = play.service(cpu=200, labels={"preallocate": "true"})
+        assert play.cpu("web") == 200
+        reason = play.plan("web").not_preallocated
+        web.load = 0.5
+        play.wait(8)
+        assert f"it had only its own 0.2 CPU instead of 0.8 CPU: {for_people(reason)}" in told(play)
+        assert "piriscale.preallocate" not in told(play)

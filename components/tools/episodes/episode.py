@@ -8,7 +8,7 @@ from pydantic import BaseModel, Field
 from components.tools.episodes.kills import KILL_SLACK_MS, describe_kills, is_about_cpu, with_kill_first
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from schemas.allocation import WorkloadDemand
-from schemas.diagnosis import Bottleneck, Diagnosis
+from schemas.diagnosis import STARVED_JOB, Bottleneck, Diagnosis
 from schemas.limits import Limits
 from schemas.metrics import OomCause
 from schemas.performance import Ending, Indicator, PerfEffect, PerfEvent, WorkloadHealth
@@ -195,6 +195,13 @@ class Episode(BaseModel):
         return 0 < (self.killed_under_mib or 0) < (had or 0) and self.by_hand is None
 
     def _decisive(self) -> tuple[Diagnosis, ...]:
+        """A starved job is diagnosed only for a moment. It still explains more than "nothing is short"."""
+        found, neighbours = self._present_or_longest(), self.findings.get(Bottleneck.NEIGHBOURS)
+        if found and found[0].bottleneck is Bottleneck.NONE and neighbours is not None:
+            return neighbours.diagnoses if STARVED_JOB in neighbours.diagnoses[0].evidence else found
+        return found
+
+    def _present_or_longest(self) -> tuple[Diagnosis, ...]:
         if self.is_late and self.present in self.findings:
             return self.findings[self.present].diagnoses
         if self.cured and self.raised_for in self.findings:

@@ -17,7 +17,7 @@ from schemas.wording import describe_actual, for_people
 BARS: Final = "▁▂▃▄▅▆▇█"
 CAUSES_SHOWN: Final = 2
 LATEST_MS: Final = 253_402_300_799_000
-"""The end of the year 9999. A sender's clock may be anywhere."""
+"""The end of the year 9999. Later times cannot be formatted, and a sender's clock may be wrong by any amount."""
 _WITHOUT_ENDING: Final = {
     EpisodeState.OPEN: "still open",
     EpisodeState.RECOVERED: "recovered",
@@ -36,13 +36,14 @@ def utc(epoch_ms: int) -> str:
 
 def headline(episode: Episode) -> str:
     """Who was late, when and how long."""
-    verb = "has been" if episode.state is EpisodeState.OPEN else "was"
-    when = "at" if episode.killed and not episode.somebody_waited else "from"
+    verb, when = "has been" if episode.state is EpisodeState.OPEN else "was", "from"
+    if episode.killed and not episode.somebody_waited:
+        verb, when = "was", "at"
     return f"{episode.workload_id} on {episode.node} {verb} {how_long(episode)}, {when} {utc(episode.since)} UTC"
 
 
 def how_long(episode: Episode) -> str:
-    """Such as "late for 3 s". Without a metric of its own, a workload is only known to be near its limit."""
+    """Such as "late for 3 s". A workload that is watched by its usage alone is only known to be near its limit."""
     what = "late" if episode.somebody_waited else "near its limit"
     partly = episode.resumed or episode.end_not_recorded or episode.state is EpisodeState.INTERRUPTED
     text = f"{what} for {'at least ' * partly}{lasting(episode.late_ms)}"
@@ -152,7 +153,8 @@ def _actions(episode: Episode) -> Iterator[Line]:
     none = (
         "it was raised before, but killed before that was in force" if episode.killed_before_raise else "no raise"
     )
-    yield "done", f"raised {raises_of(episode)}" if episode.raised else listed(none, kept)
+    too_late = ", which did not prevent the kill" if episode.killed else ""
+    yield "done", f"raised {raises_of(episode)}{too_late}" if episode.raised else listed(none, kept)
     if (episode.raised or episode.lowered) and not episode.partial:
         yield "cost", _changes(episode.lowered, "") or "no other limit was lowered"
     if episode.by_hand is not None and (text := _changes({"": episode.by_hand}, "")):

@@ -4,12 +4,13 @@ import re
 from typing import Final, NamedTuple
 
 from components.tools.episodes.episode import Episode, EpisodeState
-from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT, Bottleneck, Diagnosis
+from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT, STARVED_JOB, Bottleneck, Diagnosis
 from schemas.limits import ROOMS
 from schemas.metrics import OomCause
 from schemas.scaling import PRIORITY_MAX
 
 _OVERCOMMIT: Final = re.compile(r"overcommit = \{ cpu = [\d.]+ \}")
+_BUSIEST_PROCESSES: Final = "ps -eo pcpu,pid,unit,comm --sort=-pcpu | head -n 6"
 _UNIT: Final = re.compile(r"scale-unit| (?!user@)[\w@.-]+\.service\b")
 
 
@@ -46,12 +47,12 @@ def _against(episode: Episode, diagnosis: Diagnosis) -> Remedy:
             remedy = Remedy(
                 f"create {short or 'it'} with the limits that it needs", _recommend(node, short or name)
             )
+        case Bottleneck.NEIGHBOURS if others and STARVED_JOB in diagnosis.evidence:
+            remedy = _against_starving(episode, *others)
         case Bottleneck.NEIGHBOURS | Bottleneck.NODE_FULL:
             remedy = _against_others(episode, diagnosis)
         case Bottleneck.OUTSIDE_LOAD:
-            remedy = Remedy(
-                f"find that process on {node}, and limit it", "ps -eo pcpu,pid,unit,comm --sort=-pcpu | head -n 6"
-            )
+            remedy = Remedy(f"find that process on {node}, and limit it", _BUSIEST_PROCESSES)
         case Bottleneck.PARENT_LIMIT | Bottleneck.MAXIMUM:
             remedy = _against_bound(episode, diagnosis)
         case Bottleneck.THREADS | Bottleneck.HARDWARE:
@@ -92,6 +93,13 @@ def _without_rival(episode: Episode, holders: tuple[str, ...]) -> Remedy:
         return Remedy(f"let {other} lend what it does not use: create it with", "--label piriscale.lend=true")
     text = f"{holders[0]} lends already; see who has more than they need"
     return Remedy(text, f"piriscale recommend --node {episode.node}")
+
+
+def _against_starving(episode: Episode, job: str, *starved_by: str) -> Remedy:
+    if not starved_by:
+        return Remedy(f"find the process on {episode.node} that starved {job}, and limit it", _BUSIEST_PROCESSES)
+    text = f"so that {job} is not starved, create {starved_by[0]} with a CPU limit (--cpus), or with"
+    return Remedy(text, "--label piriscale.class=background")
 
 
 def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:

@@ -3,19 +3,17 @@
 import json
 import time
 from collections.abc import Collection
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
 from textwrap import wrap
-from typing import Any, Final
+from typing import Final
 
 from rich.console import Console
 from rich.text import Text
 
-from components.common.component import Instant
 from components.common.labelled import policy_for
 from components.common.pauses import Pause
-from components.common.presence import CONTROL_PLANE, away
 from components.common.settings import Settings
 from components.tools.cli.commands.status import MEASURED_WITHIN_S
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
@@ -24,72 +22,41 @@ from components.tools.cli.journals import as_kept, belongs_to_broker, kept_pause
 from components.tools.cli.options import Configured, Data, Json, Node, Workload
 from components.tools.cli.past import Until, incomplete, no_history, read_episodes, read_file, read_kills, remark
 from components.tools.cli.screen import console, printable
-from components.tools.episodes.episode import Change, Episode, EpisodeState
+from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.explanation import (
     Line,
     advice_on,
-    advise,
     cause_of,
     document_of,
     headline,
     lines_of,
     utc,
 )
-from components.tools.episodes.kernel import (
-    evidence_of,
-    hindrance_of,
-    missing_limits,
-    remedies_for_unwatched,
-    shared_memory,
+from components.tools.episodes.present import (
+    Answer,
+    absent_role,
+    is_seen,
+    notes_on_limits,
+    open_episode,
+    present_answer,
 )
 from components.tools.episodes.recorder import NEWS_WITHIN_S
-from components.tools.episodes.remedies import NO_SAMPLES, Remedy, remedy_for
+from components.tools.episodes.remedies import remedy_for
 from components.tools.episodes.store import Filter, read_workloads
-from components.tools.episodes.tracker import Tracker
-from components.tools.overview.conditions import condition_of, remarks_on
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
-from components.tools.overview.words import describe_threshold, listed
-from schemas.allocation import WorkloadDemand
+from components.tools.overview.words import listed
 from schemas.limits import ROOMS, Limits
-from schemas.metrics import ContainerMetrics, ContainerUse
+from schemas.metrics import ContainerMetrics
 from schemas.node import ContainerReport
-from schemas.performance import WatchedBy, WorkloadHealth
+from schemas.performance import WorkloadHealth
 from schemas.wording import for_people
 
 INDENT: Final = 12
 RECORDED_WITHIN_S: Final = NEWS_WITHIN_S + 0.5
 RECENT_KILL_MS: Final = 600_000
 """An OOM kill up to this long before an episode is mentioned with it."""
-_WITHOUT_THRESHOLD: Final[dict[str | None, str]] = {
-    WatchedBy.USE: "it is watched by its use alone, as a job, so it gets no weight and no headroom",
-    WatchedBy.CALLER: "it is helped as a service only while one that depends on it is late",
-}
-
-
-@dataclass
-class Answer:
-    """The answer for one workload."""
-
-    key: Key
-    headline: str
-    lines: list[Line] = field(default_factory=list)
-    cause: str | None = None
-    """A `Bottleneck`, NO_SAMPLES or NO_THRESHOLD; None: it was not late, or no cause was recorded."""
-    remedy: Remedy | None = None
-    episode: Episode | None = None
-
-    def document(self) -> dict[str, Any]:
-        """For scripts."""
-        return {
-            "node": self.key[0],
-            "workload_id": self.key[1],
-            "cause": self.cause,
-            "remedy": self.remedy and self.remedy._asdict(),
-            "episode": self.episode and document_of(self.episode),
-            "text": [self.headline, *(f"{label}: {text}" if label else text for label, text in self.lines)],
-        }
 
 
 def why(
@@ -171,11 +138,11 @@ def answer(
             key, f"no episode of {key[1]} on {key[0]} is kept for that time"
         )
     if key in overview.degraded:
-        last = _open_episode(overview, key, last)
+        last = open_episode(overview, key, last, now_ms())
     elif last is not None and last.state is EpisodeState.OPEN:
-        last.end_not_recorded = not _absent_role(overview)
+        last.end_not_recorded = not absent_role(overview)
         last.state = EpisodeState.ENDED if last.end_not_recorded else EpisodeState.INTERRUPTED
-    present, health = _present_answer(overview, key), overview.health.get(key)
+    present, health = present_answer(overview, key, now_ms()), overview.health.get(key)
     if health is not None and health.oom_kills:
         kill = health
     elif health is not None and health.starving:
@@ -183,10 +150,12 @@ def answer(
     if (found := _past_answer(key, overview, last, kill, settings)) is None:
         return present
     now = present.headline.removeprefix(f"{key[1]} on {key[0]} ")
-    is_open = found.episode is not None and found.episode.state is EpisodeState.OPEN and _is_seen(overview, key)
+    is_open = (
+        found.episode is not None and found.episode.state is EpisodeState.OPEN and is_seen(overview, key, now_ms())
+    )
     added = [] if is_open else [("now", listed(now, dict(present.lines).get("kernel")))]
     after_kill = int(found.lines[0][0] == "killed")
-    found.lines[after_kill:after_kill] = added + _notes_on_limits(overview, key)
+    found.lines[after_kill:after_kill] = added + notes_on_limits(overview, key)
     return found
 
 
@@ -302,12 +271,16 @@ def _find(name: str, node: str | None, overview: Overview | None, path: Path | N
         return found
     if overview is None and path and (lack := incomplete(path)):
         raise CliError(lack)
+    raise _not_found(name, node, known, has_broker=overview is not None)
+
+
+def _not_found(name: str, node: str | None, known: Collection[Key], *, has_broker: bool) -> CliError:
     names = sorted({key[1] for key in known if node in (None, key[0])})
     near = [one for one in names if name in one] or get_close_matches(name, names) or names
     problem = (
-        "is no known workload" if overview else "has no episode: it was in time, or lacked threshold or samples"
+        "is no known workload" if has_broker else "has no episode: it was in time, or lacked threshold or samples"
     )
-    raise CliError(
+    return CliError(
         listed(f"{name!r}{f' on {node!r}' if node else ''} {problem}", f"try {some_of(near)}" if near else "")
     )
 
@@ -317,90 +290,3 @@ def _on_node(keys: Collection[Key], node: str | None) -> Key | None:
     if len(found) > 1:
         raise UsageError(f"which node? --node is one of {', '.join(key[0] for key in found)}")
     return found[0] if found else None
-
-
-def _open_episode(overview: Overview, key: Key, last: Episode | None) -> Episode:
-    """The stored episode, brought up to date by the retained messages. Those alone do if it is not stored."""
-    state, demand, now = overview.degraded[key], overview.demands.get(key), Instant(0.0, now_ms())
-    if last is None or last.episode_id != state.episode_id:
-        last = Episode(
-            episode_id=state.episode_id, node=key[0], workload_id=key[1], since=state.since, partial=True
-        )
-        last.refusal = state.message.partition("; ")[2]
-        if demand is not None and not (raised := _raised_limits(demand)).empty:
-            last.raised[key[1]] = Change(before=demand.baseline, after=raised)
-    tracker = Tracker(lambda _: last, lambda *_: None)
-    for message in (*overview.demands.values(), state):
-        tracker.update(message, now)
-    if last.is_late and not last.resumed and _is_seen(overview, key):
-        last.late_ms = max(last.late_ms, now.epoch_ms - state.since)
-    return last
-
-
-def _raised_limits(demand: WorkloadDemand) -> Limits:
-    """The limits that are above the workload's own, apart from those that preallocation has set."""
-    above = demand.given.at_least(demand.baseline).unlike(demand.baseline)
-    preallocated = {name for name, kind in ROOMS.items() if demand.preallocated and kind.room(demand.preallocated)}
-    return above.unlike(demand.preallocation_target or Limits()).only(above.by_name.keys() - preallocated)
-
-
-def _notes_on_limits(overview: Overview, key: Key) -> list[Line]:
-    """What no raise can cure in a running container, whether or not it is late."""
-    state, health = overview.workloads.get(key), overview.health.get(key)
-    is_service = health is not None and bool(health.watched or health.watched_by == WatchedBy.KERNEL)
-    use = overview.measures.uses.get(key)
-    notes = [missing_limits(state.actual) if state and is_service else "", shared_memory(use)]
-    return [("note", text) for text in notes if text]
-
-
-def _is_seen(overview: Overview, key: Key) -> bool:
-    """Whether an open episode is still measured. Its retained state stays when the measurements stop."""
-    watched = overview.health[key].watched if key in overview.health else ()
-    return not (_absent_role(overview) or _absence(overview, key)) and all(one.fresh for one in watched)
-
-
-def _absent_role(overview: Overview) -> str | None:
-    return next((role for role in CONTROL_PLANE if all(map(away, overview.instances(role).values()))), None)
-
-
-def _absence(overview: Overview, key: Key) -> str:
-    if key not in overview.workloads:
-        return "no container of that name runs"
-    condition = condition_of(overview, key, now_ms())
-    return "frozen by podman" * overview.measures.is_frozen(key) if condition.in_force else condition.word
-
-
-def _present_answer(overview: Overview, key: Key) -> Answer:
-    """How a workload is watched now. It is called "in time" only if something measures it."""
-    who = f"{key[1]} on {key[0]}"
-    watched = overview.health[key].watched if key in overview.health else ()
-    remarks = listed(*(one.text for one in remarks_on(overview, key)))
-    notes = [("note", remarks)] if remarks else []
-    if absent := _absent_role(overview):
-        remedy = Remedy("see what is missing", "piriscale status")
-        return Answer(key, f"{who} is not looked after: {absent} does not run", advise(remedy), None, remedy)
-    if absence := _absence(overview, key):
-        return Answer(key, f"{who} is not measured: {absence}", notes)
-    use = overview.measures.uses.get(key)
-    sample = use if isinstance(use, ContainerUse) else None
-    notes = [*([("kernel", evidence_of(sample))] if sample else []), *notes, *_notes_on_limits(overview, key)]
-    if not watched:
-        return _without_metric(overview, key, sample, notes)
-    thresholds = ("metric", f"late with {' or '.join(map(describe_threshold, watched))}")
-    if silent := [one.metric for one in watched if not one.fresh]:
-        cause = ("cause", "no samples, so piriscale cannot see whether it is late")
-        lines = [thresholds, cause, *notes, *advise(NO_SAMPLES)]
-        return Answer(key, f"{who} sends no samples of {some_of(silent)}", lines, "NO_SAMPLES", NO_SAMPLES)
-    return Answer(key, f"{who} is in time", [thresholds, *notes])
-
-
-def _without_metric(overview: Overview, key: Key, sample: ContainerUse | None, notes: list[Line]) -> Answer:
-    who, watched_by = f"{key[1]} on {key[0]}", overview.health[key].watched_by if key in overview.health else None
-    if watched_by == WatchedBy.KERNEL:
-        metric = ("metric", "late when its limit throttles it, it waits for a processor, or its memory runs out")
-        return Answer(key, f"{who} is a service that the kernel does not hold back", [metric, *notes])
-    cause = _WITHOUT_THRESHOLD.get(watched_by, "no threshold, so piriscale cannot see whether it is late")
-    remedy, *others = remedies_for_unwatched(key[1], overview.workloads[key].policy)
-    lines = [("cause", listed(hindrance_of(sample) if sample else "", cause)), *notes, *advise(remedy)]
-    lines += (line for other in others for line in advise(other, "or"))
-    return Answer(key, f"{who} has no threshold on a metric of its own", lines, "NO_THRESHOLD", remedy)

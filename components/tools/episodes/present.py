@@ -1,0 +1,148 @@
+"""The answer of `why` about the present: an open episode, or how a workload is watched. No I/O."""
+
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from components.common.component import Instant
+from components.common.presence import CONTROL_PLANE, away
+from components.tools.episodes.episode import Change, Episode
+from components.tools.episodes.explanation import (
+    Line,
+    advise,
+    document_of,
+)
+from components.tools.episodes.kernel import (
+    evidence_of,
+    hindrance_of,
+    missing_limits,
+    remedies_for_unwatched,
+    shared_memory,
+)
+from components.tools.episodes.remedies import NO_SAMPLES, Remedy
+from components.tools.episodes.tracker import Tracker
+from components.tools.overview.conditions import condition_of, remarks_on
+from components.tools.overview.diagnoses import some_of
+from components.tools.overview.newest import Key
+from components.tools.overview.overview import Overview
+from components.tools.overview.words import describe_threshold, listed
+from schemas.allocation import WorkloadDemand
+from schemas.limits import ROOMS, Limits
+from schemas.metrics import ContainerUse
+from schemas.performance import WatchedBy
+
+_WITHOUT_THRESHOLD: Final[dict[str | None, str]] = {
+    WatchedBy.USE: "it is watched by its use alone, as a job, so it gets no weight and no headroom",
+    WatchedBy.CALLER: "it is helped as a service only while one that depends on it is late",
+}
+
+
+@dataclass
+class Answer:
+    """The answer for one workload."""
+
+    key: Key
+    headline: str
+    lines: list[Line] = field(default_factory=list)
+    cause: str | None = None
+    """A `Bottleneck`, NO_SAMPLES or NO_THRESHOLD; None: it was not late, or no cause was recorded."""
+    remedy: Remedy | None = None
+    episode: Episode | None = None
+
+    def document(self) -> dict[str, Any]:
+        """For scripts."""
+        return {
+            "node": self.key[0],
+            "workload_id": self.key[1],
+            "cause": self.cause,
+            "remedy": self.remedy and self.remedy._asdict(),
+            "episode": self.episode and document_of(self.episode),
+            "text": [self.headline, *(f"{label}: {text}" if label else text for label, text in self.lines)],
+        }
+
+
+def open_episode(overview: Overview, key: Key, last: Episode | None, now_ms: int) -> Episode:
+    """The stored episode, brought up to date by the retained messages. Those alone do if it is not stored."""
+    state, demand, now = overview.degraded[key], overview.demands.get(key), Instant(0.0, now_ms)
+    if last is None or last.episode_id != state.episode_id:
+        last = Episode(
+            episode_id=state.episode_id, node=key[0], workload_id=key[1], since=state.since, partial=True
+        )
+        last.refusal = state.message.partition("; ")[2]
+        if demand is not None and not (raised := _raised_limits(demand)).empty:
+            last.raised[key[1]] = Change(before=demand.baseline, after=raised)
+    tracker = Tracker(lambda _: last, lambda *_: None)
+    for message in (*overview.demands.values(), state):
+        tracker.update(message, now)
+    if last.is_late and not last.resumed and is_seen(overview, key, now_ms):
+        last.late_ms = max(last.late_ms, now.epoch_ms - state.since)
+    return last
+
+
+def _raised_limits(demand: WorkloadDemand) -> Limits:
+    """The limits that are above the workload's own, apart from those that preallocation has set."""
+    above = demand.given.at_least(demand.baseline).unlike(demand.baseline)
+    preallocated = {name for name, kind in ROOMS.items() if demand.preallocated and kind.room(demand.preallocated)}
+    return above.unlike(demand.preallocation_target or Limits()).only(above.by_name.keys() - preallocated)
+
+
+def notes_on_limits(overview: Overview, key: Key) -> list[Line]:
+    """What no raise can cure in a running container, whether or not it is late."""
+    state, health = overview.workloads.get(key), overview.health.get(key)
+    is_service = health is not None and bool(health.watched or health.watched_by == WatchedBy.KERNEL)
+    use = overview.measures.uses.get(key)
+    notes = [missing_limits(state.actual) if state and is_service else "", shared_memory(use)]
+    return [("note", text) for text in notes if text]
+
+
+def is_seen(overview: Overview, key: Key, now_ms: int) -> bool:
+    """Whether an open episode is still measured. Its retained state stays when the measurements stop."""
+    watched = overview.health[key].watched if key in overview.health else ()
+    return not (absent_role(overview) or _absence(overview, key, now_ms)) and all(one.fresh for one in watched)
+
+
+def absent_role(overview: Overview) -> str | None:
+    """A component of the control plane that does not run; None: all run."""
+    return next((role for role in CONTROL_PLANE if all(map(away, overview.instances(role).values()))), None)
+
+
+def _absence(overview: Overview, key: Key, now_ms: int) -> str:
+    if key not in overview.workloads:
+        return "no container of that name runs"
+    condition = condition_of(overview, key, now_ms)
+    return "frozen by podman" * overview.measures.is_frozen(key) if condition.in_force else condition.word
+
+
+def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
+    """How a workload is watched now. It is called "in time" only if something measures it."""
+    who = f"{key[1]} on {key[0]}"
+    watched = overview.health[key].watched if key in overview.health else ()
+    remarks = listed(*(one.text for one in remarks_on(overview, key)))
+    notes = [("note", remarks)] if remarks else []
+    if absent := absent_role(overview):
+        remedy = Remedy("see what is missing", "piriscale status")
+        return Answer(key, f"{who} is not looked after: {absent} does not run", advise(remedy), None, remedy)
+    if absence := _absence(overview, key, now_ms):
+        return Answer(key, f"{who} is not measured: {absence}", notes)
+    use = overview.measures.uses.get(key)
+    sample = use if isinstance(use, ContainerUse) else None
+    notes = [*([("kernel", evidence_of(sample))] if sample else []), *notes, *notes_on_limits(overview, key)]
+    if not watched:
+        return _without_metric(overview, key, sample, notes)
+    thresholds = ("metric", f"late with {' or '.join(map(describe_threshold, watched))}")
+    if silent := [one.metric for one in watched if not one.fresh]:
+        cause = ("cause", "no samples, so piriscale cannot see whether it is late")
+        lines = [thresholds, cause, *notes, *advise(NO_SAMPLES)]
+        return Answer(key, f"{who} sends no samples of {some_of(silent)}", lines, "NO_SAMPLES", NO_SAMPLES)
+    return Answer(key, f"{who} is in time", [thresholds, *notes])
+
+
+def _without_metric(overview: Overview, key: Key, sample: ContainerUse | None, notes: list[Line]) -> Answer:
+    who, watched_by = f"{key[1]} on {key[0]}", overview.health[key].watched_by if key in overview.health else None
+    if watched_by == WatchedBy.KERNEL:
+        metric = ("metric", "late when its limit throttles it, it waits for a processor, or its memory runs out")
+        return Answer(key, f"{who} is a service that the kernel does not hold back", [metric, *notes])
+    cause = _WITHOUT_THRESHOLD.get(watched_by, "no threshold, so piriscale cannot see whether it is late")
+    remedy, *others = remedies_for_unwatched(key[1], overview.workloads[key].policy)
+    lines = [("cause", listed(hindrance_of(sample) if sample else "", cause)), *notes, *advise(remedy)]
+    lines += (line for other in others for line in advise(other, "or"))
+    return Answer(key, f"{who} has no threshold on a metric of its own", lines, "NO_THRESHOLD", remedy)
