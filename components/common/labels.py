@@ -56,6 +56,22 @@ def own_policy(labels: Mapping[str, str]) -> OwnPolicy | None:
     ours = [(key, meant) for key in sorted(labels) if len(key) <= LENGTH_MAX and (meant := _meant(key))]
     if not ours:
         return None
+    values, unreadable, warnings = _read_all(labels, ours)
+    for key, _ in SETTINGS.values():
+        least, most = values.get(f"{key}-min"), values.get(f"{key}-max")
+        if isinstance(least, int) and isinstance(most, int) and least > most:
+            unreadable[f"{key}-min"] = f"above {OURS}{key}-max"
+    values |= {name: _CAUTIOUS.get(name) for name in unreadable}
+    unknown = [repr(key)[1:-1] for key, (name, _) in ours if not name][:LABELS_MAX]  # escaped for terminals
+    told = {OURS + name: why[:WHY_MAX] for name, why in unreadable.items()} | dict.fromkeys(unknown, _UNKNOWN)
+    fields = {_FIELDS[name]: value for name, value in values.items()}
+    return OwnPolicy.model_validate(fields | {"unreadable": told or None, "warnings": warnings or None})
+
+
+def _read_all(
+    labels: Mapping[str, str], ours: list[tuple[str, tuple[str, bool]]]
+) -> tuple[dict[str, object], dict[str, str], dict[str, str]]:
+    """The values of our labels, the reasons why some are unreadable, and the warnings about others."""
     values: dict[str, object] = {}
     unreadable: dict[str, str] = {}
     warnings: dict[str, str] = {}
@@ -72,15 +88,7 @@ def own_policy(labels: Mapping[str, str]) -> OwnPolicy | None:
                 unreadable[name] = str(error)
         elif name:
             unreadable[name] = f"{key!r} is no label; is this one meant?"
-    for key, _ in SETTINGS.values():
-        least, most = values.get(f"{key}-min"), values.get(f"{key}-max")
-        if isinstance(least, int) and isinstance(most, int) and least > most:
-            unreadable[f"{key}-min"] = f"above {OURS}{key}-max"
-    values |= {name: _CAUTIOUS.get(name) for name in unreadable}
-    unknown = [repr(key)[1:-1] for key, (name, _) in ours if not name][:LABELS_MAX]  # escaped for terminals
-    told = {OURS + name: why[:WHY_MAX] for name, why in unreadable.items()} | dict.fromkeys(unknown, _UNKNOWN)
-    fields = {_FIELDS[name]: value for name, value in values.items()}
-    return OwnPolicy.model_validate(fields | {"unreadable": told or None, "warnings": warnings or None})
+    return values, unreadable, warnings
 
 
 @lru_cache(KEYS_REMEMBERED)

@@ -1,4 +1,8 @@
-"""How one resource of one node is shared. Pure."""
+"""How one resource of one node is shared. Pure.
+
+Capacity is given out tier by tier: floors, baselines, waiting manual actions, the needs of services and jobs,
+spare, and finally preallocation. A tier gets only what the earlier ones have left.
+"""
 
 from bisect import bisect_right
 from collections import defaultdict
@@ -8,7 +12,7 @@ from enum import IntEnum
 
 
 class Tier(IntEnum):
-    """The order in which services get what is left after the baselines and people's actions."""
+    """The order in which services get what is left after the baselines and the manual actions."""
 
     USE = 0
     SEARCH = 1
@@ -23,25 +27,25 @@ class Claim:
     name: str
     priority: int
     service: bool = False
-    """Whether somebody waits for it. Otherwise it is a job, which is only busy."""
+    """True for a service. Otherwise the workload is a job, which is busy but never late."""
     floor: int
-    """What the workload keeps whatever others need."""
+    """The limit that the workload keeps whatever others need."""
     baseline: int = 0
-    """What the workload needs of its baseline."""
+    """Its baseline, unless it is a lender that does not need the baseline now."""
     kept: int = 0
-    """What the workload gives up only for the baseline of another."""
+    """The limit that it gives up only for another workload's baseline, as with `reclaim = false` or in a pause."""
     use: int = 0
-    """What a service uses now, with a margin."""
+    """The present usage of a service, with a margin."""
     search: int = 0
-    """What a service tries while its need is not known."""
+    """The limit that a service tries while its need is not known yet."""
     need: int = 0
-    """The limit at which it is not held back now. A service keeps that, and gets more by `use` or `search`."""
+    """The limit at which the workload is not throttled now. A service gets more only through `use` or `search`."""
     peak: int = 0
-    """What the peaks of a service need."""
+    """The peak need of a service, which includes its headroom."""
     idle: int = 0
-    """The baseline of a lender that does not need it."""
+    """The baseline again, but claimed at the lowest rank of its priority. Only a lender has less than this."""
     spare: int = 0
-    """Its demand with the spare, as far as it has that."""
+    """The demand including spare, but no more than the present limit: spare is kept, and never asked for."""
     preallocation: int = 0
     """The limit that it gets from capacity which nobody else claims."""
     turn: int = 0
@@ -68,18 +72,19 @@ _Levels = Iterator[tuple[tuple[int, ...], int]]
 
 
 def allocate(capacity: int, claims: Collection[Claim], waiting: Sequence[int] = ()) -> dict[str, int]:
-    """The limit of each workload. `waiting` has the amounts that people's actions wait for, the first first.
+    """The limit of each workload. `waiting` has the amounts that manual actions wait for, in their order.
 
-    Priority alone decides what lenders and jobs get. The services share the rest by tiers, so the headroom that a
-    job must leave to one service is there for the use of any other.
+    The shares of lenders and of jobs are settled first, each in a trial allocation by priority alone. The services
+    then divide all the rest by tiers. So if a job has to leave 500m for the headroom of one service, any other
+    service can take those 500m when it really uses them.
     """
     safe = _served(capacity, {one.name: one.floor for one in claims}, claims, _safe)
     for amount in waiting:  # an action is granted whole or not at all
         capacity -= amount if amount <= capacity - sum(safe.values()) else 0
     shares = safe
     for levels, settled in (
-        (_present_needs, [one.name for one in claims if one.idle > safe[one.name]]),  # nobody lends for headroom
-        (_peak_needs, [one.name for one in claims if not one.service]),
+        (_present_needs, [one.name for one in claims if one.idle > safe[one.name]]),  # lenders
+        (_peak_needs, [one.name for one in claims if not one.service]),  # jobs
     ):
         found = _served(capacity, shares, claims, levels) if settled else {}
         shares = shares | {name: found[name] for name in settled}
@@ -93,6 +98,7 @@ def _safe(claim: Claim) -> _Levels:
 
 
 def _present_needs(claim: Claim) -> _Levels:
+    """Headroom is left out, so that no lender is lowered for it."""
     yield (-claim.priority, not claim.service), max(claim.use, claim.search, claim.need)
     yield (-claim.priority, 2), claim.idle
 
@@ -131,7 +137,10 @@ def _served(
 
 
 def _max_min_fair(free: int, has: Mapping[str, int], wanted: Mapping[str, int]) -> dict[str, int]:
-    """What each gets on top, if those who have least are served first."""
+    """The amount that each workload gets on top, if those with the least extra are served first.
+
+    With 500 free and wishes of 100, 400 and 400, the result is 100, 200 and 200.
+    """
 
     def up_to(level: int) -> dict[str, int]:
         return {name: max(0, min(level, most) - has[name]) for name, most in wanted.items()}
@@ -141,5 +150,5 @@ def _max_min_fair(free: int, has: Mapping[str, int], wanted: Mapping[str, int]) 
         return everything
     level = bisect_right(range(highest), free, key=lambda one: sum(up_to(one).values())) - 1
     parts, next_parts = up_to(level), up_to(level + 1)
-    lucky = sorted(name for name in parts if next_parts[name] > parts[name])[: free - sum(parts.values())]
-    return parts | {name: next_parts[name] for name in lucky}
+    rounded_up = sorted(name for name in parts if next_parts[name] > parts[name])[: free - sum(parts.values())]
+    return parts | {name: next_parts[name] for name in rounded_up}

@@ -1,7 +1,8 @@
-"""Background work: first the lowest weight, then a CPU limit of what the others leave idle. Pure.
+"""Background jobs first get the lowest weight, and then a CPU limit as high as the others leave idle. Pure.
 
-The kernel takes the processor from such a job at once, so nothing waits for this slow loop. It only keeps
-`reserved` free as a mean. ResourceManager judges whether the weight counts; until it does, the job is ordinary.
+At the lowest weight, the kernel takes the CPU from a job as soon as anybody else wants it. So no service waits for
+this slow loop, whose only purpose is to keep the `reserved` share of the node free on average. ResourceManager
+checks that the weight really counts against the services. Until it agrees, the job is treated as an ordinary one.
 """
 
 from collections.abc import Iterable, Mapping
@@ -51,7 +52,7 @@ def why_not_borrowing(job: Workload, facts: Facts) -> str | None:
 
 
 def drop_need(facts: Facts) -> Record:
-    """The record of a job that borrows claims only its baseline. Extra from before becomes a part of its loan."""
+    """The record in which a borrowing job needs only its baseline. Its earlier extra now counts as borrowed."""
     if not facts.has_loan or (account := facts.record.accounts.get(CPU_LIMIT)) is None:
         return facts.record
     cause = CauseType.LEND if account.given > account.baseline else account.cause
@@ -68,7 +69,7 @@ def use_of_others(node: Node, involved: Mapping[Workload, Facts], now: float) ->
 
 
 def loans(node: Node, plans: Iterable[Plan]) -> dict[Plan, Demand]:
-    """The CPU limit of each job that borrows. They share what is idle by priority."""
+    """The CPU limit of each job that borrows. The jobs share the idle CPU by priority."""
     claims = {plan: _claim(plan) for plan in plans if plan.facts.borrows}
     if node.capacity is None or node.use_of_others is None:
         return {plan: Demand(plan.facts.limits[CPU_LIMIT], CauseType.LEND, BORROWS) for plan in claims}
@@ -90,13 +91,13 @@ def _use(workload: Workload) -> int:
 
 
 def _bounds(facts: Facts) -> tuple[int, int]:
-    """The least and the most limit. Its threads are no bound: a loan that it cannot use costs nothing."""
+    """A job's lowest and highest limit. Its threads are no bound: borrowed CPU that stays unused costs nothing."""
     facts = replace(facts, usage=Usage())
     return demand(facts, CPU_LIMIT).limit, ceiling(facts, CPU_LIMIT).limit
 
 
 def _claim(plan: Plan) -> Claim:
-    """A job that its limit holds back asks for everything, any other for its use."""
+    """A throttled job asks for as much as it may have. Any other job asks for its usage."""
     facts, sample, used = plan.facts, plan.workload.sample, _use(plan.workload)
     least, most = _bounds(facts)
     wanted = most if used and sample and facts.signs.cpu_in(sample).throttled else round(used * tuning.MARGIN)
@@ -104,13 +105,13 @@ def _claim(plan: Plan) -> Claim:
 
 
 def _limit(plan: Plan, share: int, step: float) -> int:
-    """A limit moves only if that changes what the job uses by a step."""
+    """The job's next limit. It follows the share only if that would change the job's usage by `step` or more."""
     facts, job, limit = plan.facts, plan.workload, plan.facts.limits[CPU_LIMIT]
     least, most = _bounds(facts)
     if facts.paused or facts.policy.observe:
         return limit
-    if job.stopped and job.reported:  # its next run starts with its own weight
+    if job.stopped and job.reported:  # its next run starts with its own weight, so it must not borrow
         return least if facts.now - job.reported.at >= tuning.SETTLED_S else limit
-    rested = limit <= least or facts.now - facts.record.borrowed_at >= tuning.LOAN_PERIOD_S
+    may_change = limit <= least or facts.now - facts.record.borrowed_at >= tuning.LOAN_PERIOD_S
     matters = share >= min(most, limit + step) or share <= min(limit, _use(job)) - step
-    return min(most, max(least, share if rested and matters else limit))
+    return min(most, max(least, share if may_change and matters else limit))

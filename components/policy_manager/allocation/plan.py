@@ -16,7 +16,7 @@ class Move(NamedTuple):
     limit: int
     cause: Cause
     waits: bool = False
-    """Whether the move is a raise that falls have yet to pay for."""
+    """True if this increase must wait until the limits of other containers have been lowered."""
 
 
 @dataclass(eq=False)
@@ -29,12 +29,12 @@ class Plan:
     claims: dict[str, Claim] = field(default_factory=dict)
     moves: dict[str, Move] = field(default_factory=dict)
     lacks: dict[str, str] = field(default_factory=dict)
-    """Why a limit stays below what it needs now."""
+    """For each limit that stays below the workload's present need: why."""
     holders: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    """Who holds the capacity that it lacks."""
+    """For each of those limits: the workloads that hold the missing capacity."""
     not_preallocated: dict[str, str] = field(default_factory=dict)
     """Why a limit stays below the target of its preallocation, if it does."""
     dry_run: bool = False
     """Whether the moves are only proposed."""
     overbooked: str = ""
-    """Why a service cannot always have its peak need; empty: it can."""
+    """Why a service cannot always have its peak need; empty if it can."""

@@ -24,13 +24,16 @@ PEAK_FRESH_S: Final = 2.0
 
 
 class _Shortfall(NamedTuple):
-    """What the falls of a resource must pay for."""
+    """The reasons for which limits of one resource must be lowered."""
 
     awaited: bool
-    """Whether a raise or a person waits for them."""
+    """Whether an increase or a manual action waits for capacity."""
     overdrawn: bool
+    """Whether the limits, with the planned increases, exceed the node."""
     gainer: str | None
+    """The workload that gets the freed capacity."""
     for_lender: bool
+    """Whether a lender needs its baseline back."""
 
 
 def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float, *, informed: bool = True) -> list[Plan]:
@@ -54,14 +57,15 @@ def _plan_limit(node: Node, name: str, plans: Sequence[Plan], levels: Mapping[Pl
     for plan in plans:
         if (name == CPU_LIMIT and plan.facts.borrows) or (wanted := _attainable_demand(plan, name, now)) is None:
             continue
-        if free is None or node.in_full_pod(plan.workload, name):  # it takes no capacity, or none that is known
+        if free is None or node.in_full_pod(plan.workload, name):  # there is no capacity to share
             _move(plan, name, max(wanted, min(levels.get(plan, 0), plan.facts.limits[name])))
         else:
             sharing[plan] = wanted
     if free is None:
         return
     real = {plan: wanted for plan, wanted in sharing.items() if not plan.dry_run}
-    if real != sharing:  # what the observed would get changes nothing for the others
+    if real != sharing:
+        # Observed workloads are planned against copies of the others, so that a proposal moves no real limit.
         stand_ins = {
             replace(plan, moves={}, lacks={}, holders={}, claims={}) if plan in real else plan: it
             for plan, it in sharing.items()
@@ -87,7 +91,10 @@ def _return_temporary_limits(plan: Plan, now: float) -> None:
 
 
 def _lend_idle_cpu(node: Node, plans: Sequence[Plan], now: float) -> None:
-    """A loan takes no capacity. It waits for the job's other moves, and is never the answer to an event."""
+    """Set the CPU limits of borrowing jobs. Borrowed CPU is not allocated, so it is planned apart from the shares.
+
+    Such a move waits until the job has no other move and no unanswered event.
+    """
     for plan, loan in background.loans(node, plans).items():
         plan.demands[CPU_LIMIT] = loan
         busy = plan.moves or plan.facts.record.pending_event_id
@@ -95,11 +102,15 @@ def _lend_idle_cpu(node: Node, plans: Sequence[Plan], now: float) -> None:
             _move(plan, CPU_LIMIT, limit)
     for plan in plans:
         if plan.facts.has_loan and not plan.facts.yields:
-            plan.moves.pop(WEIGHT, None)  # its own weight comes back after the loan has ended
+            plan.moves.pop(WEIGHT, None)  # the job gets its own weight only after it has stopped borrowing
 
 
 def _demand(facts: Facts, name: str) -> Demand:
-    """A pause holds every limit. But a lender still gets its own back, and loans and preallocation still yield."""
+    """The demand for a limit, which during a pause is the present limit.
+
+    A pause must not harm anybody, though. So a lender still gets its baseline back, a job that may no longer
+    borrow gets its own CPU limit and weight, and unused preallocation still yields to others.
+    """
     found, account = demand(facts, name), facts.account(name)
     if facts.paused is None:
         return found
@@ -121,7 +132,7 @@ def _attainable_demand(plan: Plan, name: str, now: float) -> int | None:
     ):
         return None
     state, refused, limit = workload.reported.state, workload.refusals.get(name), plan.facts.limits[name]
-    # For an event a raise is tried anyway: ResourceManager knows best why it cannot be done.
+    # To answer an event, an increase is tried even if it looks hopeless: ResourceManager gives the exact reason.
     rises = state.actual is not None or state.oom_killed or plan.facts.record.pending_event_id is not None
     if refused is not None and now < refused.retry_at:
         if (refused.action.target.number(name) or 0) < limit:
@@ -151,7 +162,7 @@ def _share(
     shortfall = _shortfall(node, name, free, rising, waiting)
     for plan in wanted:
         share, plan.claims[name] = shares[plan.facts.name], claims[plan]
-        if _falls(plan, name, share, wanted[plan], shortfall):
+        if _decreases(plan, name, share, wanted[plan], shortfall):
             gainer = shortfall.gainer if shortfall.awaited or shortfall.overdrawn or plan not in levels else None
             _move(plan, name, share, gainer=gainer, for_lender=shortfall.for_lender)
     preallocation.hand_out(node, name, {plan: shares[plan.facts.name] for plan in levels}, 0 if waiting else free)
@@ -165,11 +176,12 @@ def _held(plan: Plan, name: str, now: float) -> int:
 
 
 def _rising(name: str, claims: Mapping[Plan, Claim], shares: Mapping[str, int]) -> list[Plan]:
-    """Those whose raise is worth an action: lenders first, then by priority.
+    """The workloads whose increase is worth an action: lenders first, then by priority.
 
-    Headroom waits for a search, whose next step would else wait for these actions.
+    While a service searches, nobody is raised for headroom alone. The next step of the search would otherwise have
+    to wait for those actions.
     """
-    hurry = any(
+    searching = any(
         one.search and it.facts.now - it.facts.record.searched_at < tuning.SETTLED_S for it, one in claims.items()
     )
     rising = []
@@ -178,7 +190,7 @@ def _rising(name: str, claims: Mapping[Plan, Claim], shares: Mapping[str, int]) 
         if plan.workload.waits_for(name):
             worth = True
         elif one.peak and limit >= max(one.idle, one.use, one.search):
-            worth = not hurry and (share == one.peak or share - limit > tuning.DEADBAND * one.peak)
+            worth = not searching and (share == one.peak or share - limit > tuning.DEADBAND * one.peak)
         else:
             worth = _outside_deadband(plan, name, share)
         rising += [plan] if worth and share > limit else []
@@ -196,7 +208,7 @@ def _shortfall(
     )
 
 
-def _falls(plan: Plan, name: str, share: int, wanted: int, shortfall: _Shortfall) -> bool:
+def _decreases(plan: Plan, name: str, share: int, wanted: int, shortfall: _Shortfall) -> bool:
     """Whether a limit goes down to its share: by its own demand, or because others need the capacity."""
     limit = plan.facts.limits[name]
     return share < limit and (
@@ -207,7 +219,10 @@ def _falls(plan: Plan, name: str, share: int, wanted: int, shortfall: _Shortfall
 def _attainable_shares(
     name: str, capacity: int, claims: Mapping[Plan, Claim], waiting: list[int]
 ) -> dict[str, int]:
-    """The allocation without falls that are too small to be made. A raise would wait for them in vain."""
+    """The allocation without decreases that the kernel's rounding would swallow, such as 500m to 495m.
+
+    An increase that counted on such a decrease would wait for it in vain.
+    """
     shares = allocate(capacity, claims.values(), waiting)
     stay = {
         plan: replace(one, floor=limit)
@@ -225,7 +240,7 @@ def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) ->
         for it in wanted
         if not is_idle_lender(it.facts)
     )
-    # On an overcommitted node nobody lends: ResourceManager could not give it back.
+    # If the baselines alone exceed the node, nobody lends: ResourceManager would refuse to return the capacity.
     returnable = sum(baseline.values()) <= capacity
     for plan in wanted:
         report, fresh = plan.workload.report, now - plan.workload.peak_at < PEAK_FRESH_S
@@ -240,6 +255,7 @@ def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) ->
 
 
 def _outside_deadband(plan: Plan, name: str, share: int) -> bool:
+    """Whether a change is large enough for an action, or reaches the demand or the baseline exactly."""
     limit = plan.facts.limits[name]
     called_for = share in (plan.demands[name].limit, baseline_in_mode(plan.facts, name))
     return called_for or abs(share - limit) >= tuning.DEADBAND * limit
@@ -274,9 +290,10 @@ def _move(
 
 
 def next_moves(plan: Plan) -> dict[str, Move]:
-    """The moves of a workload's next action, falls first. A move that may well be refused goes alone.
+    """The moves of a workload's next action. Moves with the same cause share an action, and decreases go first.
 
-    It also goes last, apart from the raises for preallocation, which nobody waits for.
+    A move that is likely to be refused goes alone and late, so that it cannot make the others fail. Increases for
+    preallocation go last, because nobody waits for them.
     """
     limits, moves = plan.facts.limits, plan.moves
     risky = {name for name in moves if moves[name].limit < limits[name] and not KINDS[name].falls_freely}

@@ -9,6 +9,7 @@ from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.fleet import Node
 from components.policy_manager.inputs.record import CPU_LIMIT
 from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT
+from schemas.kinds import Kind
 from schemas.limits import CPU, ROOMS
 
 HOLDERS_NAMED: Final = 4
@@ -24,12 +25,10 @@ def note_lacks(
     if not lacking:
         return
     kind, claims = ROOMS[name], [plan.claims[name] for plan in wanted]
-    held = {one.name: shares.get(one.name) or one.holds(name, now) for one in node.workloads.values()}
-    exceeded = node.capacity is not None and sum(held.values()) > kind.room(node.capacity.grantable)
-    if node.unexplained.get(name, 0) > 0:  # a container without a limit holds what it uses
-        unlimited = (one for one in node.workloads.values() if not (held[one.name] or one.stopped))
-        held |= {one.name: kind.room(one.used) for one in unlimited if one.used}
+    limited = {one.name: shares.get(one.name) or one.holds(name, now) for one in node.workloads.values()}
+    held = limited | _usage_without_limit(node, name, limited)
     largest = sorted(filter(held.get, held), key=lambda who: (-held[who], who))[: HOLDERS_NAMED + 1]
+    exceeded = node.capacity is not None and sum(limited.values()) > kind.room(node.capacity.grantable)
     headroom = any(min(shares[one.name], one.peak) > _present(one) for one in claims)
     for plan in lacking:
         holders = tuple(who for who in largest if who != plan.facts.name)[:HOLDERS_NAMED]
@@ -37,12 +36,24 @@ def note_lacks(
         text = f"needs {kind.show(more)} {kind.lack}, node {node.name} is full"
         if holders:
             text += f". Held by {', '.join(f'{who} {kind.show(held[who])}' for who in holders)}"
-        if exceeded:
-            text += ". Their limits exceed the node; allow that with [resource_manager] "
-            text += f"overcommit = {{ {kind.part} = 2.0 }}"
-        elif headroom and not (plan.facts.service or plan.facts.policy.background):
-            text += f". {IN_HEADROOM}"
-        plan.lacks[name], plan.holders[name] = text, holders
+        plan.lacks[name] = text + _remedy(plan, kind, exceeded=exceeded, headroom=headroom)
+        plan.holders[name] = holders
+
+
+def _usage_without_limit(node: Node, name: str, limited: Mapping[str, int]) -> dict[str, int]:
+    """The usage of the containers that have no limit, if ResourceManager counts it as allocated."""
+    if node.unexplained.get(name, 0) <= 0:
+        return {}
+    unlimited = (one for one in node.workloads.values() if not (limited[one.name] or one.stopped))
+    return {one.name: ROOMS[name].room(one.used) for one in unlimited if one.used}
+
+
+def _remedy(plan: Plan, kind: Kind, *, exceeded: bool, headroom: bool) -> str:
+    """`exceeded`: the limits add up to more than the node has. `headroom`: some service holds unused headroom."""
+    if exceeded:
+        setting = f"[resource_manager] overcommit = {{ {kind.part} = 2.0 }}"
+        return f". Their limits exceed the node; allow that with {setting}"
+    return f". {IN_HEADROOM}" if headroom and not (plan.facts.service or plan.facts.policy.background) else ""
 
 
 def _present(claim: Claim) -> int:
@@ -50,7 +61,10 @@ def _present(claim: Claim) -> int:
 
 
 def _needed(plan: Plan, name: str) -> int:
-    """A service lacks nothing while it has its use, and does not search. A lender lacks what it has lent."""
+    """The limit below which a workload counts as lacking capacity.
+
+    For a service that is its usage and its search, but not its headroom. A lender lacks what it has lent.
+    """
     claim = plan.claims[name]
     if claim.peak:
         return max(claim.baseline, claim.use, claim.search)
@@ -58,6 +72,7 @@ def _needed(plan: Plan, name: str) -> int:
 
 
 def _note_overbooking(node: Node, wanted: Mapping[Plan, int], capacity: int) -> None:
+    """If the peak needs of the services do not fit together, note the overcommit at which they would."""
     peaks = {plan: min(plan.facts.peak_need, plan.claims[CPU_LIMIT].peak) for plan in wanted}
     asked = sum(max(peak, plan.claims[CPU_LIMIT].idle) for plan, peak in peaks.items())
     services = sorted(filter(peaks.get, peaks), key=lambda plan: (-peaks[plan], plan.facts.name))
