@@ -13,8 +13,8 @@ from components.tools.cli.connection import (
     BEGIN_WITHIN_S,
     COLLECT_WITHIN_S,
     CONNECT_WITHIN_S,
-    QUIET_MAX_S,
-    QUIET_S,
+    RETAINED_SILENCE_MAX_S,
+    RETAINED_SILENCE_S,
     Session,
     quiet_after,
 )
@@ -64,7 +64,7 @@ class BlinkingBus(DyingBus):
 class FarBus(RecordingBus):
     """Sends what is retained in two windows, the second after the first was acknowledged, over a slow line."""
 
-    round_trip_s = 2 * QUIET_S
+    round_trip_s = 2 * RETAINED_SILENCE_S
 
     def start(self) -> None:
         Timer(self.round_trip_s, self._arrive).start()
@@ -162,7 +162,7 @@ def test_a_command_that_is_slow_itself_hears_the_whole() -> None:
         heard = []
         for one in session.retained():
             heard.append(one)
-            line.turn(QUIET_MAX_S)
+            line.turn(RETAINED_SILENCE_MAX_S)
 
     assert len(heard) == 3
 
@@ -189,7 +189,11 @@ def test_who_goes_on_listening_begins_with_what_came_soon() -> None:
 
 
 def test_how_long_is_quiet_depends_on_how_long_connecting_took() -> None:
-    assert [quiet_after(connect_s) for connect_s in (0.01, 0.5, 9.0)] == [QUIET_S, 1.5, QUIET_MAX_S]
+    assert [quiet_after(connect_s) for connect_s in (0.01, 0.5, 9.0)] == [
+        RETAINED_SILENCE_S,
+        1.5,
+        RETAINED_SILENCE_MAX_S,
+    ]
 
 
 def test_on_the_slowest_line_quiet_ends_before_time_is_up() -> None:

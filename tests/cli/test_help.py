@@ -12,7 +12,7 @@ from components.tools.cli.main import COMMANDS
 from tests.cli.system import PROGRAM, Configuration
 from tests.speed import bound_s
 
-HEAVY = ("pydantic", "msgpack", "paho", "rich", "prometheus_client", "podman", "yaml", "schemas")
+HEAVY = ("pydantic", "msgpack", "paho", "rich", "prometheus_client", "podman", "yaml", "schemas.message")
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from tests.cli.system import configuration, until
+from tests.cli.system import configuration, until, workload
 from tests.fixtures.podman import Box
 from tests.system.test_ecu import BUSY
 
@@ -77,21 +77,25 @@ def test_restore_ends_a_loan_but_takes_no_memory_in_use_and_resume_lends_again(o
         assert settings.cli("resume").exit_code == 0
         until(lambda: cpu(job)[0] > 100, "the job borrows again")
         assert cpu(job)[1]
+
+        assert settings.cli("own", "job").exit_code == 0
+        until(lambda: borrows(job), "the job borrows after `own`, too")
+        assert workload(settings, "job")["demand"]["baseline"]["cpu_limit"] == 100
         assert up.end() == 0
 
 
 @pytest.mark.alone
-def test_a_temporary_run_gives_a_loan_back_and_leaves_a_limit_set_by_hand(own_podman, tmp_path):
+def test_a_temporary_run_gives_back_loans_and_preallocation_but_leaves_a_limit_set_by_hand(own_podman, tmp_path):
     settings = configured(tmp_path, own_podman)
     job = start(own_podman, "job", *BUSY, cpus=0.1, labels=BACKGROUND)
-    web = start(own_podman, "web", cpus=0.1)
+    web = start(own_podman, "web", cpus=0.1, memory_mib=64, labels={"piriscale.preallocate": "memory"})
     with settings.child("up", "--temporary", "--log-level", "warning") as up:
-        until(lambda: borrows(job), "the job borrows")
+        until(lambda: borrows(job) and web.memory == 256 * MIB, "the job borrows, and memory is preallocated")
         assert settings.cli("scale", "web", "--cpu", "0.3").exit_code == 0
 
         assert up.end(signal.SIGINT) == 0
 
-    assert (cpu(job), cpu(web)) == ((100, False), (300, False))
+    assert (cpu(job), cpu(web), web.memory) == ((100, False), (300, False), 64 * MIB)
     assert "a second Ctrl-C skips this" in up.err
     assert "job on hpc-1: CPU " in up.err
 

@@ -24,11 +24,11 @@ from schemas.scaling import ScalingAction, ScalingStatus, signed
 from schemas.topics import Role, topic_of
 
 CONNECT_WITHIN_S: Final = 10.0
-QUIET_S: Final = 0.3
+RETAINED_SILENCE_S: Final = 0.3
 """After this silence all retained messages have come. On a slow line it is `QUIET_CONNECTS` connect times."""
 QUIET_CONNECTS: Final = 3
 """Brokers send retained messages in batches, with a round trip in between. A connect takes three round trips."""
-QUIET_MAX_S: Final = 10.0
+RETAINED_SILENCE_MAX_S: Final = 10.0
 """The longest silence to wait for, however slow the line is."""
 COLLECT_WITHIN_S: Final = 60.0
 """The longest wait for all retained messages."""
@@ -60,7 +60,7 @@ class Session:
         self._early: deque[Delivery] = deque()
         self._published = False
         self._actions = OpenActions()
-        self._quiet_s = QUIET_S
+        self._quiet_s = RETAINED_SILENCE_S
         client_id = f"piriscale-cli-{os.getpid()}-{uuid.uuid4().hex[:8]}"
         self._bus = (connect or partial(MqttBus, self._options))(
             Identity(client_id, tuple(subscriptions)), self._inbox.deliver
@@ -207,7 +207,7 @@ def now_ms() -> int:
 
 def quiet_after(connect_s: float) -> float:
     """The seconds of quiet after which all retained messages have come. A slow line needs more."""
-    return min(max(QUIET_S, QUIET_CONNECTS * connect_s), QUIET_MAX_S)
+    return min(max(RETAINED_SILENCE_S, QUIET_CONNECTS * connect_s), RETAINED_SILENCE_MAX_S)
 
 
 def subscriptions_to(*messages: type[Message], qos: int = 1) -> tuple[Subscription, ...]:

@@ -11,7 +11,7 @@ from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError, UsageEr
 from components.tools.cli.options import Configured, Json, OneWorkload, Scope, one_workload
 from components.tools.cli.pausing import control_of, policy_manager_ready, scope_of, switch
 from components.tools.cli.restoring.plan import baselines, changes
-from components.tools.cli.restoring.restorer import SUBSCRIPTIONS, Restorer, Result
+from components.tools.cli.restoring.restorer import SUBSCRIPTIONS, Restorer, Result, complete_overview
 from components.tools.cli.screen import console
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
@@ -51,7 +51,7 @@ def restore(
 
     replies = subscriptions_to(StatusReply) if dry_run else ()
     with Session(settings.broker, (*SUBSCRIPTIONS, *replies)) as session:
-        overview = session.overview()
+        overview = complete_overview(session)
         pause = _pause_for(overview, node, workload)
         resume = joined("piriscale resume", pause.workload, node and f"--node {node}")
         if not dry_run:

@@ -9,7 +9,7 @@ from typing import Annotated, Final
 
 import typer
 
-from components.common.by_hand import action_of, warnings_about
+from components.common.by_hand import RESTORE_ID, action_of, warnings_about
 from components.tools.cli.connection import Session, node_of, state_of, subscriptions_to
 from components.tools.cli.errors import (
     EXIT_NOT_DONE,
@@ -21,14 +21,16 @@ from components.tools.cli.errors import (
     ignore_broken_pipe,
 )
 from components.tools.cli.options import Configured, Json, Node, Workload
+from components.tools.cli.restoring.plan import changes, without_loans
 from components.tools.cli.screen import console, styled
 from components.tools.overview.words import joined
+from schemas.allocation import WorkloadDemand
 from schemas.enums import ActionOutcome, CauseType, Phase
-from schemas.limits import KINDS
+from schemas.limits import KINDS, ROOMS, Limits
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus
 from schemas.resources import NodeCapacity, ResourceState
-from schemas.scaling import Cause, ScalingAction, ScalingStatus
+from schemas.scaling import Cause, NodeLoans, ScalingAction, ScalingStatus
 from schemas.topics import Role
 from schemas.units import parse_duration
 from schemas.wording import describe, describe_actual
@@ -117,16 +119,22 @@ def own(settings: Configured, workload: Workload, node: Node = None) -> int:
 
     For a limit that another program kept changing (CONTESTED). Exit codes are those of scale.
     """
-    with Session(settings.broker, subscriptions_to(*_FOLLOWED, NodeSnapshot, ResourceState)) as session:
-        state = state_of(session.overview(), node, workload)
+    wanted = subscriptions_to(*_FOLLOWED, NodeSnapshot, ResourceState, WorkloadDemand, NodeLoans)
+    with Session(settings.broker, wanted) as session:
+        overview = session.overview()
+        state = state_of(overview, node, workload)
         if state.desired is None:
             text = f"{state.workload_id} on {state.node} has no desired limits; set some with `piriscale scale`"
             raise CliError(text)
+        # A manual action makes its target the baseline, which a loan or a preallocation must never become. So such
+        # limits are given back instead. Any action makes ResourceManager apply the other desired limits too.
+        loans = changes(overview, [(state.node, state.workload_id)], without_loans)
+        returned = {one.name: min(one.before, one.target) if one.name in ROOMS else one.target for one in loans}
         action = ScalingAction(
-            action_id=f"cli-{uuid.uuid4().hex}",
+            action_id=f"{RESTORE_ID if returned else 'cli-'}{uuid.uuid4().hex}",
             node=state.node,
             workload_id=state.workload_id,
-            target=state.desired,
+            target=Limits.model_validate(returned) if returned else state.desired,
             base_generation=state.generation,
             cause=Cause(type=CauseType.CLI),
         )

@@ -19,6 +19,7 @@ from schemas.limits import MEMORY, Limits
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply, StatusRequest
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import Cause, NodeLoans, ScalingAction, ScalingStatus
+from schemas.topics import Role
 
 SUBSCRIPTIONS: Final = subscriptions_to(
     *FOR_PAUSING, NodeInfo, NodeCapacity, NodeSnapshot, ResourceState, WorkloadDemand, NodeLoans, ScalingStatus
@@ -32,6 +33,9 @@ CAPACITY_S: Final = 10.0
 TRIES: Final = 3
 """A change is sent again if one of PolicyManager's last actions took its place."""
 
+FIRST_PLANS_S: Final = 3.5
+"""A PolicyManager that has just connected may act at once, but publishes its plans only within this time."""
+
 Limit = tuple[Key, str]
 """A workload, and the name of one of its limits."""
 
@@ -44,6 +48,15 @@ class Result:
     restored: bool
     reason: Reason | None = None
     message: str = ""
+
+
+def complete_overview(session: Session) -> Overview:
+    """The retained messages, with the first plans of a PolicyManager that has just started. Raises CliError."""
+    overview = session.overview()
+    ages_s = [abs(now_ms() - (one.ts or 0)) / 1000 for one in overview.instances(Role.POLICY_MANAGER).values()]
+    for delivery in session.until(time.monotonic() + FIRST_PLANS_S - min(ages_s, default=FIRST_PLANS_S)):
+        overview.update(delivery.decoded, now_ms())
+    return overview
 
 
 class Restorer:

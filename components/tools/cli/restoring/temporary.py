@@ -7,7 +7,7 @@ from components.common.broker_settings import BrokerSettings
 from components.tools.cli.connection import Session
 from components.tools.cli.pausing import control_of, switch
 from components.tools.cli.restoring.plan import changes, without_loans
-from components.tools.cli.restoring.restorer import SUBSCRIPTIONS, Restorer
+from components.tools.cli.restoring.restorer import SUBSCRIPTIONS, Restorer, complete_overview
 from components.tools.overview.newest import Key
 
 WITHIN_S: Final = 20.0
@@ -16,7 +16,7 @@ WITHIN_S: Final = 20.0
 def give_back(broker: BrokerSettings, tell: Callable[[str], None]) -> None:
     """Give back loans, lowest weights and preallocation, and `tell` the progress. Raises CliError."""
     with Session(broker, SUBSCRIPTIONS) as session:
-        overview = session.overview()
+        overview = complete_overview(session)
         if not overview.demands:
             return
 
