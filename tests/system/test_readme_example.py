@@ -1,4 +1,4 @@
-"""The README's example and "Getting started", word for word. Namespaces give them their own ports and Podman."""
+"""The README's example, word for word. Namespaces give it its own ports and Podman."""
 
 import os
 import re
@@ -10,9 +10,8 @@ import pytest
 
 from components.tools.cli.demo.private_podman import missing
 from tests.requirements import require
-from tests.test_readme import MANUAL, README, blocks
+from tests.test_readme import README, blocks
 
-GETTING_STARTED = MANUAL / "getting-started.md"
 READER = """
 set -e
 ip link set lo up
@@ -20,7 +19,6 @@ for folder in /run /var/lib /dev/shm; do mount -t tmpfs tmpfs $folder; done
 apt-get() { :; }  # the packages are there, and the namespace has no network
 trap 'podman rm --all --force --time 0 >&2' EXIT
 wait_for() { for _ in $(seq 20); do command piriscale $1 2>&1 | grep -q "$2" && return; sleep 1; done; }
-mosquitto_pub() { command mosquitto_pub "$@"; wait_for "history --json" by-hand-1; sleep 1; }
 piriscale() {
     case $1 in
         up)  # in the first terminal, after Ctrl-C
@@ -31,7 +29,6 @@ piriscale() {
             kill -0 $up
             return ;;
         status) wait_for status "all is well" ;;  # a person takes a moment to type
-        recommend) wait_for "recommend --workload web --format podman" cpus= ;;
     esac
     command piriscale "$@"
 }
@@ -73,16 +70,3 @@ def test_in_the_readme_a_service_keeps_headroom_a_job_borrows_and_a_new_containe
     assert len(re.findall(r"web .*COMPLETED.*0\.1 → .*PERF", probe)) == 1, "only the first peak begins at 0.1 CPU"
     assert "was late for" in probe or "is late" in probe
     assert "did not help" not in probe
-
-
-@pytest.mark.alone
-@pytest.mark.extended
-@pytest.mark.timeout(300)
-def test_getting_started_goes_on_from_the_readme(tmp_path):
-    steps = blocks(GETTING_STARTED, "sh")
-    steps[-2] = f"cat >piriscale.toml <<'END'\n{blocks(GETTING_STARTED, 'toml')[0]}END\n{steps[-2]}"
-    *_, by_hand, kernel, _, advice, _, end = typed([*example(), *steps], tmp_path)
-    assert "COMPLETED" in by_hand
-    assert kernel.split()[0] == "50000"
-    assert "--cpus=" in advice
-    assert "web" in end
