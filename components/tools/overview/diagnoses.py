@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from schemas.diagnosis import Bottleneck, Diagnosis
+from schemas.diagnosis import STARVED_JOB, Bottleneck, Diagnosis
 from schemas.limits import KINDS
 
 LISTED_MAX: Final = 3
@@ -30,6 +30,10 @@ _WORDS: Final = {
 
 def name_bottleneck(diagnosis: Diagnosis, *, with_workloads: bool = True) -> str:
     """What holds a workload back: "the node is full: it waits for camera"."""
+    if diagnosis.workloads and STARVED_JOB in diagnosis.evidence:
+        job, *others = diagnosis.workloads
+        starved = f"the background job {job} was starved" + (f" by {some_of(others)}" if others else "")
+        return starved if with_workloads else "a background job was starved"
     words, lead = _WORDS[diagnosis.bottleneck]
     noun = f"{kind.noun} limit" if (kind := KINDS.get(diagnosis.limit or "")) else "limit"
     noun = "CPU weight" if diagnosis.limit == "cpu_shares" else noun
