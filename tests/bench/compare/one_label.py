@@ -24,6 +24,8 @@ FIRST, LATER = Measure("late in its first peak", "s"), Measure("late in later pe
 ALL_PEAKS = Measure("late in all peaks", "s", Goal(Contender.WEIGHTS, plus=0.25))
 USED = Measure("used during the peaks", "CPU", more_is_better=True)
 SCALINGS = Measure("scalings", "")
+TOO_BUSY = Measure("is no baseline, because the machine was too busy, in", "runs")
+"""Without limits, it was late for more than a quarter of a peak. Any contender would look good beside that."""
 
 
 def play(plan):
@@ -62,7 +64,10 @@ def _play(contender, seed, plan, limits):
     for name, (first, *later) in late.items():
         result.add(FIRST, name, first)
         result.add(LATER, name, sum(later))
-        result.add(ALL_PEAKS, name, first + sum(later))
+        if contender is Contender.WEIGHTS and max(late[name]) > plan.seconds / 4:
+            result.add(TOO_BUSY, name, 1)
+        else:
+            result.add(ALL_PEAKS, name, first + sum(later))
     for name, cpus in used.items():
         result.add(USED, name, cpus)
     return result
@@ -87,7 +92,7 @@ def _peaks(started, pids, plan):
 COMPARISON = Comparison(
     "one-label",
     play,
-    (FIRST, LATER, ALL_PEAKS, USED, SCALINGS),
+    (FIRST, LATER, ALL_PEAKS, TOO_BUSY, USED, SCALINGS),
     full=Plan((Contender.WEIGHTS, Contender.PREALLOCATE, Contender.PIRISCALE, Contender.V040), seconds=8, peaks=3),
     short=Plan((Contender.PREALLOCATE,), seeds=(1,), seconds=2, peaks=1),
 )
