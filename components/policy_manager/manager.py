@@ -1,4 +1,4 @@
-"""PolicyManager: each input is one commit, after which the nodes that it changed are reconciled."""
+"""The PolicyManager component. Each input is one commit, after which the nodes that it changed are reconciled."""
 
 import math
 from collections.abc import Callable, Iterable, Iterator
@@ -30,15 +30,19 @@ from schemas.sizing import Recommendation
 from schemas.topics import Role
 
 STATE_GRACE_S: Final = 2.0
-"""How long states may be on their way: retained ones after a connection, or that of an event's container."""
+"""How long to wait for workload states: the retained states after connecting, or the state that an event needs."""
 WAITING_MAX: Final = 10_000
 """The bound on events that wait for a state, and on outcomes that are not in the journal yet."""
 CHORE_S: Final = 1.0
+"""How often the nodes are reconciled on which time alone can change something."""
 CLOCK_S: Final = 300.0
-"""While peaks age, the clock is stored this often. A power cut makes them younger by that at most."""
+"""While any service has headroom, the journal's clock is stored this often.
+
+After a power cut, remembered peaks therefore expire at most this much too late.
+"""
 PRUNE_S: Final = 3600.0
 KEEP_S: Final = 2 * 86_400.0
-"""Longer than ActionController keeps final statuses, because each of them may name an event."""
+"""How long outcomes are kept. ActionController keeps final statuses for less, and each may refer to an event."""
 
 _Handler = Callable[[State, Any, Work], None]
 _HANDLERS: Final[dict[type, _Handler]] = {
@@ -57,7 +61,10 @@ _HANDLERS: Final[dict[type, _Handler]] = {
 
 
 class PolicyManager(Durable):
-    """Handlers edit inputs, and the reconciler alone makes actions. An event is decided once, and stored first."""
+    """Handlers only edit inputs, and only the reconciler creates actions.
+
+    Each event is decided once, and the decision is stored before it is published.
+    """
 
     role = Role.POLICY_MANAGER
     prune_s = PRUNE_S
@@ -65,19 +72,20 @@ class PolicyManager(Durable):
     def __init__(self, settings: Settings, journal: Journal, new_id: Callable[[], str]) -> None:
         super().__init__(journal.database)
         self.state = State(settings, journal, new_id, self.requests)
-        self._held: dict[str, tuple[PerfEvent, float]] = {}
-        """Events that wait for the state of their workload, and until when."""
+        self._waiting_events: dict[str, tuple[PerfEvent, float]] = {}
+        """The events that wait for the state of their workload, each with the time at which it stops waiting."""
         self._active: set[str] = set()
         """The nodes on which time alone may change something."""
         self._sampled: set[str] = set()
-        """The nodes whose samples have led to a reconciliation since the last chore. One is enough."""
+        """The nodes that new samples caused to be reconciled within this second. The periodic pass skips them."""
         self._informed_at = math.inf
-        """When the retained messages have arrived."""
+        """The monotonic time from which all retained messages are assumed to have arrived."""
         self._chore_at = self._clock_at = -math.inf
         self._pauses_unwritten = False
         self.handlers = {kind: partial(self._edit, handler) for kind, handler in _HANDLERS.items()}
         self.handlers |= {PerfDegraded: self._event, PerfRecovered: self._event, BadRequest: self._unreadable}
-        self.handlers[Recommendation] = lambda _own, _now: []  # subscribed to for its deletion, which is a reset
+        # PolicyManager subscribes to its own recommendations only to see their deletion, which resets them.
+        self.handlers[Recommendation] = lambda _own, _now: []
 
     def start(self, now: Instant) -> list[Output]:
         """Read the journal. Open actions are published once connected."""
@@ -94,7 +102,11 @@ class PolicyManager(Durable):
         return out
 
     def _edit(self, handler: _Handler, item: object, now: Instant) -> list[Output]:
-        """Edit inputs. The next tick reconciles: so a state and the capacity behind it count together."""
+        """Run a handler that edits inputs.
+
+        The node is reconciled at the next tick, so that a state and the capacity that follows it are seen
+        together.
+        """
         with self.state.work(now) as work:
             handler(self.state, item, work)
         if isinstance(item, ContainerMetrics) and item.node in self.state.changed:
@@ -105,20 +117,23 @@ class PolicyManager(Durable):
         """Reconcile a node. An event cannot wait for a tick, so it is decided in the same commit."""
         node, informed = self.state.nodes.get(name), now.monotonic >= self._informed_at
         self.state.changed.discard(name)
-        self._active.add(name)  # if this fails, it is tried each second, and holds up no other node
+        self._active.add(name)  # if the commit fails, this node is retried each second and blocks no other node
         with self.state.work(now) as work:
             if event is not None:
                 events.on_event(self.state, event, work)
             plans = settle(self.state, node, work, informed=informed) if node else []
         if node is None or (informed and is_at_rest(node, plans, work.at)):
             self._active.discard(name)
-        if event is not None and work.change.begins:  # the action does not wait until its plan is published
+        if event is not None and work.change.begins:  # send the action now, and the plan at the next tick
             self.state.changed.add(name)
             return work.out
         return [*work.out, *(retained(node, plans, now.epoch_ms) if node and informed else ())]
 
     def due(self, now: Instant) -> Iterator[Output]:
-        """Reconcile the nodes whose inputs changed, and each second those on which something is going on."""
+        """Reconcile the nodes whose inputs changed.
+
+        Once a second, also reconcile the nodes that are not at rest.
+        """
         if now.monotonic >= self._chore_at:
             self._chore_at = now.monotonic + CHORE_S
             self.state.changed |= self._active - self._sampled
@@ -127,10 +142,10 @@ class PolicyManager(Durable):
             self._write_pending(now)
         elif self.problem is not None:
             return
-        for event, until in list(self._held.values()):
+        for event, until in list(self._waiting_events.values()):
             if now.monotonic >= until or self._is_known(event):
                 yield from self._reconcile(event.node, now, event)
-                del self._held[event.event_id]
+                del self._waiting_events[event.event_id]
         for name in sorted(self.state.changed):
             yield from self._reconcile(name, now)
 
@@ -143,22 +158,26 @@ class PolicyManager(Durable):
         return []
 
     def samples(self) -> Iterable[Metric]:
-        """Decisions, open actions, pauses, and each workload's plan and recommendation."""
+        """The Prometheus metrics: decisions, open actions, pauses, and each workload's plan and recommendation."""
         state = self.state
         return [*state.counts.families(), *present(state.nodes, state.pauses), *state.sizing.samples()]
 
     def close(self) -> None:
-        """Close the journal, and store what is known of the workloads' use."""
+        """Store the usage statistics behind the recommendations, and close the journal."""
         self.state.sizing.close()
         super().close()
 
-    # One outcome for each event
+    # The methods below ensure that each event gets exactly one outcome.
 
     def _event(self, event: PerfEvent, now: Instant) -> list[Output]:
         if (out := self._earlier_outcome(event)) is not None:
             return out
-        if isinstance(event, PerfDegraded) and not self._is_known(event) and len(self._held) < WAITING_MAX:
-            self._held[event.event_id] = (event, now.monotonic + STATE_GRACE_S)
+        if (
+            isinstance(event, PerfDegraded)
+            and not self._is_known(event)
+            and len(self._waiting_events) < WAITING_MAX
+        ):
+            self._waiting_events[event.event_id] = (event, now.monotonic + STATE_GRACE_S)
             return []
         return self._reconcile(event.node, now, event)
 
@@ -167,9 +186,12 @@ class PolicyManager(Durable):
         return workload is not None and workload.reported is not None
 
     def _earlier_outcome(self, event: PerfEvent | BadRequest) -> list[Output] | None:
-        """The outcome of an event that was already decided. Empty: the event is still open. None: it is new."""
+        """The outcome of an event that was already decided.
+
+        The list is empty if it is still open; None: it is new.
+        """
         event_id = str(identity_of(event)["event_id"])
-        if event_id in self._held:
+        if event_id in self._waiting_events:
             return []
         decided = self.state.decided(event_id)
         if decided is None:
@@ -177,7 +199,7 @@ class PolicyManager(Durable):
         return [] if decided.outcome is None else [decided.outcome.model_copy(update={"wire": event.wire})]
 
     def _unreadable(self, bad: BadRequest, now: Instant) -> list[Output]:
-        """An event with a bad value ends at once, so that its sender need not repeat it."""
+        """Answer an event with an invalid value at once, so that its sender stops repeating it."""
         return (self._fail(bad, bad.reason, bad.text, now) or []) if issubclass(bad.request, PerfEvent) else []
 
     def failed(self, item: object, error: Exception, now: Instant) -> list[Output] | None:
@@ -186,7 +208,7 @@ class PolicyManager(Durable):
             reason = Reason.STORAGE_ERROR if isinstance(error, StorageError) else None
             return self._fail(item, reason, f"{type(error).__name__}: {error}", now)
         if isinstance(item, ScalingControl) and isinstance(error, StorageError):
-            # A person's pause applies at once, even if it cannot be stored.
+            # A pause applies at once, even if it cannot be stored.
             self.state.pauses, self._pauses_unwritten = after(self.state.pauses, item), True
             return []
         return [] if isinstance(item, ScalingStatus) else None
@@ -209,8 +231,10 @@ class PolicyManager(Durable):
         """Repeat the writes that failed before, and store the clock if that is due."""
         with self.state.work(now) as work:
             if now.monotonic >= self._clock_at:
-                workloads = (one for node in self.state.nodes.values() for one in node.workloads.values())
-                work.change.clock = any(one.record.headroom for one in workloads)
+                workloads = (
+                    workload for node in self.state.nodes.values() for workload in node.workloads.values()
+                )
+                work.change.clock = any(workload.record.headroom for workload in workloads)
                 self._clock_at = now.monotonic + CLOCK_S
             work.change.outcomes += self.state.unwritten.values()
             work.change.pauses = self.state.pauses if self._pauses_unwritten else None

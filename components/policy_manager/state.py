@@ -1,4 +1,4 @@
-"""PolicyManager's inputs, and the one way in which the stored ones change."""
+"""Holds all of PolicyManager's inputs. The stored inputs change only through `State.work`."""
 
 import logging
 import math
@@ -36,13 +36,16 @@ _log = logging.getLogger(__name__)
 WORKLOADS_MAX: Final = 100_000
 NODES_MAX: Final = 10_000
 KEPT_LONGER: Final = 50
-"""A baseline is kept so many times as long while it is not in force: a parked vehicle comes back."""
+"""The record of a vanished workload is kept this many times longer if it has a changed limit or headroom.
+
+That makes 100 days instead of two, so that a vehicle which was parked for weeks still knows its baselines.
+"""
 _NO_CHANGE: Final = Change()
 
 
 @dataclass
 class Work:
-    """One handler's unit of work. Its edits show at once, and are taken back if they cannot be stored."""
+    """One handler's unit of work. Its edits are visible at once, and are undone if they cannot be stored."""
 
     now: Instant
     at: float
@@ -51,12 +54,12 @@ class Work:
     change: Change = field(default_factory=Change)
     decisions: list[str] = field(default_factory=list)
     out: list[Output] = field(default_factory=list)
-    """What to publish; complete once the work is stored."""
+    """The messages to publish. The list is complete once the work has been stored."""
     before: dict[Workload, tuple[Record, dict[str, ScalingAction]]] = field(default_factory=dict)
     forgotten: list[Workload] = field(default_factory=list)
 
     def edit(self, workload: Workload, record: Record) -> None:
-        """Give a workload another record."""
+        """Replace a workload's record."""
         if record != workload.record:
             self._touch(workload).record = self.change.records[workload.node, workload.name] = record
 
@@ -71,7 +74,7 @@ class Work:
         self.change.ends.append(action_id)
 
     def answer(self, event: Mapping[str, object], outcome: EventOutcome, reason: Reason | None, text: str) -> None:
-        """Give an event its outcome. Without an action, that is a decision of its own."""
+        """Give an event its outcome. An outcome without an action is also counted as a decision."""
         self.change.outcomes.append(outcome_of(event, outcome, reason, text, self.stamp()))
         self.decisions += [] if "action_id" in event else [reason or "NONE"]
 
@@ -81,7 +84,7 @@ class Work:
 
 
 class State:
-    """All inputs."""
+    """The nodes, workloads, pauses and vehicle mode that PolicyManager knows, and the journal that stores them."""
 
     def __init__(
         self, settings: Settings, journal: Journal, new_id: Callable[[], str], requests: Repeater
@@ -99,8 +102,9 @@ class State:
         self.unwritten: dict[str, PerfOutcome] = {}
         """Outcomes that were published but are not in the journal yet, by event id."""
         self.earlier: dict[Key, LegacyRecord] = {}
+        """The rows of a journal up to version 7. Each is converted when its workload's limits are reported."""
         self.adopts_until = -math.inf
-        """A new journal takes the retained plans for what is left of the last one; monotonic seconds."""
+        """Until this monotonic time, a new journal takes its baselines from the plans that are still retained."""
         self._new_id, self._requests, self._size = new_id, requests, 0
         self._identity = DECIDER if settings.broker.names_identities else ""
 
@@ -118,17 +122,17 @@ class State:
         self._set_mode(self.journal.mode())
 
     def node(self, name: str) -> Node | None:
-        """A node, which is added if it is new; None: there are too many."""
+        """The node of this name, which is added if it is new; None: there are too many nodes."""
         if name not in self.nodes and len(self.nodes) < NODES_MAX:
             self.nodes[name] = Node(name)
         return self.nodes.get(name)
 
     def known(self, node: str, name: str) -> Workload | None:
-        """A workload; None: nothing is known of it."""
+        """The workload of this name; None: nothing is known about it."""
         return self.nodes[node].workloads.get(name) if node in self.nodes else None
 
     def workload(self, node_name: str, name: str) -> Workload | None:
-        """A workload, which is added if it is new; None: there are too many."""
+        """The workload of this name, which is added if it is new; None: there are too many workloads."""
         if found := self.known(node_name, name):
             return found
         if self._size >= WORKLOADS_MAX or (node := self.node(node_name)) is None:
@@ -140,19 +144,23 @@ class State:
         return found
 
     def mark_changed(self, workload: Workload) -> Node:
-        """Mark a workload's node for the reconciler, and return it."""
+        """Mark a workload's node for the reconciler, and return the node."""
         self.changed.add(workload.node)
         return self.nodes[workload.node]
 
     def forget(self, node: Node, work: Work, *, after_s: float) -> None:
-        """Forget a node's workloads that are gone, if nothing has happened to them for so long."""
-        for one in node.workloads.values():
-            quiet_s = work.at - max(one.record.ended_at, one.record.recovered_at, one.record.needed_baseline_at)
-            lent = any(account.given != account.baseline for account in one.record.accounts.values())
-            old = quiet_s >= after_s * (KEPT_LONGER if lent or one.record.headroom else 1)
-            if old and not (one.reported or one.actions or one.record.pending_event_id):
-                work.change.records |= {(one.node, one.name): None} if one.record != Record() else {}
-                work.forgotten.append(one)
+        """Forget the node's workloads that are gone, if nothing has happened to them for `after_s` seconds."""
+        for workload in node.workloads.values():
+            quiet_s = work.at - max(
+                workload.record.ended_at, workload.record.recovered_at, workload.record.needed_baseline_at
+            )
+            off_baseline = any(account.given != account.baseline for account in workload.record.accounts.values())
+            old = quiet_s >= after_s * (KEPT_LONGER if off_baseline or workload.record.headroom else 1)
+            if old and not (workload.reported or workload.actions or workload.record.pending_event_id):
+                work.change.records |= (
+                    {(workload.node, workload.name): None} if workload.record != Record() else {}
+                )
+                work.forgotten.append(workload)
 
     def resolve_policy(self, workload: Workload, labels: OwnPolicy | None) -> None:
         """Find a workload's policy. Called when its labels or the mode change."""
@@ -174,15 +182,15 @@ class State:
         return thresholds.latency_ms if thresholds else None
 
     def _set_mode(self, mode: str | None) -> None:
-        """A mode applies at once, even where the last one's limits were refused."""
+        """Switch the vehicle mode. The new limits are tried at once, even where earlier actions were refused."""
         self.mode, self.settings = mode, self._configured.in_mode(mode)
-        for workload in (one for node in self.nodes.values() for one in node.workloads.values()):
+        for workload in (member for node in self.nodes.values() for member in node.workloads.values()):
             self.resolve_policy(workload, workload.labels)
             self.mark_changed(workload)
             workload.refusals = {}
 
     def facts(self, workload: Workload, at: float) -> Facts:
-        """All that decisions about a workload rest on."""
+        """Collect everything on which the decisions about a workload are based."""
         pause = pause_of(self.pauses, workload.node, workload.name, stable_name(workload.labels))
         usage = workload.usage or Usage()
         peaks = (self.sizing.memory_peak(workload.node, workload.name), usage.memory.since(at - STALE_S))
@@ -219,8 +227,8 @@ class State:
 
     def decided(self, event_id: str) -> Decided | None:
         """The decision on an event; None: there is none yet."""
-        late = self.unwritten.get(event_id)
-        return self.journal.event(event_id) if late is None else Decided(late, late.wire)
+        unwritten = self.unwritten.get(event_id)
+        return self.journal.event(event_id) if unwritten is None else Decided(unwritten, unwritten.wire)
 
     def stamp(self, now: Instant) -> Stamp:
         """A new id and timestamp."""
@@ -228,7 +236,7 @@ class State:
 
     @contextmanager
     def work(self, now: Instant) -> Iterator[Work]:
-        """One commit. Raises StorageError; then nothing that is stored has changed."""
+        """Run one unit of work, and commit it. If that raises StorageError, no stored input has changed."""
         work = Work(now, self.journal.clock(now), partial(self.stamp, now))
         try:
             yield work
@@ -246,6 +254,7 @@ class State:
                 del self.nodes[workload.node]
 
     def _stored(self, change: Change, work: Work) -> None:
+        """Apply a committed change to what is in memory, and queue the messages that announce it."""
         if change.pauses is not None:
             self.pauses = change.pauses
             self.changed.update(self.nodes)
@@ -261,7 +270,7 @@ class State:
         work.out[:0] = [
             *change.effects,
             *change.outcomes,
-            *(self._request(one, work.now) for one in change.begins),
+            *(self._request(action, work.now) for action in change.begins),
         ]
 
     def _request(self, action: ScalingAction, now: Instant) -> ScalingAction:

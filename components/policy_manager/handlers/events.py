@@ -5,8 +5,9 @@ from typing import Final
 
 from components.common.by_hand import RESTORE_ID
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.fleet import Foreign, Refused, Workload
+from components.policy_manager.inputs.fleet import Workload
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Account, Record
+from components.policy_manager.inputs.reported import Foreign, Refused
 from components.policy_manager.output.exposition import EVENT_TO_VERIFIED
 from components.policy_manager.output.messages import action_id_of, identity_of
 from components.policy_manager.rules import episodes
@@ -19,17 +20,17 @@ from schemas.scaling import ScalingAction, ScalingStatus
 from schemas.wording import compared
 
 RETRY_S: Final = (0.25, 30.0)
-"""The first and the longest delay after a refusal. It doubles each time."""
+"""The first and the longest delay before a refused action is tried again. The delay doubles with each refusal."""
 UNSUPPORTED_WEIGHT_S: Final = 86_400.0
 """A weight that cannot be set is tried again after this long, or when the container starts again."""
 ROUNDED_S: Final = 0.001
-"""An action's stamp is in whole milliseconds."""
+"""The rounding error of an action's timestamp, which is in whole milliseconds."""
 FOREIGN_S: Final = 15.0
 """ActionController reports on an open action at least this often."""
 
 
 def on_event(state: State, event: PerfEvent, work: Work) -> None:
-    """Change the workload's need. An event that asks for more is answered by the reconciler, any other here."""
+    """Update the workload's need. The reconciler answers an event that asks for more; others are answered here."""
     workload = state.known(event.node, event.workload_id)
     decision = _decide(state, workload, event, work.at)
     if workload is not None:
@@ -57,17 +58,20 @@ def _decide(state: State, workload: Workload | None, event: PerfEvent, at: float
         if event.limits is None:
             return episodes.Decision(record, Reason.NO_DATA, f"the limits of {workload.name} are not known")
         workload.reported = replace(reported, last_seen=event.limits)
-    # A new event is worth a new try once the cooldown is over. A crash loop cannot wait: its restarts are counted.
+    # A new event shortens the back-off of refused actions to the cooldown. After an OOM kill they are retried at
+    # once, because a container in a crash loop has only a limited number of restarts.
     cooldown_s = 0 if event.strain is not None and event.strain.oom_kills else workload.policy.cooldown_s
     for refused in workload.refusals.values():
         if not _is_unsupported_weight(refused.action, refused.reason):
             refused.retry_at = min(refused.retry_at, refused.at + cooldown_s)
-    raises = (key for key, one in workload.actions.items() if one.target.at_most(one.replaced) != one.target)
+    raises = (
+        key for key, action in workload.actions.items() if action.target.at_most(action.replaced) != action.target
+    )
     return episodes.degraded(state.facts(workload, at), event, raising=next(raises, None))
 
 
 def on_status(state: State, status: ScalingStatus, work: Work) -> None:
-    """Follow our own actions to their end, and people's actions."""
+    """Follow the progress of PolicyManager's own actions, and of manual actions."""
     if (workload := state.known(status.node, status.workload_id)) is None:
         return
     action = workload.actions.get(status.action_id)
@@ -75,22 +79,24 @@ def on_status(state: State, status: ScalingStatus, work: Work) -> None:
         facts = state.facts(workload, work.at)
         work.end(workload, action.action_id)
         if not action.dry_run:
-            _ended(facts, workload, action, status, work)
+            _on_action_ended(facts, workload, action, status, work)
             _answer(state, facts, workload, action, status, work)
     elif action is None and status.cause.type in (CauseType.CLI, CauseType.EXTERNAL) and not status.dry_run:
-        _by_hand(workload, status, work)
+        _on_manual_action(workload, status, work)
     else:
         return
     state.changed.add(status.node)
 
 
-def _ended(facts: Facts, workload: Workload, action: ScalingAction, status: ScalingStatus, work: Work) -> None:
-    """If an action failed, what still differs is tried again after a back-off."""
+def _on_action_ended(
+    facts: Facts, workload: Workload, action: ScalingAction, status: ScalingStatus, work: Work
+) -> None:
+    """Record a completed action. After a failed action, set the back-off before its limits are tried again."""
     earlier = [workload.refusals.pop(name) for name in action.target.by_name.keys() & workload.refusals.keys()]
     if status.outcome is ActionOutcome.COMPLETED:
         work.edit(workload, episodes.applied(facts, action, status.generation or 0))
         return
-    times = max((one.times for one in earlier), default=0)
+    times = max((refusal.times for refusal in earlier), default=0)
     wait_s = min(RETRY_S[0] * 2 ** min(times, 32), RETRY_S[1])
     began_at = work.at - (work.now.epoch_ms - (action.ts or 0)) / 1000
     outdated = action.cause.event_id and facts.record.recovered_at >= began_at - ROUNDED_S
@@ -99,7 +105,7 @@ def _ended(facts: Facts, workload: Workload, action: ScalingAction, status: Scal
     elif facts.record.pending_event_id is not None or outdated:
         wait_s = 0.0  # a newer event waits, or the action is from an earlier episode or container
     elif status.reason is Reason.UNSUPPORTED and len(action.target.by_name) > 1:
-        wait_s = 0.0  # each limit goes alone now, and one of them may well be supported
+        wait_s = 0.0  # each limit is now tried in its own action, and some of them may be supported
     elif status.outcome is not ActionOutcome.REJECTED and action.cause.type is CauseType.PERF:
         wait_s = max(wait_s, facts.policy.cooldown_s)
     refused = Refused(
@@ -115,7 +121,10 @@ def _is_unsupported_weight(action: ScalingAction, reason: Reason | None) -> bool
 def _answer(
     state: State, facts: Facts, workload: Workload, action: ScalingAction, status: ScalingStatus, work: Work
 ) -> None:
-    """The end of an event's own action is its outcome. Later actions only name the event."""
+    """Give an event the outcome of the action that answered it.
+
+    Later actions that refer to the event give none.
+    """
     event_id = action.cause.event_id or ""
     decided = state.decided(event_id) if action.action_id.startswith(action_id_of(event_id)) else None
     if decided is None or decided.outcome is not None:
@@ -133,8 +142,11 @@ def _answer(
     work.answer(identity, EventOutcome(status.outcome or ActionOutcome.FAILED), status.reason, text)
 
 
-def _by_hand(workload: Workload, status: ScalingStatus, work: Work) -> None:
-    """While a person's action is open, the workload is theirs. What it sets is the new baseline."""
+def _on_manual_action(workload: Workload, status: ScalingStatus, work: Work) -> None:
+    """Leave a workload alone while a manual action is open.
+
+    The limits that the action sets are the new baseline.
+    """
     known = workload.foreign.pop(status.action_id, Foreign(0.0, None))
     if not status.final:
         waits_for = status.target if status.phase is Phase.WAITING else known.waits_for
@@ -152,7 +164,8 @@ def _by_hand(workload: Workload, status: ScalingStatus, work: Work) -> None:
 def _restored(workload: Workload, status: ScalingStatus, at: float) -> Record:
     """The record after `piriscale restore` has undone a change, as if PolicyManager had done so itself.
 
-    The baseline, whether a person set it, and the remembered peaks stay. So scaling goes on as before the pause.
+    The baseline, whether it was set manually, and the remembered peaks all stay. So scaling continues as it did
+    before the pause.
     """
     accounts = {}
     for name, limit in (status.target or Limits()).numbers.items():

@@ -1,4 +1,4 @@
-"""Carries out a node's plan: opens its actions, answers the events that wait, and publishes it."""
+"""One pass over a node: applies the rules, opens the actions, answers waiting events, and publishes the plans."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -36,10 +36,11 @@ from schemas.node import StatusRequest
 from schemas.scaling import NodeLoans, ScalingAction
 
 SILENT_REPEATS: Final = 3
-"""An episode counts as over when this many of its regular events are missing."""
+"""An open episode repeats its event. It counts as ended when this many repetitions are missing."""
 ANSWER_S: Final = 1.0
-"""How long an event waits for the agent to say what lenders need."""
+"""How long an event waits for the agent to report the peak needs of lenders."""
 ASK_AGAIN_S: Final = 5.0
+"""How often the agent is asked for those peak needs while capacity is short but no event waits."""
 _RULES: Final = (
     startup.end_if_due,
     background.drop_need,
@@ -53,42 +54,53 @@ _RULES: Final = (
     spare.release,
     spare.step_back,
 )
-"""What samples and the passing of time do to a record, in this order."""
+"""The rules that update a record for new samples and for the passing of time. They run in this order."""
 
 
 def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan]:
-    """Plan a node, and open the actions that its plan calls for: falls first, then the most important."""
+    """Plan a node, and open the actions for that plan: decreases first, and then raises in the order of priority.
+
+    `informed` says that all retained messages have arrived since PolicyManager connected.
+    """
     dependencies.propagate(state, node, work)
-    involved, weighted = {}, node.lowest_weighted()
-    for workload in node.workloads.values():
-        if workload.foreign:
-            workload.foreign = {key: one for key, one in workload.foreign.items() if one.until > work.at}
-        outranks = weighted and workload.is_service and workload.priority > weighted.priority
-        if workload.involved or workload.has_preallocation or outranks:
-            facts = _update_record(state, workload, work)
-            involved[workload] = replace(facts, outweighed_by=weighted.name) if weighted and outranks else facts
+    involved = _update_involved(state, node, work)
     if involved and informed:
         node.calibrate(work.at)
     node.use_of_others = background.use_of_others(node, involved, work.at)
     plans = reconcile(node, involved, work.at, informed=informed) if involved else []
     node.contended_at |= {name: work.at for name in ROOMS if is_contended(node, name, plans, work.at)}
-    asking = _ask_lenders(node, plans, work)
-    for plan in sorted(plans, key=lambda one: (_rises(one), -one.facts.policy.priority)):
-        if not plan.workload.actions and not (asking and plan.lacks and plan.facts.record.pending_event_id):
+    awaits_agent = _ask_lenders(node, plans, work)
+    for plan in sorted(plans, key=lambda plan: (_has_raise(plan), -plan.facts.policy.priority)):
+        if not plan.workload.actions and not (awaits_agent and plan.lacks and plan.facts.record.pending_event_id):
             _open_next_action(state, plan, work)
     _record_reasons(node, plans, work)
     return plans
 
 
+def _update_involved(state: State, node: Node, work: Work) -> dict[Workload, Facts]:
+    """Apply the rules to each workload that needs a plan, and return the facts of those workloads."""
+    involved, weighted = {}, node.lowest_weighted()
+    for workload in node.workloads.values():
+        if workload.foreign:
+            workload.foreign = {key: action for key, action in workload.foreign.items() if action.until > work.at}
+        outranks = weighted and workload.is_service and workload.priority > weighted.priority
+        if workload.involved or workload.has_preallocation or outranks:
+            facts = _update_record(state, workload, work)
+            involved[workload] = replace(facts, outweighed_by=weighted.name) if weighted and outranks else facts
+    return involved
+
+
 def is_at_rest(node: Node, plans: Sequence[Plan], now: float) -> bool:
     """Whether only a new input can change a node's plan. Unused preallocation then costs no work each second."""
     waits = bool(plans) and not all(node.is_calm(name, now) for name in ROOMS)
-    busy = (one.workload.involved or one.workload.refusals or not one.workload.has_preallocation for one in plans)
+    busy = (
+        plan.workload.involved or plan.workload.refusals or not plan.workload.has_preallocation for plan in plans
+    )
     return not (waits or any(busy))
 
 
 def _current_facts(state: State, workload: Workload, work: Work) -> Facts:
-    """The facts of a workload, after the two rules that protect its neighbours. A pause does not stop these."""
+    """The facts of a workload after the rules `leftovers` and `starvation`. These two run even during a pause."""
     facts, report, node = state.facts(workload, work.at), workload.report, state.nodes[workload.node]
     record = facts.record
     unmanaged = workload.reported is not None and not workload.reported.desired
@@ -128,7 +140,7 @@ def _update_record(state: State, workload: Workload, work: Work) -> Facts:
 
 
 def _record_reasons(node: Node, plans: Sequence[Plan], work: Work) -> None:
-    """Note what holds each workload back, and add that to the outcomes of this commit."""
+    """Diagnose each workload's bottlenecks, and add the diagnoses to the outcomes of this commit."""
     with_extra = {
         (name, plan.facts.name)
         for plan in plans
@@ -142,19 +154,23 @@ def _record_reasons(node: Node, plans: Sequence[Plan], work: Work) -> None:
             name in plan.lacks and holder != plan.facts.name for name, holder in with_extra
         )
     work.change.outcomes = [
-        one.model_copy(update={"diagnoses": found.get(one.workload_id)}) for one in work.change.outcomes
+        outcome.model_copy(update={"diagnoses": found.get(outcome.workload_id)})
+        for outcome in work.change.outcomes
     ]
 
 
-def _rises(plan: Plan) -> bool:
+def _has_raise(plan: Plan) -> bool:
     return any(move.limit > plan.facts.limits[name] for name, move in next_moves(plan).items())
 
 
 def _ask_lenders(node: Node, plans: Sequence[Plan], work: Work) -> bool:
-    """If capacity is short, ask the agent what lenders need. Returns whether its answer is awaited."""
+    """If capacity is short, ask the agent for the peak needs of lenders.
+
+    Returns whether to wait for its answer.
+    """
     lenders = [plan for plan in plans if is_idle_lender(plan.facts)]
     short = [plan for plan in plans if plan.lacks and plan not in lenders]
-    waits = any(one.waits_for for workload in node.workloads.values() for one in workload.foreign.values())
+    waits = any(action.waits_for for workload in node.workloads.values() for action in workload.foreign.values())
     if not (short or waits) or all(work.at - plan.workload.peak_at < PEAK_FRESH_S for plan in lenders):
         return False
     if work.at - node.asked_at >= (
@@ -166,18 +182,18 @@ def _ask_lenders(node: Node, plans: Sequence[Plan], work: Work) -> bool:
 
 
 def _open_next_action(state: State, plan: Plan, work: Work) -> None:
-    """Open a workload's next action. An event that asks for more gets a raise, or the reason why there is none."""
+    """Open a workload's next action. A pending event gets a raise, or an outcome that says why there is none."""
     facts, record, moves = plan.facts, plan.facts.record, next_moves(plan)
-    answers, observes = record.pending_event_id if _rises(plan) else None, plan.dry_run
-    action = action_of(plan, moves, answers, work.stamp()) if moves else None
+    answered_event_id, observes = record.pending_event_id if _has_raise(plan) else None, plan.dry_run
+    action = action_of(plan, moves, answered_event_id, work.stamp()) if moves else None
     if observes:
         proposed = action.target.numbers if action else record.proposed if record.episode else {}
         action, record = action if proposed != record.proposed else None, replace(record, proposed=proposed)
     if action is not None:
         record = record.with_accounts(**{name: facts.account(name) for name in moves})
         work.begin(plan.workload, action)
-        work.decisions.append(_decision(plan, action, answers))
-    if record.pending_event_id is not None and (answers or action is None):
+        work.decisions.append(_decision(plan, action, answered_event_id))
+    if record.pending_event_id is not None and (answered_event_id or action is None):
         if action is None or observes:
             _refuse(state, plan, action, work)
         record = replace(record, pending_event_id=None)
@@ -185,19 +201,26 @@ def _open_next_action(state: State, plan: Plan, work: Work) -> None:
         work.edit(plan.workload, record)
 
 
-def _decision(plan: Plan, action: ScalingAction, answers: str | None) -> str:
-    """The label of an action in the counter of decisions."""
+def _decision(plan: Plan, action: ScalingAction, answered_event_id: str | None) -> str:
+    """The label under which Prometheus counts an action.
+
+    SCALE answers an event in full, and PART answers it with less than was needed. REST is a raise that answers no
+    event, such as a later step of a search.
+    """
     episode = plan.facts.record.episode
     if action.cause.preallocation:
         return "PREALLOCATE"
     if action.cause.type is CauseType.PERF:
-        return ("PART" if plan.lacks else "SCALE") if answers else "REST"
+        return ("PART" if plan.lacks else "SCALE") if answered_event_id else "REST"
     undoes = action.cause.type is CauseType.RESTORE and episode is not None and episode.given_up
     return "UNDO" if undoes and action.cause.for_workload is None else action.cause.type
 
 
 def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work) -> None:
-    """Answer an event that gets no raise now. Its need stays, and is met as soon as that is possible."""
+    """Answer an event that gets no raise now.
+
+    The workload's need stays, and is met as soon as that is possible.
+    """
     workload, outcome, reason = plan.workload, EventOutcome.NOT_REQUIRED, Reason.COOLDOWN
     if plan.facts.policy.observe:
         why_not = "; ".join([f"{workload.name} is only observed", *plan.lacks.values()])
@@ -208,25 +231,30 @@ def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work)
         reason = next(kind.shortage or reason for name, kind in ROOMS.items() if name in plan.lacks)
         outcome, text = EventOutcome.REJECTED, "; ".join(plan.lacks.values())
     elif workload.refusals:
-        refused = max(workload.refusals.values(), key=lambda one: one.retry_at)
+        refused = max(workload.refusals.values(), key=lambda refusal: refusal.retry_at)
         text = f"its last action is tried again in {max(0, refused.retry_at - work.at):.1f} s: {refused.text}"
     else:
         text = "somebody else's action has not ended yet" if workload.foreign else "it has what it asks for by now"
     event_id = plan.facts.record.pending_event_id or ""
     decided = state.decided(event_id)
-    wire = next((one.wire for one in work.change.events if one.event_id == event_id), decided and decided.wire)
+    wire = next(
+        (event.wire for event in work.change.events if event.event_id == event_id), decided and decided.wire
+    )
     identity = {"event_id": event_id, "node": workload.node, "workload_id": workload.name, "wire": wire}
     work.answer(identity, outcome, reason, text)
 
 
 def retained(node: Node, plans: Sequence[Plan], now_ms: int) -> Iterator[Output]:
-    """Publish what has changed of a node's plan. Call it when the plan's actions are stored."""
+    """The retained messages that have changed with a node's plans.
+
+    Call this after the actions have been stored.
+    """
     demands = {
         plan.facts.name: found
         for plan in plans
         if (found := demand_of(plan, plan.workload.unknown_dependencies, node.demands.get(plan.facts.name)))
     }
-    yield from (one for name, one in demands.items() if one != node.demands.get(name))
+    yield from (demand for name, demand in demands.items() if demand != node.demands.get(name))
     for name in sorted(node.demands.keys() - demands.keys()):
         yield Cleared(WorkloadDemand, {"node": node.name, "workload_id": name})
     lent = loans_of(plans, node.loans.loans if node.loans else (), now_ms)

@@ -1,4 +1,4 @@
-"""Handlers for what others report, and for what people switch. They only edit inputs."""
+"""Handlers for the reports of other components, and for pauses and vehicle modes. They only edit inputs."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -7,8 +7,9 @@ from components.common.label_scope import without
 from components.common.pauses import after
 from components.common.pullpiri.labels import labels_of
 from components.common.signs import Signs, unseen_in
-from components.policy_manager.inputs.fleet import Reported, Workload
+from components.policy_manager.inputs.fleet import Workload
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, Record
+from components.policy_manager.inputs.reported import Reported
 from components.policy_manager.measurement.usage import Usage
 from components.policy_manager.rules import starvation
 from components.policy_manager.state import State, Work
@@ -25,7 +26,7 @@ from schemas.sizing import Recommendation
 
 
 def on_state(state: State, reported: ResourceState, work: Work) -> None:
-    """Note a workload's limits."""
+    """Record a workload's limits, as ResourceManager reports them."""
     key = (reported.node, reported.workload_id)
     if (workload := state.workload(*key)) is None:
         return
@@ -48,71 +49,97 @@ def on_state(state: State, reported: ResourceState, work: Work) -> None:
 
 
 def _same_labels(of_agent: OwnPolicy, of_state: OwnPolicy | None) -> bool:
-    """Whether a state repeats the agent's labels. An older ResourceManager drops those it does not know."""
+    """Whether a state only repeats the agent's labels.
+
+    An older ResourceManager drops labels that it does not know.
+    """
     return of_state in (without(of_agent, ["preallocate"]), without(of_agent, ["preallocate", "workload_class"]))
 
 
 def on_capacity(state: State, capacity: NodeCapacity, _work: Work) -> None:
-    """Note a node's capacity."""
+    """Record a node's capacity."""
     if node := state.node(capacity.node):
         node.capacity, node.state_at = capacity, LONG_AGO
         state.changed.add(node.name)
 
 
 def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
-    """Note what containers use. A saturation or a new estimate is acted on at once."""
-    known = (state.known(metrics.node, use.workload_id) for use in metrics.containers)
-    state.sizing.sample(metrics, state.settings.mode, work.now, {one.name for one in known if one and one.late})
-    for use in metrics.containers:
-        if workload := state.known(metrics.node, use.workload_id):
-            _note_starvation(state, workload, use, work.at)
-            workload.sample, workload.sampled_at = use, work.at
-            if (unseen := unseen_in(use)) is not None:
+    """Record the usage of containers.
+
+    A saturation or a new estimate makes the node due for reconciling at once.
+    """
+    known = (state.known(metrics.node, sample.workload_id) for sample in metrics.containers)
+    state.sizing.sample(
+        metrics, state.settings.mode, work.now, {workload.name for workload in known if workload and workload.late}
+    )
+    for sample in metrics.containers:
+        if workload := state.known(metrics.node, sample.workload_id):
+            _note_starvation(state, workload, sample, work.at)
+            workload.sample, workload.sampled_at = sample, work.at
+            if (unseen := unseen_in(sample)) is not None:
                 workload.unseen = unseen
-            # A service's queue begins to grow before its first event.
-            queues = use.cpu_throttled_percent and workload.is_service
-            if workload.usage or queues or workload.involved:
+            # A throttled service is measured even before its first event, because its queue is already growing.
+            may_queue = sample.cpu_throttled_percent and workload.is_service
+            if workload.usage or may_queue or workload.involved:
                 workload.usage = usage = workload.usage or Usage()
                 late = workload.record.episode is not None
-                usage.add(use, work.at, Signs.of(workload.policy), workload.latency_ms, late=late)
+                usage.add(sample, work.at, Signs.of(workload.policy), workload.latency_ms, late=late)
                 news = usage.cpu.saturated or usage.cpu.measured or workload.uses_preallocation
                 if news and workload.involved:
                     state.mark_changed(workload)
 
 
-def _note_starvation(state: State, job: Workload, use: ContainerUse, now: float) -> None:
-    """Count the time that a job at the lowest weight loses. A service may be waiting for it, so this is urgent."""
-    if not (job.policy.background and is_lowest_weight(use.limits.cpu_shares)):
+def _note_starvation(state: State, job: Workload, sample: ContainerUse, now: float) -> None:
+    """Count the time that a job at the lowest weight waits for a CPU.
+
+    A starved job is handled at once, because a service may be waiting for a lock that the job holds.
+    """
+    if not (job.policy.background and is_lowest_weight(sample.limits.cpu_shares)):
         job.lost_s = 0.0
         return
     account = job.record.accounts.get(CPU_LIMIT)
-    baseline = account.baseline if account else use.limits.cpu_limit
-    job.lost_s = starvation.lost_time(job.lost_s, use, now - job.sampled_at if job.sample else 0, baseline)
+    baseline = account.baseline if account else sample.limits.cpu_limit
+    job.lost_s = starvation.lost_time(job.lost_s, sample, now - job.sampled_at if job.sample else 0, baseline)
     if job.lost_s >= starvation.STARVED_S:
         state.mark_changed(job)
 
 
 def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
-    """Note which containers there are, and boost those that start. Only their node's clock tells their age."""
+    """Record which containers exist, follow renamed and re-created containers, and boost those that are starting.
+
+    A container's age is computed from the snapshot's timestamp, because the node's clock may differ from ours.
+    """
     work.out += state.sizing.identify(snapshot)
     found = _store_reports(state, snapshot.node, snapshot.containers)
     known = state.nodes[snapshot.node].workloads.values() if found else ()
-    by_container = {one.record.container: (one, one.record) for one in known if one.record.container}
-    peaks = {kept.program: kept for one in sorted(known, key=_last_helped) if (kept := one.record.headroom)}
+    by_container = {
+        workload.record.container: (workload, workload.record) for workload in known if workload.record.container
+    }
+    peaks = {
+        headroom.program: headroom
+        for workload in sorted(known, key=_last_action_at)
+        if (headroom := workload.record.headroom)
+    }
     for workload, report in found:
+        # A new workload inherits the headroom of an earlier workload with the same stable name and image.
         if report.running and not workload.record.container and workload.program and workload.program in peaks:
             successor = replace(workload.record, container=report.runtime_id, headroom=peaks[workload.program])
             work.edit(workload, successor)
-        named, record = by_container.get(report.runtime_id, (workload, workload.record))
-        if named is not workload:  # ResourceManager moves its limits to the new name, so its baseline must follow
+        previous_owner, record = by_container.get(report.runtime_id, (workload, workload.record))
+        if previous_owner is not workload:
+            # The container was renamed. ResourceManager moves its limits to the new name, so the record follows.
             work.edit(
                 workload,
                 replace(
-                    _with_open_actions(record, named, report), pending_event_id=workload.record.pending_event_id
+                    _with_open_actions(record, previous_owner, report),
+                    pending_event_id=workload.record.pending_event_id,
                 ),
             )
             work.edit(
-                named, Record(pending_event_id=record.pending_event_id) if named.record is record else named.record
+                previous_owner,
+                Record(pending_event_id=record.pending_event_id)
+                if previous_owner.record is record
+                else previous_owner.record,
             )
         elif report.runtime_id and workload.record.container not in ("", report.runtime_id):
             work.edit(workload, workload.record.for_new_container(report.runtime_id, work.at))
@@ -123,13 +150,16 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
             work.edit(workload, replace(record, boosted_run=run, boost_until=work.at + startup.for_s - age_s))
 
 
-def _last_helped(workload: Workload) -> float:
+def _last_action_at(workload: Workload) -> float:
     return workload.record.ended_at
 
 
-def _with_open_actions(record: Record, named: Workload, report: ContainerReport) -> Record:
-    """The record with what open actions have brought into force. Their end will be told under the old name."""
-    for action in named.actions.values():
+def _with_open_actions(record: Record, previous_owner: Workload, report: ContainerReport) -> Record:
+    """The record of a renamed container, with the limits that its open actions have already applied.
+
+    The final status of those actions will be reported under the old name, so it would not reach this record.
+    """
+    for action in previous_owner.actions.values():
         for name, limit in action.target.numbers.items():
             if name in record.accounts and report.actual is not None and report.actual.number(name) == limit:
                 given = replace(record.accounts[name], given=limit, cause=action.cause.type)
@@ -138,7 +168,7 @@ def _with_open_actions(record: Record, named: Workload, report: ContainerReport)
 
 
 def on_agent_reply(state: State, reply: StatusReply, work: Work) -> None:
-    """Note what lenders need."""
+    """Record the agent's answer to a status request, which has the peak needs of lenders."""
     for workload, _ in _store_reports(state, reply.node, reply.containers if reply.success else ()):
         workload.peak_at = work.at
 
@@ -146,7 +176,7 @@ def on_agent_reply(state: State, reply: StatusReply, work: Work) -> None:
 def _store_reports(
     state: State, node: str, reports: Iterable[ContainerReport]
 ) -> list[tuple[Workload, ContainerReport]]:
-    found = [(one, report) for report in reports if (one := state.workload(node, report.workload_id))]
+    found = [(workload, report) for report in reports if (workload := state.workload(node, report.workload_id))]
     for workload, report in found:
         before, workload.report = workload.report, report
         if before is not None and before.runtime_id != report.runtime_id:
@@ -159,18 +189,18 @@ def _store_reports(
 
 
 def on_demand(state: State, retained: WorkloadDemand, work: Work) -> None:
-    """Note a retained plan, so that it is deleted if it is not ours any more. A new journal adopts it."""
+    """Record a retained plan, so that it can be deleted if it is outdated. A new journal takes its baselines."""
     workload = state.workload(retained.node, retained.workload_id)
     if workload is not None and workload.name not in state.nodes[workload.node].demands:
         state.mark_changed(workload).demands[workload.name] = retained
-        record = workload.record  # it may have accounts that `leftovers.py` has guessed, and the plan knows better
-        is_blank = all(one.temporary and not record.generation for one in record.accounts.values())
+        record = workload.record  # the plan also replaces the accounts that `leftovers.py` has only guessed
+        is_blank = all(account.temporary and not record.generation for account in record.accounts.values())
         if work.now.monotonic < state.adopts_until and is_blank:
             work.edit(workload, adopted(retained, work.at))
 
 
 def on_loans(state: State, retained: NodeLoans, _work: Work) -> None:
-    """Note retained loans, so that they are deleted if they have ended."""
+    """Record a node's retained loans, so that they can be deleted if they have ended."""
     if (node := state.node(retained.node)) and not node.loans:
         node.loans = NodeLoans(node=node.name, loans=retained.loans, background=retained.background)
         state.changed.add(node.name)
@@ -183,21 +213,21 @@ def on_control(state: State, control: ScalingControl, work: Work) -> None:
 
 
 def on_mode(state: State, message: VehicleMode, work: Work) -> None:
-    """Use the policies of a mode of the vehicle."""
+    """Switch to the policies of a vehicle mode."""
     if message.mode != state.mode:
         work.change.mode = message.mode
 
 
 def on_cleared(state: State, item: Cleared, work: Work) -> None:
-    """A retained message was deleted."""
+    """Handle the deletion of a retained message."""
     node = state.nodes.get(item.values.get("node", ""))
     if item.message is ResourceState and node and (workload := node.workloads.get(item.values["workload_id"])):
-        # Its record stays: ResourceManager remembers the limits of a container that is gone, too.
+        # The record stays, because ResourceManager also remembers the limits of a container that is gone.
         workload.reported = workload.sample = workload.usage = None
         state.mark_changed(workload)
     elif item.message is NodeCapacity and node is not None:
         node.capacity = None
-        if not any(one.reported for one in node.workloads.values()):  # another machine may take its name
+        if not any(other.reported for other in node.workloads.values()):  # another machine may reuse the name
             state.forget(node, work, after_s=0.0)
             work.out += state.sizing.forget_node(node.name)
     elif item.message is Recommendation:

@@ -1,4 +1,4 @@
-"""All that the pure functions may know of one workload at one moment."""
+"""Everything that the pure rules may know about one workload at one moment."""
 
 import math
 from collections.abc import Callable, Mapping
@@ -17,7 +17,7 @@ from schemas.units import LARGEST_QUANTITY
 
 
 class Neighbourhood(NamedTuple):
-    """Who else uses a workload's node."""
+    """The CPU usage of the other containers on a workload's node."""
 
     cpu_by_name: Mapping[str, int]
     """The millicores that each other container uses."""
@@ -27,60 +27,67 @@ class Neighbourhood(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class Facts:
-    """One workload. Limits go by their names on the wire; one that the container lacks is absent."""
+    """The inputs of all decisions about one workload.
+
+    Limits are keyed by their names on the wire, such as `cpu_limit`. A limit that the container lacks is absent.
+    """
 
     name: str
     now: float
     running_s: float = 0.0
     """`now` without the time in which PolicyManager did not run."""
     program: str = ""
-    """Its stable name and its image; empty: not known."""
+    """The workload's stable name and its image; empty: not known."""
     serves: bool = False
-    """Whether it has a threshold on a metric of its own or the class `service`, or a service depends on it."""
+    """Whether the workload has an application threshold or the class `service`, or a service depends on it."""
     policy: PolicySettings = field(default_factory=PolicySettings)
     record: Record = field(default_factory=Record)
     limits: Mapping[str, int]
-    """Those that an open action changes are as before it."""
+    """The present limits. A limit that an open action is changing has its value from before that action."""
     set_by_hand: frozenset[str] = frozenset()
-    """The limits for which the policy's baseline does not count."""
+    """The limits that a manual action has set. The policy's `baseline` does not apply to them."""
     possible: Mapping[str, tuple[int, str]] = field(default_factory=dict)
-    """The most that the workload could use of a limit on its node, and why."""
+    """For each limit, the most that the workload could use on its node, and the reason in words."""
     overcommitted: bool = False
     """Whether the CPU limits on its node add up to more than the node has for containers."""
     paused: str | None = None
     """The pause that stops automatic scaling here, in words."""
     usage: Usage = field(default_factory=Usage)
     memory_peak: int | None = None
-    """The most memory that it is known to take, its start included."""
+    """The most memory that the workload is known to have used in MiB, including its starts."""
     run_peak: int | None = None
-    """The part of that which its present run took; None: not known."""
+    """Like `memory_peak`, but only for the container's present run; None: not known."""
     margin_mib: int = 0
+    """The distance that the agent keeps between a container's memory usage and a lowered limit."""
     high_memory_is_short: bool = False
-    """Whether the configuration names `memory_percent` for it."""
+    """Whether `memory_percent` is set explicitly. High usage then counts as a shortage even if it is steady."""
     neighbourhood: Callable[[], Neighbourhood] = lambda: Neighbourhood({}, None)
     fair_share: Callable[[], int] = lambda: LARGEST_QUANTITY
-    """Its part of the node's CPU among the services that are short now. They would have to take back any more."""
+    """The workload's equal part of the node's CPU among the services that are short of CPU now.
+
+    A search does not jump beyond this, because the other services would have to take the excess back.
+    """
     waits_for_extra: bool = False
-    """Whether the workload lacks capacity while others hold extra, which they may give back."""
+    """Whether the workload lacks capacity while other workloads hold extra, which they may give back."""
     yields: bool = False
-    """Whether it is a background job that gets the lowest weight."""
+    """Whether the workload is a background job that should have the lowest CPU weight now."""
     may_borrow: bool = False
-    """Whether ResourceManager has verified that weight, and allocates only its baseline."""
+    """Whether ResourceManager has verified the lowest weight, and allocates only the job's CPU baseline."""
     preallocates: frozenset[str] = frozenset()
     """The limits for which preallocation is switched on."""
     default_weight: int = KERNEL_CPU_SHARES
     """The CPU shares of a container on this node whose weight nobody has set."""
     outweighed_by: str | None = None
-    """A workload of a lower priority whose weight piriscale raises."""
+    """A workload of a lower priority whose CPU weight piriscale has raised. This service must not weigh less."""
 
     @property
     def episode(self) -> Episode:
-        """The open episode, or an empty one."""
+        """The open episode. Without one, an empty episode stands in, so that callers need no check for None."""
         return self.record.episode or Episode(episode_id="", last_event_at=self.now)
 
     @property
     def signs(self) -> Signs:
-        """Where a shortage begins."""
+        """The policy's thresholds for the signs of a shortage."""
         return Signs.of(self.policy)
 
     @property
@@ -89,7 +96,7 @@ class Facts:
         return self.policy.patience if "patience" in self.policy.model_fields_set else None
 
     def account(self, name: str) -> Account:
-        """The account of a limit. One that piriscale has not touched is as its owner set it."""
+        """The account of a limit. If piriscale has not changed the limit, its present value is the baseline."""
         if name in self.record.accounts:
             return self.record.accounts[name]
         limit = self.limits[name]
@@ -100,132 +107,156 @@ class Facts:
         return name in self.limits and name in self.record.accounts and self.record.accounts[name].preallocated
 
     def has_preallocation(self, name: str) -> bool:
-        """Whether a limit is preallocated, or is meant to be. A missing limit stays missing."""
+        """Whether a limit is preallocated, or should be. A container without that limit never gets one."""
         return self.is_preallocated(name) or (name in self.preallocates and name in self.limits)
 
     def baseline(self, name: str) -> int:
-        """The limit that a raise comes back to."""
+        """The limit to which the workload returns after a raise."""
         account = self.account(name)
         return account.baseline if account.by_hand else self.policy.baseline.number(name) or account.baseline
 
     @property
     def headroom_s(self) -> float:
-        """`restore_after_s` for the CPU of a service."""
+        """How long a service's CPU peaks are remembered: `restore_after_s` if it is set, or else an hour."""
         is_set = "restore_after_s" in self.policy.model_fields_set
         return self.policy.restore_after_s or math.inf if is_set else tuning.HEADROOM_S
 
     @property
     def service(self) -> bool:
-        """Whether somebody waits for it. An event may tell a threshold that only its sender knows."""
+        """Whether the workload is treated as a service.
+
+        That includes a workload which an event reported as late by a threshold that only the event's sender knows.
+        """
         account = self.record.accounts.get(CPU_LIMIT)
-        told = account is not None and account.urgent and account.caller is None and not self.policy.background
-        return self.serves or told
+        reported_late = (
+            account is not None and account.urgent and account.caller is None and not self.policy.background
+        )
+        return self.serves or reported_late
 
     @property
     def late(self) -> bool:
-        """Whether it is in an episode that CPU could cure."""
+        """Whether the workload is in an episode that more CPU could end."""
         return self.record.episode is not None and self.record.episode.about_cpu
 
     @property
     def waits_for_metric(self) -> bool:
-        """Whether each step of a search needs an event. A saturation is no reason if it was in time with one."""
+        """Whether each step of a search needs a new event, instead of following from a saturation alone.
+
+        That is so if the policy sets `patience`, or if the workload was saturated and yet in time before the
+        episode.
+        """
         trend = self.episode.reading.trend if self.episode.reading else None
         return self.patience is not None or (trend is not None and trend.before_at_limit is not None)
 
     @property
     def headroom(self) -> Headroom | None:
-        """The peaks that hold for this program and this baseline; None: it keeps none."""
+        """The remembered peaks, if they belong to the present program and baseline, and otherwise an empty set.
+
+        It is None for a workload that keeps no headroom.
+        """
         stored = self.record.headroom
         if CPU_LIMIT not in self.limits:
             return stored
-        if not (self.service or stored):  # after a start, the states of its callers may still be on their way
+        # Stored peaks stay even if the workload does not look like a service. After PolicyManager has started,
+        # the states of the services that depend on it may not have arrived yet.
+        if not (self.service or stored):
             return None
         by_hand = self.account(CPU_LIMIT).by_hand
         program = self.program or (stored.program if stored else "")
         empty = Headroom(program=program, baseline=self.baseline(CPU_LIMIT), by_hand=by_hand)
-        holds = stored and replace(stored, program=stored.program or program, peaks=()) == empty
-        return replace(empty, peaks=stored.peaks) if stored and holds else empty
+        still_valid = stored and replace(stored, program=stored.program or program, peaks=()) == empty
+        return replace(empty, peaks=stored.peaks) if stored and still_valid else empty
 
     @property
     def peak_need(self) -> int:
-        """The highest need of a service within `restore_after_s`, millicores; 0: none above its baseline."""
+        """A service's highest CPU need within `restore_after_s` in millicores; 0: none exceeded its baseline."""
         return found.peak_need if (found := self.service and self.record.headroom and self.headroom) else 0
 
     @property
     def helped(self) -> bool:
-        """Whether its CPU limit was raised, and that time is not over."""
+        """Whether the workload's CPU limit was raised, and it has not yet returned to its baseline for good."""
         return CPU_LIMIT in self.limits and (self.peak_need > 0 or self.account(CPU_LIMIT).raised)
 
     @property
     def borrows(self) -> bool:
-        """Whether `background.py` sets its CPU limit. What it lacks of its baseline must be allocated first."""
+        """Whether the workload is a background job whose CPU limit `allocation/background.py` sets.
+
+        A job below its baseline does not borrow yet, because the rest of its baseline must be allocated first.
+        """
         agreed = self.yields and self.may_borrow and CPU_LIMIT in self.limits
         return agreed and not CPU.exceeds(self.account(CPU_LIMIT).baseline, self.limits[CPU_LIMIT])
 
     @property
     def has_loan(self) -> bool:
-        """Whether it borrows, or has yet to give back what it borrowed. The law waits until it has."""
+        """Whether the workload borrows idle CPU, or has yet to give it back. The control law waits meanwhile."""
         account = self.record.accounts.get(CPU_LIMIT)
         return self.borrows or bool(account and account.borrowing and CPU.exceeds(account.given, account.baseline))
 
     @property
     def starting(self) -> bool:
-        """Whether it is in a start that is helped, by a boost or by a search."""
+        """Whether the container is starting, and gets its configured boost or automatic help by a search."""
         return self.now < self.record.boost_until
 
     @property
     def boosted(self) -> bool:
-        """Whether the workload's start-up boost lasts."""
+        """Whether the workload's configured start-up boost is in force."""
         startup, lasts = self.policy.startup, self.starting and CPU_LIMIT in self.limits
         return lasts and startup is not None and startup.cpu > self.account(CPU_LIMIT).baseline
 
     @property
     def sampled(self) -> bool:
-        """Whether the newest sample is fresh."""
+        """Whether the workload's newest sample is recent enough to count."""
         return self.now - self.usage.cpu.sampled_at < tuning.STALE_S
 
     def cpu_use(self, seconds: float) -> Interval | None:
-        """The use of the last seconds; None: it has not been measured for so long under the present limit."""
+        """The CPU usage of the last `seconds`; None: the present limit has not been sampled for that long."""
         cpu = self.usage.cpu
         present = cpu.limit is not None and CPU.same(cpu.limit, self.limits.get(CPU_LIMIT, 0))
         return cpu.last(seconds) if present and self.sampled else None
 
     @property
     def saturated(self) -> bool:
-        """Whether its present CPU limit holds it back all the time."""
+        """Whether the workload uses up its present CPU limit, and is throttled in most periods."""
         return self.usage.cpu.saturated and self.cpu_use(0) is not None
 
     @property
     def relieved(self) -> bool:
-        """Whether its present CPU limit has been seen to be enough."""
+        """Whether samples have shown that the present CPU limit is enough."""
         calm = self.usage.cpu.saturated_since == math.inf and self.cpu_use(tuning.RELIEVED_S) is not None
         return calm and not (self.late and self.cpu_short)
 
     @property
     def throttling(self) -> str:
-        """A saturation in words."""
+        """The evidence for a saturation, in words."""
         percent = newest.throttled_percent if (newest := self.usage.cpu.newest) else 0
         return f"it is throttled at {CPU.show(self.limits[CPU_LIMIT])} CPU in {percent:.0f} % of its periods"
 
     @property
     def cpu_short(self) -> bool:
-        """Whether the newest samples show the workload short of CPU. Bursts show only in a whole second."""
-        uses = (one for one in map(self.cpu_use, (tuning.SATURATED_S, tuning.MEAN_S)) if one)
-        return any(any(one.shows(self.signs, self.usage.cpu.limit)) for one in uses)
+        """Whether the newest samples show a CPU shortage.
+
+        Both the last fast samples and the last second are checked, because bursts show only in a whole second.
+        """
+        intervals = (interval for interval in map(self.cpu_use, (tuning.SATURATED_S, tuning.MEAN_S)) if interval)
+        return any(any(interval.shows(self.signs, self.usage.cpu.limit)) for interval in intervals)
 
     @property
     def cpu_need(self) -> int | None:
-        """The millicores at which it is not held back now; None: not known."""
+        """The CPU limit that the workload needs now, as its estimator measured it; None: not known."""
         return self.usage.cpu.need if self.sampled else None
 
     def memory_need(self, over_s: float) -> int | None:
-        """The MiB at which the memory would not have been short in the last seconds; None: not known."""
+        """The memory limit in MiB that would have been enough in the last `over_s` seconds; None: not known."""
         if (peak := self.usage.memory.since(self.now - over_s)) is None:
             return None
         return max(self.usage.cache_need, int(peak * tuning.MEMORY_MARGIN * 100 / self.policy.memory_percent) + 1)
 
     def safe_memory(self, baseline: int, *, this_run: bool = False) -> int | None:
-        """The lowest memory limit that kills nothing; None: not known. Its own limit needs no margin."""
+        """The lowest memory limit that causes no OOM kill; None: not known.
+
+        That is the known peak plus a margin. But a baseline above the peak is always safe, because the owner chose
+        it: with a peak of 60 MiB and a margin of 32 MiB, a baseline of 64 MiB gives 64 and not 92.
+        """
         peak = self.run_peak if this_run and self.run_peak is not None else self.memory_peak
         if peak is None:
             return None

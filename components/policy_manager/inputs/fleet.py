@@ -1,15 +1,18 @@
-"""What other components report about each node and workload. It is in memory; the reports come again."""
+"""The nodes and workloads that PolicyManager knows, with what other components report about them.
+
+Only a workload's record and its open actions are stored. The rest is in memory, because it is reported again.
+"""
 
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
-from functools import cached_property
-from typing import Final, NamedTuple
+from typing import Final
 
 from components.common.settings import PolicySettings
 from components.common.signs import DEFAULT_SIGNS
 from components.policy_manager.inputs.facts import Neighbourhood
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT, Record
+from components.policy_manager.inputs.reported import Foreign, Refused, Reported
 from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean, Usage
 from schemas.allocation import WorkloadDemand
@@ -21,92 +24,27 @@ from schemas.limits import (
     KERNEL_CPU_SHARES,
     KINDS,
     ROOMS,
-    SCALED,
-    SHORTAGES,
     Amount,
-    Limits,
     parse_cpuset,
     rooms,
 )
 from schemas.metrics import ContainerUse
 from schemas.node import ContainerReport
 from schemas.performance import PerfEvent
-from schemas.resources import NodeCapacity, ResourceState
+from schemas.resources import NodeCapacity
 from schemas.scaling import NodeLoans, ScalingAction
 from schemas.units import LARGEST_QUANTITY, MILLICORES_PER_CPU
 
 BEHIND_S: Final = 5.0
-"""How long a state may lag behind the final status of an action. The two come from different senders."""
+"""How long a workload's state may lag behind the final status of an action. The two have different senders."""
 FOLLOWS_S: Final = 0.5
-"""A capacity follows the state that changed it within this time."""
-_NO_LIMITS: Final = Limits()
+"""After a workload's state has changed, the node's new capacity arrives within this time."""
 _DEFAULT: Final = PolicySettings()
-
-
-@dataclass
-class Refused:
-    """The last refusal of a limit."""
-
-    times: int
-    at: float
-    retry_at: float
-    action: ScalingAction
-    reason: Reason | None
-    text: str
-
-
-class Foreign(NamedTuple):
-    """Somebody else's open action."""
-
-    until: float
-    """Its final status may be lost. So it counts only while its progress is reported."""
-    waits_for: Limits | None
-
-
-@dataclass(frozen=True)
-class Reported:
-    """A workload's state, in the numbers that planning needs."""
-
-    state: ResourceState
-    at: float
-    last_seen: Limits = _NO_LIMITS
-    """Its limits while it ran. A job that was killed for lack of memory is raised from them."""
-
-    @cached_property
-    def desired(self) -> dict[str, int]:
-        """The scaled limits that ResourceManager enforces."""
-        return (self.state.desired or _NO_LIMITS).only(SCALED).numbers
-
-    @cached_property
-    def limits(self) -> dict[str, int]:
-        """The scaled limits that it has, or is about to have."""
-        actual = (
-            (self.state.actual or self.last_seen.merged(self.state.desired or _NO_LIMITS)).only(SCALED).numbers
-        )
-        return {name: self.desired.get(name, value) for name, value in actual.items()}
-
-    @cached_property
-    def held(self) -> dict[str, int]:
-        """The capacity that the workload takes. ResourceManager keeps all limits of a stopped, managed one."""
-        kept = self.limits if self.state.desired is not None else {}
-        actual = self.state.actual.numbers if self.state.actual is not None else kept
-        desired = {} if self.withheld else self.desired
-        return {name: self.allocated(name, max(actual.get(name, 0), desired.get(name, 0))) for name in ROOMS}
-
-    def allocated(self, name: str, limit: int) -> int:
-        """A limit without the part that is borrowed."""
-        baseline = self.state.cpu_baseline
-        return min(limit, baseline) if name == CPU_LIMIT and baseline is not None else limit
-
-    @property
-    def withheld(self) -> bool:
-        """Whether the container came back after its hold, and its desired limits do not fit yet."""
-        return self.state.actual is not None and self.state.reason in SHORTAGES
 
 
 @dataclass(eq=False)
 class Workload:
-    """One workload: its stored record and open actions, and what is reported of it."""
+    """One workload: its stored record and open actions, and what other components report about it."""
 
     node: str
     name: str
@@ -114,58 +52,63 @@ class Workload:
     policy: PolicySettings = _DEFAULT
     high_memory_is_short: bool = False
     watched: bool = False
-    """Whether MonitoringServer watches it, by a metric or by its usage."""
+    """Whether MonitoringServer watches the workload, by a metric or by its usage."""
     has_threshold: bool = False
-    """Whether a metric of its application is watched."""
+    """Whether the workload has a threshold on a metric of its application."""
     latency_ms: float | None = None
-    """Its threshold."""
+    """The workload's latency threshold."""
     record: Record = field(default_factory=Record)
     actions: dict[str, ScalingAction] = field(default_factory=dict)
     reported: Reported | None = None
+    """ResourceManager's newest state of the workload."""
     report: ContainerReport | None = None
+    """The agent's newest description of the container."""
     peak_at: float = LONG_AGO
-    """When `report` came as the answer to a request, with its peak need of that moment."""
+    """When the agent last answered a status request. Only then does `report` have an up-to-date peak need."""
     started_at: float = LONG_AGO
-    """When its container was first seen to run."""
+    """When the container was first seen running."""
     sample: ContainerUse | None = None
     sampled_at: float = LONG_AGO
     lost_s: float = 0.0
-    """The time that a background job has lately lost to others; see `starvation.py`."""
+    """The time that a background job has recently lost by waiting for a CPU; see `rules/starvation.py`."""
     crowded_at: float | None = None
     """When the node last had no room for a starved job; None: that was not checked yet."""
     unseen: tuple[str, ...] = ()
-    """The shortages that its kernel does not count."""
+    """The kinds of shortage for which the node's kernel has no counter."""
     usage: Usage | None = None
-    """Only once it has been involved."""
+    """The usage history. It is kept only once the workload has been `involved`, or was throttled as a service."""
     foreign: dict[str, Foreign] = field(default_factory=dict)
+    """The open actions of other senders, by action id."""
     refusals: dict[str, Refused] = field(default_factory=dict)
+    """The last failed action for each limit, by the limit's name."""
     at_maximum: bool = False
     event: PerfEvent | None = None
-    """Its newest event."""
+    """The workload's newest performance event."""
     caller: "Workload | None" = None
-    """The late workload of the highest priority that depends on it."""
+    """Of the late services that depend on this workload, the one with the highest priority."""
     serves: "Workload | None" = None
-    """The service of the highest priority that depends on it."""
+    """Of all services that depend on this workload, the one with the highest priority."""
     unknown_dependencies: tuple[str, ...] = ()
     """The entries of `depends_on` that name no workload of the node."""
     diagnoses: tuple[Diagnosis, ...] | None = None
+    """The bottlenecks that the last plan found."""
     waits_for_extra: bool = False
-    """Both as its last plan found them."""
+    """Whether the last plan left the workload short of capacity while other workloads held extra."""
 
     @property
     def used(self) -> Amount | None:
-        """The use in its newest sample."""
+        """The usage in the newest sample."""
         return self.sample.usage if self.sample else None
 
     @property
     def declared_service(self) -> bool:
-        """Whether its own labels or policy make it a service."""
+        """Whether the workload's own labels or policy make it a service."""
         named = self.policy.workload_class
         return self.has_threshold if named is None else named is WorkloadClass.SERVICE
 
     @property
     def is_service(self) -> bool:
-        """Whether it is declared a service, or a service depends on it."""
+        """Whether the workload is declared a service, or a service depends on it."""
         return self.declared_service or self.serves is not None
 
     @property
@@ -178,39 +121,45 @@ class Workload:
 
     @property
     def has_preallocation(self) -> bool:
-        """Whether it holds preallocated capacity, or is meant to."""
-        marked = any(one.preallocated for one in self.record.accounts.values())
+        """Whether the workload holds preallocated capacity, or should get some."""
+        marked = any(account.preallocated for account in self.record.accounts.values())
         return self.reported is not None and bool(marked or self.preallocates)
 
     @property
     def uses_preallocation(self) -> bool:
-        """Whether it uses more than its baseline would allow. Until its first sample, that must be assumed."""
+        """Whether the workload uses more than its baseline would allow. That is assumed until its first sample."""
         if (sample := self.sample) is None:
-            return not self.stopped and any(one.preallocated for one in self.record.accounts.values())
+            return not self.stopped and any(account.preallocated for account in self.record.accounts.values())
         used = {CPU_LIMIT: sample.usage.cpu, MEMORY_LIMIT: sample.memory_working_set or sample.usage.memory}
-        return any(one.preallocated and used[name] > one.baseline for name, one in self.record.accounts.items())
+        return any(
+            account.preallocated and used[name] > account.baseline
+            for name, account in self.record.accounts.items()
+        )
 
     @property
     def priority(self) -> int:
-        """Its priority, or that of a service which depends on it if that is higher."""
-        return max(one.policy.priority for one in (self, self.serves, self.caller) if one)
+        """The workload's priority, or the priority of a service that depends on it if that is higher."""
+        return max(workload.policy.priority for workload in (self, self.serves, self.caller) if workload)
 
     @property
     def program(self) -> str:
-        """Its name across deployments, and its image; empty: not known."""
+        """The workload's name across deployments, and its image; empty: not known."""
         return f"{self.report.history_name} {self.report.image_id}" if self.report and self.report.image_id else ""
 
     @property
     def late(self) -> bool:
-        """Whether the workload's own application misses a threshold."""
+        """Whether the workload is a service that is late itself, and not only the dependency of a late service."""
         episode = self.record.episode
         return episode is not None and episode.urgent and episode.caller is None and not self.stopped
 
     @property
     def involved(self) -> bool:
-        """Whether time or samples may change its plan. The others only hold capacity, or unused preallocation."""
+        """Whether time or new samples can change the workload's plan.
+
+        Other workloads only hold capacity or unused preallocation, so they need not be planned each second.
+        """
         record, policy = self.record, self.policy
-        changed = not all(one.at_rest for one in record.accounts.values()) or self.uses_preallocation
+        changed = not all(account.at_rest for account in record.accounts.values()) or self.uses_preallocation
         pending = (
             record.episode
             or record.pending_event_id
@@ -219,14 +168,14 @@ class Workload:
             or record.headroom
             or record.boost_until > LONG_AGO
         )
-        standing = (
+        has_standing_rule = (
             policy.lend
             or policy.mode
             or policy.depends_on
             or policy.observe
             or (policy.background and self.reported)
         )
-        return bool(changed or pending or self.actions or standing)
+        return bool(changed or pending or self.actions or has_standing_rule)
 
     @property
     def stopped(self) -> bool:
@@ -238,23 +187,33 @@ class Workload:
         )
 
     def _awaits_state(self, now: float) -> bool:
-        """Whether the workload's last action has ended, and the state that shows this has yet to come."""
-        known, record = self.reported, self.record
-        lags = known is not None and known.state.generation < record.generation and known.at <= record.ended_at
+        """Whether the workload's last action has ended, but ResourceManager's state does not show that yet."""
+        reported, record = self.reported, self.record
+        lags = (
+            reported is not None
+            and reported.state.generation < record.generation
+            and reported.at <= record.ended_at
+        )
         return lags and now - record.ended_at < BEHIND_S
 
     def _record_prevails(self, now: float) -> bool:
-        """Whether to trust the record, because the reported state lags or shows a change that may still fail."""
-        known, record = self.reported, self.record
+        """Whether the record is more reliable than the reported state.
+
+        That is so while the state lags behind the last action, or shows a change that may still be rolled back.
+        """
+        reported, record = self.reported, self.record
         return self._awaits_state(now) or (
-            known is not None
-            and known.state.sync_state in (SyncState.PENDING, SyncState.APPLYING)
-            and known.state.generation > record.generation
-            and any(one.cause and one.given != known.limits.get(name) for name, one in record.accounts.items())
+            reported is not None
+            and reported.state.sync_state in (SyncState.PENDING, SyncState.APPLYING)
+            and reported.state.generation > record.generation
+            and any(
+                account.cause and account.given != reported.limits.get(name)
+                for name, account in record.accounts.items()
+            )
         )
 
     def generation(self, now: float) -> int:
-        """The generation that an action is decided on."""
+        """The generation on which a new action is based. ResourceManager refuses the action if it is outdated."""
         return (
             self.reported.state.generation
             if self.reported and not self._record_prevails(now)
@@ -262,19 +221,25 @@ class Workload:
         )
 
     def limits(self, now: float) -> dict[str, int]:
-        """Its scaled limits. Those that an open action changes are as before it."""
-        found = dict(self.reported.limits) if self.reported else {}
+        """The scaled limits. A limit that an open action is changing has its value from before that action."""
+        limits = dict(self.reported.limits) if self.reported else {}
         if self._record_prevails(now):
-            found |= {name: one.given for name, one in self.record.accounts.items() if name in found and one.cause}
+            limits |= {
+                name: account.given
+                for name, account in self.record.accounts.items()
+                if name in limits and account.cause
+            }
         for action in self.actions.values():
-            found |= {name: value for name, value in action.replaced.numbers.items() if name in found}
-        return found
+            limits |= {name: value for name, value in action.replaced.numbers.items() if name in limits}
+        return limits
 
     def valid_record(self, now: float) -> Record:
-        """Its record, without what others have made void. Nothing is deleted for that: the state may be stale.
+        """The record without the accounts that others have made invalid.
 
-        A limit that is not what piriscale gave is its owner's, whoever set it. So is one that was released.
-        Only a loan or a preallocation stays what it is after a release.
+        If a limit differs from what piriscale set, somebody else has changed it, and it is the new baseline. The
+        same holds after `piriscale release`, except that borrowed CPU and preallocation never become a baseline.
+
+        The stored record is not changed here, because the reported state may be stale.
         """
         record, limits = self.record, self.limits(now)
         if not record.container and self.report is not None:
@@ -286,25 +251,29 @@ class Workload:
         ):
             return record
         managed = self.reported.desired
-        if self.reported.state.generation == record.generation:  # ours, even if a stale state said otherwise
+        if self.reported.state.generation == record.generation:
+            # PolicyManager's own action set these limits, even if a stale state showed other values meanwhile.
             ours = record.accounts.keys() & managed.keys() & limits.keys()
             record = record.with_accounts(
                 **{name: replace(record.accounts[name], given=limits[name]) for name in ours}
             )
-        accounts = ((name, one) for name, one in record.accounts.items() if limits)
+        accounts = ((name, account) for name, account in record.accounts.items() if limits)
         return record.without(
             {
                 name
-                for name, one in accounts
-                if not KINDS[name].same(one.given, limits.get(name, 0))
-                or (one.cause and name not in managed and not one.temporary)
+                for name, account in accounts
+                if not KINDS[name].same(account.given, limits.get(name, 0))
+                or (account.cause and name not in managed and not account.temporary)
             }
         )
 
     def waits_for(self, name: str) -> int:
-        """The target of its raise that waits for falls; 0: none. They are due even if the plan has moved on."""
-        waiting = (one for one in self.actions.values() if one.keeps_room and not one.dry_run)
-        return max((one.target.number(name) or 0 for one in waiting), default=0)
+        """The target of an open raise that waits for other workloads' limits to be lowered; 0: there is none.
+
+        Those decreases must be made even if the plan has changed since, or the raise would wait in vain.
+        """
+        waiting = (action for action in self.actions.values() if action.keeps_room and not action.dry_run)
+        return max((action.target.number(name) or 0 for action in waiting), default=0)
 
     def holds(self, name: str, now: float) -> int:
         """The capacity that the workload takes, or may take through an open action."""
@@ -312,7 +281,9 @@ class Workload:
         if not self.actions and not self.record.accounts:
             return held
         asked = [
-            (one.target.number(name) or 0, one.cause.type) for one in self.actions.values() if not one.dry_run
+            (action.target.number(name) or 0, action.cause.type)
+            for action in self.actions.values()
+            if not action.dry_run
         ]
         limit = self.limits(now).get(name, 0) if self.actions or self._awaits_state(now) else held
         limit = max((limit, *(target for target, _ in asked)))
@@ -328,30 +299,34 @@ class Node:
     workloads: dict[str, Workload] = field(default_factory=dict)
     capacity: NodeCapacity | None = None
     unexplained: dict[str, int] = field(default_factory=dict)
-    """Allocated capacity that no state shows, such as the use of containers without limits. Negative with pods."""
+    """Allocated capacity that no workload's state accounts for, such as the usage of containers without limits.
+
+    It is negative if a pod's own limit counts instead of the higher sum of its members' limits.
+    """
     state_at: float = LONG_AGO
     """When a state arrived that `capacity` may not reflect yet."""
     newest: str | None = None
     """The workload that started last."""
     asked_at: float = LONG_AGO
-    """When the node's agent was last asked what lenders need."""
+    """When the node's agent was last asked for the peak needs of lenders."""
     use_of_others: MovingMean | None = None
-    """The millicores that background jobs cannot borrow."""
+    """The mean CPU usage of all workloads that do not borrow. Background jobs can borrow only the rest."""
     contended_at: dict[str, float] = field(default_factory=dict)
-    """For each resource, when a workload or a person last took more of it."""
+    """For each resource, when an automatic or manual action last asked for more of it."""
     demands: dict[str, WorkloadDemand] = field(default_factory=dict)
+    """The plans that are retained on the broker, by workload."""
     loans: NodeLoans | None = None
-    """Both as they are retained."""
+    """The message about lenders and background jobs that is retained on the broker."""
 
     def calibrate(self, now: float) -> None:
-        """Compare the capacity with the states, unless the two may describe different moments."""
+        """Update `unexplained`, unless the capacity and the workloads' states may describe different moments."""
         busy = now - self.state_at < FOLLOWS_S or any(
-            one.actions or one.foreign for one in self.workloads.values()
+            workload.actions or workload.foreign for workload in self.workloads.values()
         )
         if self.capacity is not None and not busy:
-            held = [one.reported.held for one in self.workloads.values() if one.reported]
+            held = [workload.reported.held for workload in self.workloads.values() if workload.reported]
             allocated = rooms(self.capacity.allocated)
-            self.unexplained = {name: allocated[name] - sum(one[name] for one in held) for name in ROOMS}
+            self.unexplained = {name: allocated[name] - sum(amounts[name] for amounts in held) for name in ROOMS}
 
     def is_calm(self, name: str, now: float) -> bool:
         """Whether nobody has taken more of a resource for some seconds, so that it can be preallocated."""
@@ -361,17 +336,17 @@ class Node:
         """The capacity that nobody holds, negative if the node is overcommitted; None: not known."""
         if self.capacity is None or name not in ROOMS:
             return None
-        held = sum(one.holds(name, now) for one in self.workloads.values())
+        held = sum(workload.holds(name, now) for workload in self.workloads.values())
         return ROOMS[name].room(self.capacity.grantable) - self.unexplained.get(name, 0) - held
 
     @property
     def overcommitted(self) -> bool:
         """Whether the node's CPU limits add up to more than it has for containers."""
-        known = self.capacity
-        return known is not None and known.allocated.cpu > known.total.cpu - known.reserved.cpu
+        capacity = self.capacity
+        return capacity is not None and capacity.allocated.cpu > capacity.total.cpu - capacity.reserved.cpu
 
     def possible(self, workload: Workload) -> dict[str, tuple[int, str]]:
-        """The most that a workload could use of each resource here, and why."""
+        """The most that a workload could use of each resource on this node, and the reason in words."""
         found = {}
         if self.capacity is not None:
             for name, most in rooms(self.capacity.total.less(self.capacity.reserved)).items():
@@ -384,58 +359,74 @@ class Node:
         return found
 
     def in_full_pod(self, workload: Workload, name: str) -> bool:
-        """Whether the workload's pod or slice counts with its own limit. Its members then take no capacity."""
+        """Whether the limits of the members of the workload's pod or slice add up to that parent's own limit.
+
+        ResourceManager then allocates the parent's limit, so raising a member takes no further capacity.
+        """
         for parent in (workload.report and workload.report.parents) or ():
             members = (
-                one for one in self.workloads.values() if one.report and parent in (one.report.parents or ())
+                other
+                for other in self.workloads.values()
+                if other.report and parent in (other.report.parents or ())
             )
-            if sum(one.reported.held[name] for one in members if one.reported) >= (
+            if sum(member.reported.held[name] for member in members if member.reported) >= (
                 parent.limits.number(name) or math.inf
             ):
                 return True
         return False
 
     def waiting(self, name: str, now: float) -> Iterator[tuple[str, int]]:
-        """The workloads whose people or whose withheld limits wait for capacity, and how much each lacks."""
-        for one in self.workloads.values():
-            temporary = name in one.record.accounts and one.record.accounts[name].temporary
-            withheld = one.reported if one.reported and one.reported.withheld and not temporary else None
-            if withheld and (lacks := withheld.desired.get(name, 0) - one.holds(name, now)) > 0:
-                yield one.name, lacks
-            for foreign in one.foreign.values():
+        """The workloads whose manual action or withheld limit waits for capacity, and how much each lacks."""
+        for workload in self.workloads.values():
+            temporary = name in workload.record.accounts and workload.record.accounts[name].temporary
+            withheld = (
+                workload.reported if workload.reported and workload.reported.withheld and not temporary else None
+            )
+            if withheld and (lacks := withheld.desired.get(name, 0) - workload.holds(name, now)) > 0:
+                yield workload.name, lacks
+            for foreign in workload.foreign.values():
                 target = foreign.waits_for.number(name) if foreign.waits_for else None
-                if target is not None and target > one.holds(name, now):
-                    yield one.name, target - one.holds(name, now)
+                if target is not None and target > workload.holds(name, now):
+                    yield workload.name, target - workload.holds(name, now)
 
     def neighbourhood(self, beside: Workload) -> Neighbourhood:
-        """What the other containers use."""
-        others = (one for one in self.workloads.values() if one is not beside and not one.stopped)
-        used = {one.name: one.used.cpu for one in others if one.used}
+        """The CPU usage of all running containers except `beside`."""
+        others = (other for other in self.workloads.values() if other is not beside and not other.stopped)
+        used = {other.name: other.used.cpu for other in others if other.used}
         return Neighbourhood(used, self.capacity.total.cpu if self.capacity else None)
 
     def fair_share(self, service: Workload) -> int:
-        """An equal part of the CPU for a service, and for each other that searches or is short of it."""
+        """Divide the node's CPU equally between `service` and the other services that search or are short of CPU.
+
+        All other workloads keep their baselines. With 1800m to grant, two such services and a job with a baseline
+        of 200m, the result is 800m.
+        """
         parts, cpu = 1, self.capacity.grantable.cpu if self.capacity else LARGEST_QUANTITY
-        for one in self.workloads.values():
-            if one is service or one.reported is None or one.stopped:
+        for other in self.workloads.values():
+            if other is service or other.reported is None or other.stopped:
                 continue
-            short = one.record.search or (one.sample and DEFAULT_SIGNS.cpu_in(one.sample).short)
-            if short and one.is_service:
+            short = other.record.search or (other.sample and DEFAULT_SIGNS.cpu_in(other.sample).short)
+            if short and other.is_service:
                 parts += 1
             else:
-                account = one.record.accounts.get(CPU_LIMIT)
-                cpu -= account.baseline if account else one.reported.held[CPU_LIMIT]
+                account = other.record.accounts.get(CPU_LIMIT)
+                cpu -= account.baseline if account else other.reported.held[CPU_LIMIT]
         return cpu // parts
 
     @property
     def default_weight(self) -> int:
         """The CPU shares of a container whose weight nobody has set. That depends on the node's OCI runtime."""
         return next(
-            (one.sample.default_shares for one in self.workloads.values() if one.sample), KERNEL_CPU_SHARES
+            (workload.sample.default_shares for workload in self.workloads.values() if workload.sample),
+            KERNEL_CPU_SHARES,
         )
 
     def lowest_weighted(self) -> Workload | None:
-        """The workload of the lowest priority whose weight is raised."""
-        weights = ((one, one.record.accounts.get(WEIGHT)) for one in self.workloads.values())
-        raised = (one for one, weight in weights if weight and weight.raised and one.reported and not one.stopped)
-        return min(raised, key=lambda one: one.priority, default=None)
+        """Of the running workloads whose CPU weight piriscale has raised, the one with the lowest priority."""
+        weights = ((workload, workload.record.accounts.get(WEIGHT)) for workload in self.workloads.values())
+        raised = (
+            workload
+            for workload, weight in weights
+            if weight and weight.raised and workload.reported and not workload.stopped
+        )
+        return min(raised, key=lambda workload: workload.priority, default=None)

@@ -1,4 +1,4 @@
-"""What is remembered of a service's peaks. It is stored, and ages only while piriscale runs. Pure."""
+"""The remembered peak needs of a service. They are stored, and age only while PolicyManager runs. Pure."""
 
 from dataclasses import dataclass, replace
 from typing import NamedTuple, Self
@@ -7,7 +7,7 @@ from components.policy_manager.measurement import tuning
 
 
 class Peak(NamedTuple):
-    """The highest need in one slot of time, which began at `running_s`."""
+    """The highest CPU need in one time slot. The slot began at `running_s`."""
 
     running_s: float
     millicores: int
@@ -15,32 +15,37 @@ class Peak(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class Headroom:
-    """The peak needs of one program under one baseline. Another image, or the owner's new limit, begins anew."""
+    """The peak needs of one program under one baseline. Another image or another baseline starts without peaks."""
 
     program: str
-    """Its stable name and its image; empty: not known yet."""
+    """The workload's stable name and its image; empty: not known yet."""
     baseline: int
     by_hand: bool = False
     peaks: tuple[Peak, ...] = ()
-    """The oldest first. Each is lower than the one before it."""
+    """The oldest peak comes first, and each is lower than the one before. When it expires, the next one counts."""
 
     @property
     def peak_need(self) -> int:
-        """Millicores."""
+        """The highest remembered need in millicores, or 0."""
         return self.peaks[0].millicores if self.peaks else 0
 
     def with_need(self, millicores: int, running_s: float, keep_s: float) -> Self:
-        """A copy that has seen this need, without the peaks that are older than `keep_s`."""
-        peaks = tuple(one for one in self.peaks if running_s - one.running_s < keep_s)
+        """A copy that includes this need, and no longer has the peaks that are older than `keep_s`.
+
+        A need is recorded only if it exceeds the baseline, or the peak of the current time slot, by `MARGIN`.
+        """
+        peaks = tuple(peak for peak in self.peaks if running_s - peak.running_s < keep_s)
         slot = peaks[-1] if peaks and running_s - peaks[-1].running_s < keep_s / tuning.PEAK_SLOTS else None
         if millicores > (slot.millicores if slot else self.baseline) * tuning.MARGIN:
             if peaks and peaks[0].millicores / tuning.MARGIN <= millicores <= peaks[0].millicores * tuning.MARGIN:
-                millicores = peaks[0].millicores  # the same peak again
-            peaks = (*(one for one in peaks if one.millicores > millicores), Peak(running_s, millicores))
+                # A need within the noise of the highest peak renews that peak and keeps its size. Otherwise 700m,
+                # 740m and 680m would each move the limit, although they are the same load.
+                millicores = peaks[0].millicores
+            peaks = (*(peak for peak in peaks if peak.millicores > millicores), Peak(running_s, millicores))
         return replace(self, peaks=peaks)
 
     def at_most(self, millicores: int) -> Self:
-        """A copy whose peaks are no higher than this."""
-        cut = [one._replace(millicores=millicores) for one in self.peaks if one.millicores >= millicores]
-        peaks = (*cut[-1:], *self.peaks[len(cut) :])
-        return replace(self, peaks=tuple(one for one in peaks if one.millicores > self.baseline))
+        """A copy whose peaks are capped at `millicores`. Peaks that no longer exceed the baseline are dropped."""
+        capped = [peak._replace(millicores=millicores) for peak in self.peaks if peak.millicores >= millicores]
+        peaks = (*capped[-1:], *self.peaks[len(capped) :])
+        return replace(self, peaks=tuple(peak for peak in peaks if peak.millicores > self.baseline))

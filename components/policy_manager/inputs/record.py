@@ -1,4 +1,7 @@
-"""What is stored of one workload. Moments are seconds of the journal's clock. An alias is the stored key."""
+"""What the journal stores for one workload.
+
+Times are seconds on the journal's clock. Where a field has an alias, the alias is its key in the stored JSON.
+"""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
@@ -15,125 +18,148 @@ CPU_LIMIT: Final = "cpu_limit"
 MEMORY_LIMIT: Final = "memory_limit"
 WEIGHT: Final = "cpu_shares"
 LEAK_AFTER: Final = 3
-"""Memory that ran short under so many limits in a row is a likely leak."""
+"""A workload that ran short of memory under this many successive limits probably has a leak."""
 LONG_AGO: Final = -1e12
-"""Stands for "never". JSON has no infinity."""
+"""The time of something that has never happened. JSON cannot store minus infinity."""
 UNTIL_NEXT_RAISE: Final = -LONG_AGO
+"""A value of `Record.useless_until` that lies in the far future. The next CPU raise replaces it."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Account:
-    """One limit that piriscale changes. It counts only while the limit is `given`: else somebody else set it."""
+    """The bookkeeping for one limit of one workload, such as its CPU limit.
+
+    An account is valid only while the container's limit equals `given`. If the limit differs, somebody else has
+    set it, and that value is the new baseline.
+    """
 
     baseline: Annotated[int, Field(alias="own")]
+    """The limit that the workload's owner gave it."""
     given: int
+    """The limit that PolicyManager last set, or found."""
     by_hand: bool = False
-    """Whether a person set the baseline. Else that of the policy counts, from its first raise on."""
+    """Whether a manual action set the baseline. Otherwise a policy's `baseline` replaces it at the first raise."""
     need: int
-    """The limit that the control law calls for."""
+    """The limit that the control law asks for."""
     with_spare: Annotated[int, Field(alias="keeps")] = 0
-    """The limit with its spare. It keeps that while nobody else asks for it."""
+    """The limit including spare. The workload keeps this much while no other workload needs the capacity."""
     why: str = ""
-    """The reason for `need`."""
+    """The reason for `need`, as actions and plans publish it."""
     urgent: bool = False
-    """Whether the application's own metric showed the need."""
+    """Whether the need arose because a service was late, and not merely from high usage."""
     caller: str | None = None
-    """The workload whose metric that was; None: its own."""
+    """The late service for which this workload was raised as a dependency; None: it was late itself."""
     on_trial_from: int | None = None
-    """The memory limit before a raise that no kill and no pressure has proved necessary."""
+    """The memory limit before a raise that no OOM kill or memory pressure has proved necessary; None: no trial."""
     steady_usage_mib: Annotated[int | None, Field(alias="seemed_steady_at")] = None
-    """The memory in use when such a raise was first taken back. One that has grown past it gets no more trials."""
+    """The memory usage when a raise on trial was first taken back.
+
+    If the usage grows beyond this value, it was not steady after all, and later raises are not put on trial.
+    """
     cause: CauseType | None = None
-    """The cause of the action that set `given`; None: no action has changed it yet."""
+    """The cause of the action that set `given`; None: no action has changed the limit yet."""
     lent_to: str | None = None
-    """The workload for which it was lowered below its baseline."""
+    """The borrower for which this limit was lowered below its baseline."""
     preallocated: bool = False
     """Whether the part of `given` above the workload's demand is preallocated."""
 
     @property
     def temporary(self) -> bool:
-        """Whether the limit is a loan or preallocated. Such a limit never becomes a baseline."""
+        """Whether the limit is a background job's or is preallocated. Such a limit never becomes a baseline."""
         return self.borrowing or self.preallocated
 
     @property
     def at_rest(self) -> bool:
-        """Whether the workload needs just its baseline, and has nothing else but preallocation."""
+        """Whether the workload needs only its baseline, and holds nothing above it except preallocation."""
         return (
             not self.raised and self.need == self.baseline and (self.given == self.baseline or self.preallocated)
         )
 
     @property
     def raised(self) -> bool:
-        """Whether piriscale has raised the limit, and the time of health that ends the raise is not over."""
+        """Whether piriscale has raised the limit, and the workload still needs the raise or keeps it as spare."""
         return self.cause is not None and max(self.need, self.with_spare) > self.baseline
 
     @property
     def borrowing(self) -> bool:
-        """Whether the limit is a background job's loan, or the weight that it has for that."""
+        """Whether this is the CPU limit with which a background job borrows idle CPU, or its lowered weight."""
         return self.cause is CauseType.LEND and self.lent_to is None and self.given != self.baseline
 
     def with_need(self, need: int, why: str, *, has: int) -> Self:
-        """A copy with another need. What the workload `has` of the earlier need becomes spare."""
+        """A copy with another need. `has` is the present limit.
+
+        The part of the previous need that the workload really got becomes spare. If the need drops from 800m to
+        500m under a limit of 600m, the workload keeps 600m for the time being.
+        """
         with_spare = max(self.with_spare, min(self.need, has))
         return self if need == self.need else replace(self, need=need, with_spare=with_spare, why=why)
 
 
 @dataclass(frozen=True, kw_only=True)
 class GaveUp:
-    """The evidence on which raises were given up."""
+    """The evidence on which PolicyManager stopped raising a limit."""
 
     at: float = LONG_AGO
     why: str = "earlier scalings did not help"
     reading: Reading | None = None
     cpu: int = 0
-    """The least millicores that the workload has used since, while no limit held it back."""
+    """The lowest CPU usage since then in millicores, counting only times without a CPU shortage."""
     spins: bool = False
-    """Whether the workload used all the CPU that it got."""
+    """Whether the workload used all the CPU that it got, as a hung program in a busy loop does."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Episode:
-    """The open episode of degradation."""
+    """The open episode of a workload: the time from its first `perf/degraded` event until it recovers."""
 
     episode_id: str
     event_id: str = ""
-    """Its newest event."""
+    """The id of the episode's newest event."""
     last_event_at: Annotated[float, Field(alias="heard_at")]
     short: frozenset[str] = frozenset()
-    """The limits that the newest event found too low."""
+    """The names of the limits that the newest event showed to be too low."""
     diagnoses: tuple[Diagnosis, ...] = ()
-    """The evidence for each of them."""
+    """The evidence for each limit in `short`."""
     reading: Reading | None = None
     symptom: str = ""
+    """How the application misses its threshold, in words; empty: no application metric is bad."""
     urgent: bool = False
-    """Whether an application's metric is bad. Else the workload is only busy."""
+    """Whether a service is late, by its metric or by the kernel's counters.
+
+    Otherwise the workload is only busy.
+    """
     about_cpu: bool = False
+    """Whether more CPU could help. That is false if the newest event is only about memory."""
     peak_need: int = 0
-    """Its peak need when the episode began."""
+    """The workload's peak need when the episode began. It is restored if the episode's raises do not help."""
     caller: str | None = None
-    """The late workload that depends on this one; None: the episode is its own."""
+    """The late service that depends on this workload; None: the episode is the workload's own."""
     steps: tuple[Step, ...] = ()
     """The raises that have no verdict yet."""
     preallocation: Step | None = None
-    """The preallocated CPU that a late service uses up. It is judged like a raise: the service may hang."""
+    """The preallocated CPU that a late service uses up.
+
+    It is judged like a raise, because the service may hang.
+    """
     judged: Result | None = None
-    """The raises after which the metric was better, but still bad. Each event judges them again."""
+    """The raises after which the metric was better, but still bad. Each later event judges them again."""
     given_up: frozenset[str] = frozenset()
-    """The limits that are not raised any more, because that did not help."""
+    """The names of the limits that are no longer raised, because raising them did not help."""
     gave_up: GaveUp = GaveUp()
 
 
 @dataclass(frozen=True, kw_only=True)
 class Growth:
-    """Memory that ran short under one limit after another."""
+    """The history of a workload that ran short of memory under one limit after another."""
 
     first_at: float
     first_mib: int
     last_at: float
     last_mib: int
     limits: tuple[int, ...]
+    """The limits under which memory ran short. Within preallocated memory, these are levels of usage instead."""
     leak_from_mib: int = 0
-    """Growth within preallocated memory passes no limits. It counts as a leak only from this usage on."""
+    """Growth within preallocated memory reaches no limit. It counts as a leak only from this usage on."""
 
     @property
     def leaks(self) -> bool:
@@ -143,18 +169,18 @@ class Growth:
 
 @dataclass(frozen=True, kw_only=True)
 class Starvation:
-    """A time in which a background job keeps its own weight, because others starved it at the lowest."""
+    """A time in which a background job has its normal weight back, because it got no CPU at the lowest weight."""
 
     at: float
     by: tuple[str, ...]
-    """The busiest containers at that moment; empty: the load was outside the containers."""
+    """The busiest containers when the starvation began; empty: the load was outside the containers."""
     rest_s: float
-    """How long the node must have had room before the job yields again."""
+    """How long the node must have had room before the job gets the lowest weight again."""
     ended_at: float = LONG_AGO
 
     @property
     def lasts(self) -> bool:
-        """Whether the job still keeps its own weight."""
+        """Whether the job still has its normal weight."""
         return self.ended_at == LONG_AGO
 
     def __str__(self) -> str:
@@ -163,7 +189,7 @@ class Starvation:
 
 @dataclass(frozen=True, kw_only=True)
 class Search:
-    """An open search for the CPU limit, as it began."""
+    """An open search for the CPU limit, with the limit and the peak need at which the search began."""
 
     from_limit: int
     peak_need: int = 0
@@ -178,36 +204,47 @@ class Record:
     """The id of the container that the episode and the cooldown belong to."""
     episode: Episode | None = None
     pending_event_id: Annotated[str | None, Field(alias="asks")] = None
-    """The event that the reconciler has yet to answer, by an action or an outcome."""
+    """The event that the reconciler has yet to answer, with an action or with an outcome."""
     recovered_at: Annotated[float, Field(alias="calm_at")] = LONG_AGO
-    """When the workload recovered."""
+    """When the workload's last episode ended."""
     held_since: float = LONG_AGO
-    """When the workload last rose or stepped back, outside an episode."""
+    """When a search last ended, spare was last reduced, or a limit was last raised outside an episode.
+
+    The wait for the next step back to the baseline starts here or at `recovered_at`, whichever is later.
+    """
     searched_at: float = LONG_AGO
-    """When a search last raised its need for CPU."""
+    """When a search last raised the CPU need."""
     search: Search | None = None
     headroom: Headroom | None = None
     useless_until: float = LONG_AGO
-    """What it used before this moment is no peak: the raise that allowed it did not help."""
+    """Usage before this time is not remembered as a peak.
+
+    It belonged to the container's start, or to a raise that did not help.
+    """
     results: tuple[Result, ...] = ()
-    """The verdicts that are not published yet."""
+    """The results of raises whose verdict has not been published yet."""
     last_help: Result | None = None
-    """The last raises that helped, until a later episode is past the time to doubt them."""
+    """The last raises that were judged to help. A relapse soon afterwards can put that verdict in doubt."""
     growth: Growth | None = None
     needed_baseline_at: Annotated[float, Field(alias="needed_own_at")] = LONG_AGO
-    """When the workload last needed its baseline, as a lender."""
+    """When the workload last showed that it needs its baseline. A lender lends nothing for a while after that."""
     borrowed_at: float = LONG_AGO
-    """When its loan of CPU last changed."""
+    """When the CPU limit of this background job last changed."""
     starvation: Starvation | None = None
-    """The last one of a background job."""
+    """The present or the last starvation of a background job."""
     boosted_run: str = ""
+    """Identifies the container start that was last boosted, so that each start is boosted only once."""
     boost_until: float = LONG_AGO
+    """When the configured start-up boost, or the automatic help for a start, expires."""
     ended_at: float = LONG_AGO
     """When the workload's last action came into force."""
     generation: int = 0
-    """The generation of that action."""
+    """The generation of the desired state that the workload's last action created."""
     proposed: Mapping[str, int] = field(default_factory=dict)
-    """The target of its last dry run, while it is only observed."""
+    """The target of the last dry run of a workload that is only observed.
+
+    The same target is not proposed twice.
+    """
 
     def with_accounts(self, **accounts: Account) -> Self:
         """A copy with these accounts."""
@@ -218,17 +255,20 @@ class Record:
         return replace(self, episode=self.episode and replace(self.episode, **changes))
 
     def without_peaks_above(self, limit: int, now: float) -> Self:
-        """A copy after raises of the CPU limit from `limit` have not helped."""
+        """A copy whose remembered peaks are capped at `limit`, because the CPU above that did not help."""
         return replace(self, headroom=self.headroom and self.headroom.at_most(limit), useless_until=now)
 
     def for_new_container(self, container: str, now: float) -> "Record":
-        """The record of a new container. It keeps the limits that ResourceManager gives back to it.
+        """The record after the workload's container was re-created.
 
-        Of an unmet need it keeps only memory: the kill of a job is answered in its next run.
+        The accounts and the headroom stay, because ResourceManager applies the same limits to the new container.
+        An unmet need is dropped, except for memory: a job that was OOM-killed gets its raise in its next run.
         """
         accounts = {
-            name: one if name == MEMORY_LIMIT else replace(one, need=min(one.need, max(one.given, one.baseline)))
-            for name, one in self.accounts.items()
+            name: account
+            if name == MEMORY_LIMIT
+            else replace(account, need=min(account.need, max(account.given, account.baseline)))
+            for name, account in self.accounts.items()
         }
         return Record(
             accounts=accounts,
@@ -241,12 +281,12 @@ class Record:
         )
 
     def without(self, names: Collection[str]) -> Self:
-        """A copy after somebody else has set these limits: they are the workload's own now."""
+        """A copy after somebody else has set the named limits. Their new values are the workload's baseline."""
         if not names:
             return self
         return replace(
             self,
-            accounts={name: one for name, one in self.accounts.items() if name not in names},
+            accounts={name: account for name, account in self.accounts.items() if name not in names},
             episode=None,
             search=None if CPU_LIMIT in names else self.search,
             growth=None if MEMORY_LIMIT in names else self.growth,

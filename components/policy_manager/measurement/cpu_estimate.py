@@ -1,6 +1,10 @@
-"""What the samples of one container tell the control law: whether it is saturated, and what it needs. Pure.
+"""Estimates from one container's samples whether it is saturated, and which CPU limit it needs now. Pure.
 
-need = max(load ÷ cpu_percent × MARGIN, what its bursts take)
+    need = max(mean usage ÷ cpu_percent × MARGIN, the limit that its bursts need)
+
+With the default `cpu_percent` of 80, a steady usage of 400m needs 400m ÷ 0.8 × 1.1 = 550m. A container is
+saturated when it uses its whole quota and is throttled in most periods. Its usage then says only that it needs
+more than its limit, so the need is unknown until the limit has been raised far enough.
 """
 
 import math
@@ -11,27 +15,27 @@ from typing import NamedTuple
 from components.common.peaks import Peaks
 from components.common.signs import CpuSigns, Signs, spends_quota
 from components.policy_manager.measurement import threads, tuning
-from components.policy_manager.measurement.cpu_need import FAST_S, Backlog, Span
+from components.policy_manager.measurement.cpu_need import SHORT_SAMPLE_S, Backlog, Span
 from schemas.metrics import ContainerUse, Strain
 from schemas.units import MILLICORES_PER_CPU
 
 
 class Load(NamedTuple):
-    """The limit that a load needs, and when its measurement began."""
+    """The CPU limit that a measured load needs, and the time at which the measurement began."""
 
     millicores: int
     since: float
 
 
-class _Mean(NamedTuple):
-    """A finished measurement, in millicores."""
+class _Measurement(NamedTuple):
+    """The result of about one second of samples, in millicores: the need of its bursts, and the whole need."""
 
     bursts: float
     need: float
 
 
 class Interval(NamedTuple):
-    """CPU use over some time, in millicores."""
+    """The mean CPU usage over some time in millicores, with the throttling and the CPU pressure of that time."""
 
     seconds: float
     used: float
@@ -40,53 +44,59 @@ class Interval(NamedTuple):
     pressure_percent: float = 0.0
 
     def shows(self, signs: Signs, limit: int | None) -> CpuSigns:
-        """The signs of a shortage under a limit."""
+        """The signs of a CPU shortage that this interval shows, if it was measured under `limit`."""
         strain = Strain(cpu_throttled_percent=self.throttled_percent, cpu_pressure_percent=self.pressure_percent)
         return signs.cpu(self.used, limit, strain)
 
 
 def merged(parts: Sequence[Interval]) -> Interval:
-    """Consecutive intervals as one."""
-    seconds = sum(one.seconds for one in parts)
+    """Merge consecutive intervals into one. Means are weighted by the length of each interval."""
+    seconds = sum(part.seconds for part in parts)
     return Interval(
         seconds,
-        sum(one.used * one.seconds for one in parts) / seconds,
-        sum(one.throttled_percent * one.seconds for one in parts) / seconds,
-        sum(one.throttled_ms for one in parts),
-        sum(one.pressure_percent * one.seconds for one in parts) / seconds,
+        sum(part.used * part.seconds for part in parts) / seconds,
+        sum(part.throttled_percent * part.seconds for part in parts) / seconds,
+        sum(part.throttled_ms for part in parts),
+        sum(part.pressure_percent * part.seconds for part in parts) / seconds,
     )
 
 
-def _last(intervals: Sequence[Interval], seconds: float) -> Interval | None:
+def _merge_newest(intervals: Sequence[Interval], seconds: float) -> Interval | None:
+    """Merge the fewest newest intervals that cover `seconds`. Returns None if all of them cover less."""
     parts = []
-    for one in reversed(intervals):
-        parts.append(one)
-        if (seconds := seconds - one.seconds) <= 0:
+    for interval in reversed(intervals):
+        parts.append(interval)
+        if (seconds := seconds - interval.seconds) <= 0:
             return merged(parts)
     return None
 
 
 class CpuEstimator:
-    """The recent CPU use of one container. Times are seconds of the journal's clock."""
+    """The recent CPU usage of one container. Times are seconds on the journal's clock."""
 
     def __init__(self) -> None:
         self.limit: int | None = None
-        """The limit in the newest sample."""
+        """The CPU limit in the newest sample."""
         self.sampled_at = self.saturated_at = -math.inf
-        """The newest sample, and the newest that showed a saturation."""
+        """The time of the newest sample, and the time of the newest sample that showed a saturation."""
         self.saturated_since = math.inf
-        """When the present saturation began. Another limit does not end it."""
+        """When the present saturation began, or infinity. A change of the limit does not end a saturation."""
         self.threads: int | None = None
-        """How many threads wanted a processor at once, when its limit last held them back."""
+        """How many threads wanted to run at once when the container was last throttled; None: not known."""
         self.load: Load | None = None
-        """The newest need that counts as a peak. A start does not, and a saturation only when it is over."""
+        """The newest need that may be remembered as a peak.
+
+        It is None during the container's start, and until a saturation has ended.
+        """
         self.peak_needs, self.peak_uses = Peaks(), Peaks()
         self._under_limit: deque[Interval] = deque(maxlen=round(tuning.SETTLED_S / tuning.CFS_PERIOD_S))
-        """The newest samples that were taken wholly under `limit`."""
+        """The newest samples that were taken entirely under the present `limit`."""
         self._recent: deque[Interval] = deque(maxlen=self._under_limit.maxlen)
+        """The newest samples, under whichever limits they were taken."""
         self._span = Span()
-        self._means: deque[_Mean] = deque(maxlen=2)
+        self._measurements: deque[_Measurement] = deque(maxlen=2)
         self._backlog: Backlog | None = None
+        """The work done since a queue began to grow; None: the container has no queue."""
         self._started_at = self._late_at = -math.inf
 
     def add(
@@ -98,7 +108,10 @@ class CpuEstimator:
         *,
         late: bool = False,
     ) -> None:
-        """Add what the container used since the last sample. `latency_ms` is the time that a burst may take."""
+        """Add a sample, which has the container's usage since the previous sample.
+
+        `latency_ms` is the time that a burst may take. `late` says that the workload is in an episode.
+        """
         if (seconds := now - self.sampled_at) <= 0:
             return
         seconds = seconds if seconds < tuning.STALE_S else tuning.CFS_PERIOD_S
@@ -110,55 +123,67 @@ class CpuEstimator:
             self._backlog.add(sample.usage.cpu, seconds)
         if sample.limits.cpu_limit == self.limit:
             strain = (sample.cpu_throttled_percent, sample.cpu_throttled_ms, sample.cpu_pressure_percent)
-            self._under_limit.append(Interval(seconds, sample.usage.cpu, *(one or 0 for one in strain)))
+            self._under_limit.append(Interval(seconds, sample.usage.cpu, *(value or 0 for value in strain)))
         else:
-            if late and self.limit and not self._backlog:  # a raise can be quicker than the signs of its queue
-                self._backlog = Backlog()
-                self._backlog.add(min(sample.usage.cpu, self.limit), tuning.SATURATED_S)
-            if self.limit and self.threads is None:
-                self.threads = threads.from_throttling(self.limit, sample.cpu_throttled_ms or 0, seconds)
-            self.limit = self._span.limit = sample.limits.cpu_limit
-            self._under_limit.clear()
+            self._change_limit(sample, seconds, late=late)
         if self.limit and (last := self.newest):
             self._note_saturation(last, self.limit, signs)
         if self.limit and (last := self.newest or (self.last(0) if self.threads is None else None)):
             self._count_threads(last, self.limit, signs)
         self._span.add(sample, seconds)
-        # A mean ends with the agent's regular sample, which alone has a peak. Fast ones come in between.
-        regular = sample.cpu_peak or seconds > FAST_S
+        # A measurement should end with one of the agent's regular samples, because only those report `cpu_peak`.
+        # The fast samples between them end a measurement only if it has grown to twice the usual length.
+        regular = sample.cpu_peak or seconds > SHORT_SAMPLE_S
         if self._span.seconds >= (tuning.MEAN_S - tuning.SATURATED_S if regular else tuning.SETTLED_S):
             self._measure(self._span, signs, latency_ms)
             self._span = Span(self.limit)
 
+    def _change_limit(self, sample: ContainerUse, seconds: float, *, late: bool) -> None:
+        """Handle the first sample with another limit. It was taken partly under the previous limit."""
+        # A late workload can be raised before any sample has shown it saturated. It has a queue nevertheless.
+        if late and self.limit and not self._backlog:
+            self._backlog = Backlog()
+            self._backlog.add(min(sample.usage.cpu, self.limit), tuning.SATURATED_S)
+        if self.limit and self.threads is None:
+            self.threads = threads.from_throttling(self.limit, sample.cpu_throttled_ms or 0, seconds)
+        self.limit = self._span.limit = sample.limits.cpu_limit
+        self._under_limit.clear()
+
     @property
     def newest(self) -> Interval | None:
-        """The shortest use that can show a saturation. While there is a queue, one sample can."""
+        """The shortest recent interval that can show a saturation.
+
+        That takes two fast samples, or a single fast sample if the container is known to have a queue.
+        """
         return self.last(tuning.SATURATED_S) or (self.last(tuning.SATURATED_S / 2) if self._backlog else None)
 
     def last(self, seconds: float) -> Interval | None:
-        """The use of at least the last seconds; None: `limit` has not been sampled for so long."""
-        return _last(self._under_limit, seconds)
+        """The usage over at least the last `seconds`; None: the present limit was not sampled for that long."""
+        return _merge_newest(self._under_limit, seconds)
 
     @property
     def saturated(self) -> bool:
-        """Whether the newest samples show the container saturated."""
+        """Whether the newest samples show that the container is saturated."""
         return self.saturated_at == self.sampled_at > -math.inf
 
     @property
     def measured(self) -> bool:
-        """Whether the newest sample completed a mean."""
+        """Whether the newest sample completed a measurement, so that `need` may have changed."""
         return not self._span.seconds
 
     @property
     def use(self) -> float:
-        """The mean millicores of the newest samples, under whichever limits."""
-        return (_last(self._recent, tuning.MEAN_S) or merged(self._recent)).used if self._recent else 0
+        """The mean usage of about the last second in millicores, even if the limit changed in that time."""
+        return (_merge_newest(self._recent, tuning.MEAN_S) or merged(self._recent)).used if self._recent else 0
 
     @property
     def need(self) -> int | None:
-        """The millicores at which the container is not held back now; None: not known."""
-        hidden = not self._means or self.saturated_at > self.sampled_at - self._span.seconds
-        return None if hidden else math.ceil(max(one.need for one in self._means))
+        """The CPU limit that the container needs now, which is the higher of the last two measurements.
+
+        It is None before the first measurement, and if the container was saturated since the last measurement.
+        """
+        unknown = not self._measurements or self.saturated_at > self.sampled_at - self._span.seconds
+        return None if unknown else math.ceil(max(measurement.need for measurement in self._measurements))
 
     def _note_saturation(self, last: Interval, limit: int, signs: Signs) -> None:
         if signs.saturated(last.used, limit, last.throttled_percent):
@@ -170,7 +195,11 @@ class CpuEstimator:
             self.saturated_since = math.inf
 
     def _count_threads(self, last: Interval, limit: int, signs: Signs) -> None:
-        """Count the threads while the limit holds them back. A count rises only when it has proved too low."""
+        """Estimate the number of busy threads from the time for which the container was throttled.
+
+        The estimate can be too high, so the lowest count is kept. It rises only when it has proved too low: when
+        the container is still throttled under a limit of one CPU for each counted thread.
+        """
         if self.threads is not None and limit >= self.threads * MILLICORES_PER_CPU:
             proof = self.last(tuning.SATURATED_S if self.saturated else tuning.MEAN_S)
             found = proof and threads.from_throttling(limit, proof.throttled_ms, proof.seconds)
@@ -178,25 +207,36 @@ class CpuEstimator:
         elif signs.near_limit(last.used, limit) and (
             found := threads.from_throttling(limit, last.throttled_ms, last.seconds)
         ):
-            lately = threads.from_peak(self.peak_uses.since(self.sampled_at - tuning.STALE_S) or 0)
-            found = max(found, lately)  # a low limit hides threads
+            at_recent_peak = threads.from_peak(self.peak_uses.since(self.sampled_at - tuning.STALE_S) or 0)
+            found = max(found, at_recent_peak)  # under a low limit, not all threads get to run
             self.threads = min(found, self.threads or found)
 
     def _measure(self, span: Span, signs: Signs, latency_ms: float | None) -> None:
+        """Turn the samples of `span` into a need.
+
+        While a queue grows or drains, the usage differs from the load. The load is then taken from `Backlog`.
+        """
         used, since, limit = span.work / span.seconds, self.sampled_at - span.seconds, self.limit or math.inf
-        to_limit = tuning.MARGIN * 100 / signs.cpu_percent
+        usage_to_limit = tuning.MARGIN * 100 / signs.cpu_percent
         if backlog := self._backlog:
             drains = self._late_at > since and used > backlog.load * tuning.MARGIN
             if not (drains or self.saturated_at > since or spends_quota(used, self.limit)):
                 self._backlog = None
-            load = Load(round(backlog.load * to_limit), self.sampled_at - backlog.seconds)
-            self._means.append(_Mean(0, limit if self._backlog else min(used * to_limit, limit)))
+            load = Load(round(backlog.load * usage_to_limit), self.sampled_at - backlog.seconds)
+            self._measurements.append(
+                _Measurement(0, limit if self._backlog else min(used * usage_to_limit, limit))
+            )
         else:
-            # Bursts are a peak if three means in a row have them: a load's beginning and its end look alike.
+            # Bursts count as a peak only if three measurements in a row show them. The second in which a steady
+            # load begins, and the second in which it ends, each look like a burst too.
             bursts = min(span.need(latency_ms), limit)
-            repeated = min(bursts, *(one.bursts for one in self._means)) if len(self._means) == 2 else 0
-            load = Load(round(max(used * to_limit, repeated)), since)
-            self._means.append(_Mean(bursts, max(load.millicores, bursts)))
+            repeated = (
+                min(bursts, *(earlier.bursts for earlier in self._measurements))
+                if len(self._measurements) == 2
+                else 0
+            )
+            load = Load(round(max(used * usage_to_limit, repeated)), since)
+            self._measurements.append(_Measurement(bursts, max(load.millicores, bursts)))
         self.peak_needs.add(load.millicores, self.sampled_at)
-        counts = self.saturated_since == math.inf and load.since > self._started_at + tuning.START_S
-        self.load = load if counts else None
+        counts_as_peak = self.saturated_since == math.inf and load.since > self._started_at + tuning.START_S
+        self.load = load if counts_as_peak else None

@@ -1,7 +1,10 @@
-"""The CPU limit that a container needed in the last few seconds. The control law and `recommend` ask here. Pure.
+"""The CPU limit that a container's bursts needed in a few seconds of samples. Pure.
 
-A limit counts in each period of 100 ms, so the mean alone says little: 20 ms of work once a second use 20m, and
-take the whole second under that limit. If the limit held a burst back, the throttling tells its size.
+The estimator of the control law and `piriscale recommend` both use this calculation.
+
+The kernel enforces a CPU limit in each period of 100 ms, so the mean usage alone says little. A request that takes
+20 ms of CPU once a second uses 20m, but under a limit of 20m it takes the whole second. If a burst was throttled,
+the share of throttled periods shows how large the burst was.
 """
 
 from dataclasses import dataclass
@@ -12,38 +15,49 @@ from components.policy_manager.measurement.tuning import CFS_PERIOD_S, PEAK_PERI
 from schemas.metrics import ContainerUse
 
 SPAN_S: Final = 3.0
-"""For a recommendation, samples are judged together over this time."""
+"""For a recommendation, the samples of this many seconds are judged together."""
 IDLE_PERIODS: Final = 2
-"""After a burst, the kernel counts so many more periods before it stops its timer."""
-FAST_S: Final = 0.5
-"""A shorter sample shows a part of a burst, a longer one whole bursts."""
+"""After a burst, the kernel counts this many idle periods before it stops the cgroup's period timer."""
+SHORT_SAMPLE_S: Final = 0.5
+"""A sample up to this length shows only a part of a burst. A longer sample contains whole bursts.
+
+The value separates the agent's fast samples, which come every 0.1 s, from its regular samples.
+"""
 BURST_PERIODS_MAX: Final = 10
-"""Throttling for longer is no burst, but more load than the limit carries. How much more is not known."""
+"""Throttling for more periods than this is not a burst, but an overload of unknown size."""
 SATURATED_FACTOR: Final = 2
+"""An overloaded container is assumed to need this multiple of its limit."""
 
 
 def burst_need(mean: float, peak: float, periods: float) -> float:
-    """The millicores with which a burst is done in so many CFS periods. `peak` is a sample's `cpu_peak`."""
+    """The millicores with which a burst is done within `periods` CFS periods. `peak` is a sample's `cpu_peak`.
+
+    For example, a mean of 20m and a peak of 100m are one burst of 20 ms a second. To finish it within one period
+    of 100 ms takes 200m.
+    """
     peak_s = PEAK_PERIODS * CFS_PERIOD_S
-    burst_work = (peak - mean) * peak_s / (1 - peak_s)  # one burst a second is part of the mean, too
+    burst_work = (peak - mean) * peak_s / (1 - peak_s)  # the mean already contains one burst a second
     return max(mean, peak, burst_work / (periods * CFS_PERIOD_S))
 
 
 @dataclass(slots=True)
 class Backlog:
-    """The time since a queue began to grow. Work is in millicore-seconds.
+    """Estimates the load of a container since its queue began to grow. Work is in millicore-seconds.
 
-    Under its limit a container uses less than its load, and while it works off the queue, more. But it cannot have
-    done more than came. So the mean since the beginning is a lower bound, and is exact when the queue is gone.
+    While the container is throttled, it uses less than its load. While it drains the queue, it uses more. But it
+    cannot have done more work than has arrived. So its mean usage since the queue began is a lower bound of the
+    load, and equals the load when the queue is empty.
+
+    For example, 1 s at a limit of 200m and then 1 s of draining at 800m show a load of 500m.
     """
 
     seconds: float = 0.0
     work: float = 0.0
     load: float = 0.0
-    """The highest of those means, in millicores."""
+    """The highest mean usage since the queue began, in millicores."""
 
     def add(self, millicores: float, seconds: float) -> None:
-        """Add the use of so many seconds."""
+        """Add a sample with this usage and this length."""
         self.seconds += seconds
         self.work += millicores * seconds
         self.load = max(self.load, self.work / self.seconds)
@@ -55,7 +69,7 @@ class Span:
 
     limit: int | None = None
     unfinished: float = 0.0
-    """The work of the throttled burst that is under way."""
+    """The work done so far in a throttled burst that has not ended yet."""
     seconds: float = 0.0
     work: float = 0.0
     throttled_work: float = 0.0
@@ -63,24 +77,27 @@ class Span:
     bursts: float = 0.0
     burst_work: float = 0.0
     overloaded: bool = False
-    """Whether a burst was too long to tell its size."""
+    """Whether a burst lasted so long that its size cannot be estimated."""
 
     def add(self, use: ContainerUse, seconds: float) -> None:
-        """Add a sample that covers so many seconds."""
+        """Add a sample that covers `seconds`."""
         work, throttled = use.usage.cpu * seconds, min(1, (use.cpu_throttled_percent or 0) / 100)
         self.seconds += seconds
         self.work += work
         self.throttled_work += work * throttled
-        self.peak = max(self.peak, use.cpu_peak or 0, use.usage.cpu if seconds > FAST_S else 0)
+        self.peak = max(self.peak, use.cpu_peak or 0, use.usage.cpu if seconds > SHORT_SAMPLE_S else 0)
         if self.limit is None or not (throttled or self.unfinished):
             return
-        quota, whole = self.limit * CFS_PERIOD_S, seconds > FAST_S
-        if throttled == 1 or (whole and exhausts_limit(use.usage.cpu, self.limit, throttled=throttled > 0)):
+        quota, has_whole_bursts = self.limit * CFS_PERIOD_S, seconds > SHORT_SAMPLE_S
+        if throttled == 1 or (
+            has_whole_bursts and exhausts_limit(use.usage.cpu, self.limit, throttled=throttled > 0)
+        ):
             self.unfinished += work
             self.overloaded |= self.unfinished > BURST_PERIODS_MAX * quota
             return
-        # A burst of n periods is throttled in all but the last, which it half fills.
-        size = quota * ((1 + IDLE_PERIODS * throttled) / (1 - throttled) - 0.5) if whole else work
+        # A burst of n periods is throttled in all but its last period, which it fills by half on average. The
+        # kernel counts n + IDLE_PERIODS periods for it, so throttled = (n - 1) / (n + IDLE_PERIODS). Solve for n.
+        size = quota * ((1 + IDLE_PERIODS * throttled) / (1 - throttled) - 0.5) if has_whole_bursts else work
         size, self.unfinished = self.unfinished + min(size, work), 0.0
         if 0 < size <= BURST_PERIODS_MAX * quota:
             count = max(1, work / size) if throttled else 1
@@ -89,11 +106,11 @@ class Span:
 
     @property
     def held(self) -> bool:
-        """Whether the limit held the container back."""
+        """Whether a significant share of the work was done in throttled periods."""
         return self.limit is not None and 100 * self.throttled_work > DEFAULT_SIGNS.throttled_percent * self.work
 
     def need(self, latency_ms: float | None) -> float:
-        """The millicores with which this work would have been done within the latency threshold."""
+        """The CPU limit in millicores with which each burst of this span would have met the latency threshold."""
         mean = self.work / self.seconds
         periods = PEAK_PERIODS if latency_ms is None else max(1, (latency_ms + 50) // 100)
         seen = burst_need(mean, self.peak, periods)

@@ -1,4 +1,4 @@
-"""How many threads of a container want a processor at once. More CPU than one for each cannot help. Pure."""
+"""Estimates how many threads of a container want to run at once. More than one CPU for each cannot help. Pure."""
 
 import math
 from typing import Final
@@ -6,28 +6,33 @@ from typing import Final
 from schemas.units import MILLICORES_PER_CPU
 
 WANTED_ERROR: Final = 0.05
-"""CPUs. A count from throttled time can be this much too high."""
+"""An estimate from the throttled time can be too high by this many CPUs."""
 PEAK_ERROR: Final = 0.2
-"""CPUs. So can the peak of a fast sample, which the kernel counts in ticks."""
+"""The peak of a fast sample can be too high by this many CPUs, because the kernel counts CPU time in ticks."""
 WHOLE_WITHIN: Final = 0.1
-"""A usage within so many CPUs of a whole number is that of busy threads."""
+"""A usage within this many CPUs of a whole number is taken to come from threads that never sleep."""
 
 
 def from_throttling(limit: int, throttled_ms: float, seconds: float) -> int | None:
-    """The kernel adds up throttled time over processors. With the limit, that is how many were wanted at once."""
+    """The number of busy threads that the throttled time shows; None: the container was not throttled.
+
+    The kernel adds up the throttled time of all processors. The limit plus the throttled time per second is
+    therefore the CPU that the container wanted. For example, 2600 ms of throttling in one second under a limit of
+    200m give 200m + 2600m ÷ 2 = 1500m, which takes two threads.
+    """
     if not throttled_ms:
         return None
-    # Half of the throttled time counts: a thread that moves is throttled on two processors.
+    # Only half of the throttled time counts, because a thread that migrates is throttled on two processors.
     wanted = limit + throttled_ms / seconds / 2
     return math.ceil(max(limit / MILLICORES_PER_CPU, wanted / MILLICORES_PER_CPU - WANTED_ERROR))
 
 
 def from_peak(millicores: int) -> int:
-    """The threads that it takes to use so much."""
+    """The least number of threads that can use this much CPU."""
     return math.ceil(millicores / MILLICORES_PER_CPU - PEAK_ERROR)
 
 
 def uses_whole_processors(millicores: float) -> bool:
-    """Whether a usage is that of one or more threads that never sleep."""
+    """Whether a usage is close to 1, 2, 3 or more whole CPUs, as that of threads that never sleep."""
     processors = round(millicores / MILLICORES_PER_CPU)
     return processors > 0 and abs(millicores / MILLICORES_PER_CPU - processors) < WHOLE_WITHIN

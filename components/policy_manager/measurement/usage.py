@@ -1,4 +1,4 @@
-"""What a container has lately used, from its agent's samples."""
+"""The recent CPU and memory usage of a container, from its agent's samples."""
 
 import math
 from typing import Final, NamedTuple, Self
@@ -9,20 +9,23 @@ from components.policy_manager.measurement.cpu_estimate import CpuEstimator
 from schemas.metrics import ContainerUse
 
 GROWS_BY: Final = 1.02
-"""Memory that stays below this multiple of an earlier value is steady."""
+"""Memory usage counts as growing when it exceeds this multiple of an earlier value. Otherwise it is steady."""
 CACHE_HEADROOM: Final = 1.2
-"""A limit of this multiple of the working set does not count as full."""
+"""A memory limit of this multiple of the working set leaves enough room that it does not count as full."""
 
 
 class MovingMean(NamedTuple):
-    """A mean in which old values fade."""
+    """An exponential moving average, with the times of its first and its newest value."""
 
     since: float
     at: float
     value: float
 
     def with_value(self, value: float, now: float, over_s: float) -> Self:
-        """The mean after `value` has held until now. While it is younger than `over_s`, nothing fades."""
+        """The mean after `value` has held from the last update until now.
+
+        During its first `over_s` seconds it is a plain mean. After that, old values fade with this time constant.
+        """
         weight = min(1.0, (now - self.at) / min(over_s, now - self.since)) if now > self.at else 0.0
         return self._replace(at=max(now, self.at), value=self.value + weight * (value - self.value))
 
@@ -33,16 +36,16 @@ class Usage:
     def __init__(self) -> None:
         self.cpu, self.memory = CpuEstimator(), Peaks()
         self.grew_at = -math.inf
-        """When the workload's memory last grew."""
+        """When the container's memory usage last grew."""
         self._level_mib = self._highest_cache_mib = 0
         self.working_set = 0
-        """The MiB in use, with the page cache that it reads again; 0: it rereads no files."""
+        """The memory usage in MiB, plus the page cache that is read repeatedly; 0: no files are reread."""
         self.cache_grew_at = -math.inf
-        """When the cache that it rereads last reached a new height."""
+        """When the page cache that is read repeatedly last reached a new maximum."""
 
     @property
     def cache_need(self) -> int:
-        """The memory limit that holds its working set; 0: it rereads no files."""
+        """The memory limit that holds the container's working set; 0: the container rereads no files."""
         return math.ceil(self.working_set * CACHE_HEADROOM)
 
     def add(
@@ -55,7 +58,7 @@ class Usage:
         late: bool = False,
     ) -> None:
         """Add what the container used since the last sample."""
-        if not sample.oom_kills:  # the report of a kill only repeats the last use
+        if not sample.oom_kills:  # the sample that reports an OOM kill only repeats the previous usage
             self.cpu.add(sample, now, signs, latency_ms, late=late)
             self._add_cache(sample, now)
         used_mib = sample.usage.memory

@@ -1,4 +1,4 @@
 """Step 5: what PolicyManager publishes, as MQTT `messages` and as a Prometheus `exposition`.
 
-`diagnosis` collects why a workload is late. Nothing here influences a decision.
+`diagnosis` collects the reasons why a workload is late. Nothing here influences a decision.
 """

@@ -1,4 +1,4 @@
-"""What holds a late workload back, collected from the decision about it. It steers nothing. Pure."""
+"""Collects the bottlenecks of a late workload from its plan. They are only published, and steer nothing. Pure."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ from schemas.limits import CPU, MEMORY
 
 
 class Survey:
-    """What the diagnoses of one settling ask about the whole node. Each answer is found once."""
+    """Facts about the whole node that several diagnoses need. Each is computed at most once in a pass."""
 
     def __init__(self, node: Node) -> None:
         self.node = node
@@ -26,30 +26,36 @@ class Survey:
     @cached_property
     def throttled(self) -> list[str]:
         """The names of the running workloads that are throttled, sorted."""
-        running = (one for one in self.node.workloads.values() if not one.stopped)
-        return sorted(one.name for one in running if one.sample and DEFAULT_SIGNS.cpu_in(one.sample).throttled)
+        running = (workload for workload in self.node.workloads.values() if not workload.stopped)
+        return sorted(
+            workload.name
+            for workload in running
+            if workload.sample and DEFAULT_SIGNS.cpu_in(workload.sample).throttled
+        )
 
     @cached_property
     def short_dependencies(self) -> dict[str, dict[str, str]]:
-        """By caller: each of its dependencies that is short, with the evidence."""
+        """For each late caller, its dependencies that are short of a resource, with the evidence."""
         found: dict[str, dict[str, str]] = {}
-        for one in self.node.workloads.values():
-            if one.caller and one.record.episode and one.record.episode.diagnoses:
-                found.setdefault(one.caller.name, {})[one.name] = one.record.episode.diagnoses[0].evidence
+        for workload in self.node.workloads.values():
+            if workload.caller and workload.record.episode and workload.record.episode.diagnoses:
+                found.setdefault(workload.caller.name, {})[workload.name] = workload.record.episode.diagnoses[
+                    0
+                ].evidence
         return found
 
     @cached_property
     def parents_use(self) -> Counter[str]:
-        """The millicores that the members of each pod or unit use together, by its id."""
+        """The millicores that the members of each pod or unit use together, by the id of that parent."""
         used = Counter[str]()
-        for one in self.node.workloads.values():
-            if one.report and one.used and not one.stopped:
-                used.update({parent.id: one.used.cpu for parent in one.report.parents or ()})
+        for workload in self.node.workloads.values():
+            if workload.report and workload.used and not workload.stopped:
+                used.update({parent.id: workload.used.cpu for parent in workload.report.parents or ()})
         return used
 
 
 def diagnose(survey: Survey, plan: Plan) -> tuple[Diagnosis, ...] | None:
-    """The bottlenecks of a workload, the decisive one first; None: it is in time."""
+    """The bottlenecks of a workload, with the decisive one first; None: the workload is in time."""
     if (episode := plan.facts.record.episode) is None:
         return None
     short = episode.diagnoses
@@ -59,9 +65,9 @@ def diagnose(survey: Survey, plan: Plan) -> tuple[Diagnosis, ...] | None:
     ):
         short += (_diagnosis(Bottleneck.CPU_LIMIT, plan.facts.account(CPU_LIMIT).why, CPU_LIMIT),)
     if parent := _exhausted_parent(survey, plan):
-        # Tasks under a throttled parent seem to wait for a processor, though one may be idle.
-        short = tuple(one for one in short if one.limit != WEIGHT)
-        if not any(one.limit == CPU_LIMIT for one in short):
+        # Under a throttled parent, processes show CPU pressure even if a processor is idle. Weight cannot help.
+        short = tuple(diagnosis for diagnosis in short if diagnosis.limit != WEIGHT)
+        if not any(diagnosis.limit == CPU_LIMIT for diagnosis in short):
             return (parent, *short)
     if episode.caller is not None:
         return _ranked(plan, short) or None
@@ -70,16 +76,25 @@ def diagnose(survey: Survey, plan: Plan) -> tuple[Diagnosis, ...] | None:
 
 
 def _ranked(plan: Plan, short: tuple[Diagnosis, ...]) -> tuple[Diagnosis, ...]:
-    """The limits that are short, after the reasons why they are not raised.
+    """The reasons why the short limits are not raised, followed by the shortages themselves.
 
-    The weight reaches its maximum in one step. So that is no cause, but those that the workload waits behind are.
+    A weight reaches its maximum in one step, so that maximum is not listed as a cause. The cause is the neighbours
+    that the workload competes with.
     """
     facts = plan.facts
-    found = [obstacle for one in short if one.limit != WEIGHT and (obstacle := _obstacle(plan, one.limit or ""))]
-    for one in sorted(short, key=lambda one: one.limit == WEIGHT):
-        most = _obstacle(plan, WEIGHT) if one.limit == WEIGHT else None
-        evidence = f"{one.evidence}; it has all the weight it may get: {most.evidence}" if most else one.evidence
-        found.append(_diagnosis(one.bottleneck, evidence, one.limit, *one.workloads))
+    found = [
+        obstacle
+        for diagnosis in short
+        if diagnosis.limit != WEIGHT and (obstacle := _obstacle(plan, diagnosis.limit or ""))
+    ]
+    for diagnosis in sorted(short, key=lambda diagnosis: diagnosis.limit == WEIGHT):
+        most = _obstacle(plan, WEIGHT) if diagnosis.limit == WEIGHT else None
+        evidence = (
+            f"{diagnosis.evidence}; it has all the weight it may get: {most.evidence}"
+            if most
+            else diagnosis.evidence
+        )
+        found.append(_diagnosis(diagnosis.bottleneck, evidence, diagnosis.limit, *diagnosis.workloads))
     if short and facts.paused is not None:
         return (_diagnosis(Bottleneck.PAUSED, f"automatic scaling is paused {facts.paused}"), *found)
     if short and facts.policy.observe:
@@ -88,7 +103,7 @@ def _ranked(plan: Plan, short: tuple[Diagnosis, ...]) -> tuple[Diagnosis, ...]:
 
 
 def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
-    """Why a limit that is short is not raised."""
+    """Why a limit that is too low is not raised; None: nothing prevents a raise."""
     facts = plan.facts
     if name not in facts.limits:
         return None
@@ -106,12 +121,15 @@ def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
     used = plan.workload.used
     physical = name == CPU_LIMIT and most.bottleneck in (Bottleneck.THREADS, Bottleneck.HARDWARE)
     if physical and used and not facts.signs.near_limit(used.cpu, most.limit):
-        return None  # a search has reached that bound, but the workload has not
+        return None  # a search has raised the limit to that bound, but the usage is well below it
     return _diagnosis(most.bottleneck, most.why, name) if facts.limits[name] >= most.limit else None
 
 
 def _exhausted_parent(survey: Survey, plan: Plan) -> Diagnosis | None:
-    """The pod or unit whose members together use its CPU limit. Their own counters show no throttling then."""
+    """The diagnosis for a pod or unit whose members together use up its CPU limit.
+
+    The members' own counters show no throttling in that case.
+    """
     for parent in (plan.workload.report and plan.workload.report.parents) or ():
         used, limit = survey.parents_use[parent.id], parent.limits.cpu_limit
         if limit and plan.facts.episode.about_cpu and plan.facts.signs.near_limit(used, limit):
@@ -128,7 +146,10 @@ def _dependencies(survey: Survey, plan: Plan) -> Iterator[Diagnosis]:
 
 
 def _starved_jobs(survey: Survey, plan: Plan) -> Iterator[Diagnosis]:
-    """The background jobs that were starved a moment ago. A late service may have waited for a lock of theirs."""
+    """The background jobs that were starved a moment ago.
+
+    A late service may have waited for a lock that one held.
+    """
     for job in survey.node.workloads.values() if plan.facts.episode.urgent else ():
         starvation = job.record.starvation
         if job is not plan.workload and starvation is not None and plan.facts.now - starvation.at < DRAIN_S:

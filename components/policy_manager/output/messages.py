@@ -21,9 +21,12 @@ from schemas.performance import NEEDLESS, PerfEffect, PerfEvent, PerfOutcome, Ra
 from schemas.scaling import LOANS_MAX, PRIORITY_DEFAULT, Loan, ScalingAction
 
 FREED_WITHIN_S: Final = 3.0
-"""How long a raise waits for the falls that pay for it."""
+"""How long a raise waits for other workloads' limits to be lowered, so that their capacity becomes free."""
 ATTENTION_AFTER: Final = 2
-"""A first refusal is mostly a race, such as with ResourceManager's news of a mode."""
+"""A limit needs attention after this many refusals in a row.
+
+A first refusal is usually a race, for example when ResourceManager has not heard of a new mode yet.
+"""
 
 
 class Stamp(TypedDict):
@@ -34,17 +37,21 @@ class Stamp(TypedDict):
 
 
 def action_id_of(event_id: str) -> str:
-    """The id of the action that an event leads to: the same event, the same action."""
+    """The id of the action that answers an event. A repeated event gets the same id, so it cannot scale twice."""
     return request_id(f"act-{event_id}")
 
 
 def action_of(plan: Plan, moves: Mapping[str, Move], event_id: str | None, stamp: Stamp) -> ScalingAction:
-    """The action for some moves of a plan. With `event_id` it is the answer to that event."""
+    """The action for some moves of a plan. With an `event_id`, the action is the answer to that event."""
     facts, episode, cause = plan.facts, plan.facts.record.episode, next(iter(moves.values())).cause
     action_id = action_id_of(event_id or f"{cause.type.lower()}-{stamp['id']}")
-    whys = [move.cause.message or "" for move in moves.values()]
-    whys += [plan.lacks[name] for name in moves if name in plan.lacks and moves[name].limit > facts.limits[name]]
-    follows = episode.event_id if episode is not None and cause.for_workload in (None, episode.caller) else None
+    reasons = [move.cause.message or "" for move in moves.values()]
+    reasons += [
+        plan.lacks[name] for name in moves if name in plan.lacks and moves[name].limit > facts.limits[name]
+    ]
+    episode_event_id = (
+        episode.event_id if episode is not None and cause.for_workload in (None, episode.caller) else None
+    )
     waits = any(move.waits for move in moves.values())
     return ScalingAction(
         id=action_id,
@@ -60,13 +67,15 @@ def action_of(plan: Plan, moves: Mapping[str, Move], event_id: str | None, stamp
         wait_s=FREED_WITHIN_S,
         keeps_room=waits,
         priority=facts.policy.priority if facts.policy.priority != PRIORITY_DEFAULT else None,
-        cause=cause.model_copy(update={"event_id": event_id or follows or None, "message": _joined(whys)}),
+        cause=cause.model_copy(
+            update={"event_id": event_id or episode_event_id or None, "message": _joined(reasons)}
+        ),
     )
 
 
 def _joined(reasons: Iterable[str]) -> str:
-    """Reasons as one text. A clause that several of them have is said once."""
-    return "; ".join(dict.fromkeys(part for one in reasons for part in one.split("; ")))[:TEXT_LENGTH_MAX]
+    """Join reasons into one text. A clause that occurs in several of them appears only once."""
+    return "; ".join(dict.fromkeys(part for reason in reasons for part in reason.split("; ")))[:TEXT_LENGTH_MAX]
 
 
 def describe_dry_run(action: ScalingAction) -> str:
@@ -97,7 +106,9 @@ def effects_of(
 ) -> Iterator[PerfEffect]:
     """The verdict of an episode, once for each of its raises."""
     before = worst_before(result.steps)
-    for step in (one for one in result.steps if one.action_id):  # preallocation has no action to judge
+    for step in (
+        candidate for candidate in result.steps if candidate.action_id
+    ):  # preallocation has no action to judge
         yield PerfEffect(
             event_id=step.event_id,
             episode_id=result.episode_id,
@@ -120,16 +131,18 @@ def effects_of(
 def demand_of(
     plan: Plan, unknown_dependencies: Sequence[str], before: WorkloadDemand | None
 ) -> WorkloadDemand | None:
-    """A workload's plan as people see it; None: it is in time with its own limits, and is not observed."""
+    """The retained message that shows a workload's plan. `before` is the message that is retained now.
+
+    It is None if there is nothing to show: the workload is in time at its baseline, and has no special role.
+    """
     facts, baseline, preallocated = plan.facts, _baselines(plan.facts), _preallocated(plan)
     limits = {name: limit - preallocated.get(name, 0) for name, limit in facts.limits.items()}
     wanted = {name: plan.demands[name].limit for name in baseline}
     changed = [name for name in baseline if not baseline[name] == limits[name] == wanted[name]]
     attention = _attention(plan, unknown_dependencies)
-    if not (changed or attention or _has_more_to_tell(plan)):
+    if not (changed or attention or _is_worth_publishing(plan)):
         return None
-    extra = {name: max(0, limits[name] - baseline[name]) for name in baseline if name in ROOMS}
-    borrowed = extra.pop(CPU_LIMIT) if facts.borrows else 0
+    extra, borrowed = _extra_and_borrowed(facts, limits, baseline)
     under_law = CPU_LIMIT in limits and not facts.borrows
     headroom, reclaimable = _headroom_and_reclaimable(plan, before)
     return WorkloadDemand(
@@ -159,6 +172,15 @@ def demand_of(
     )
 
 
+def _extra_and_borrowed(
+    facts: Facts, limits: Mapping[str, int], baseline: Mapping[str, int]
+) -> tuple[dict[str, int], int]:
+    """What a workload has above its baseline. The CPU part of a background job is borrowed, and is not extra."""
+    extra = {name: max(0, limits[name] - baseline[name]) for name in baseline if name in ROOMS}
+    borrowed = extra.pop(CPU_LIMIT) if facts.borrows else 0
+    return extra, borrowed
+
+
 def _preallocated(plan: Plan) -> dict[str, int]:
     """The part of each limit that the workload has only through preallocation."""
     facts = plan.facts
@@ -171,14 +193,14 @@ def _targets(facts: Facts) -> dict[str, int]:
 
 
 def _why_not_preallocated(plan: Plan) -> str | None:
-    """Why a workload has less than its target; None: it has all of it, or is about to get it."""
+    """Why a workload has less than its preallocation target; None: it has the target, or is about to get it."""
     facts, targets = plan.facts, _targets(plan.facts)
     if facts.preallocates and not targets:
         return "it has no limit to raise"
     if (labels := plan.workload.labels) and targets and (labels.untouchable or labels.held & targets.keys()):
         return labels.refusal(facts.name) if labels.untouchable else "the label of one of its bounds is unreadable"
     coming = {name: move.limit for name, move in plan.moves.items() if not plan.dry_run}
-    for action in (one for one in plan.workload.actions.values() if not one.dry_run):
+    for action in (candidate for candidate in plan.workload.actions.values() if not candidate.dry_run):
         coming |= action.target.numbers
     short = (
         name for name, aim in targets.items() if KINDS[name].exceeds(aim, coming.get(name, facts.limits[name]))
@@ -187,13 +209,13 @@ def _why_not_preallocated(plan: Plan) -> str | None:
 
 
 def _baselines(facts: Facts) -> dict[str, int]:
-    """Those of the limits that take capacity, or that piriscale has touched."""
+    """The baselines of the limits that take capacity, and of any other limit that piriscale has changed."""
     names = (name for name in facts.limits if name in ROOMS or name in facts.record.accounts)
     return {name: facts.account(name).baseline for name in names}
 
 
-def _has_more_to_tell(plan: Plan) -> bool:
-    """Whether a plan is of interest although it leaves the workload at its own limits."""
+def _is_worth_publishing(plan: Plan) -> bool:
+    """Whether a plan is of interest although it leaves the workload at its baseline."""
     policy = plan.facts.policy
     standing = policy.observe or policy.background or plan.workload.has_preallocation
     return bool(plan.facts.limits and (plan.workload.diagnoses or standing))
@@ -201,41 +223,51 @@ def _has_more_to_tell(plan: Plan) -> bool:
 
 def _attention(plan: Plan, unknown_dependencies: Sequence[str]) -> str:
     unknown = (f"it depends on {name!r}, but its node has no such workload" for name in unknown_dependencies)
-    return "; ".join((*_attention_texts(plan), *_not_borrowing_texts(plan), *unknown))
+    return "; ".join(
+        (*_application_faults(plan), *_limits_not_applied(plan), *_not_borrowing_texts(plan), *unknown)
+    )
 
 
 def _explanation(plan: Plan, changed: Sequence[str]) -> str:
     """Why the `changed` limits are not at their baseline, and what the workload lacks."""
     account, demands = plan.facts.account, plan.demands
-    whys = (demands[name].why for name in changed if demands[name].limit != account(name).baseline)
-    lent = (f"it lends to {who}" for name in changed if (who := account(name).lent_to))
+    reasons = (demands[name].why for name in changed if demands[name].limit != account(name).baseline)
+    lent = (f"it lends to {borrower}" for name in changed if (borrower := account(name).lent_to))
     lacks = (text for name, text in plan.lacks.items() if not account(name).lent_to)
-    return _joined([*whys, *lent, *lacks, *filter(None, [plan.overbooked])])
+    return _joined([*reasons, *lent, *lacks, *filter(None, [plan.overbooked])])
 
 
 def _headroom_and_reclaimable(plan: Plan, before: WorkloadDemand | None) -> tuple[int | None, int | None]:
-    """Both are told anew when the limit changes, and the second also when the first does."""
+    """The headroom and the reclaimable CPU to publish. Small changes keep the values that were published before.
+
+    Both are refreshed when the CPU limit changes. The reclaimable CPU is also refreshed when the headroom changes.
+    """
     before = before if before and before.given.cpu_limit == plan.facts.limits.get(CPU_LIMIT) else None
-    headroom = _steady(plan, _headroom(plan), before.headroom if before else None)
-    told = before.reclaimable if before and before.headroom == headroom else None
-    return headroom, _steady(plan, _reclaimable(plan), told)
+    headroom = _debounced(plan, _headroom(plan), before.headroom if before else None)
+    published = before.reclaimable if before and before.headroom == headroom else None
+    return headroom, _debounced(plan, _reclaimable(plan), published)
 
 
 def _headroom(plan: Plan) -> int:
+    """The millicores between a service's present usage and its peak need, as far as its limit covers them."""
     facts = plan.facts
     known = facts.peak_need and facts.sampled and not plan.workload.stopped
     return min(facts.peak_need, facts.limits.get(CPU_LIMIT, 0)) - round(facts.usage.cpu.use) if known else 0
 
 
 def _reclaimable(plan: Plan) -> int:
+    """The millicores of a service's limit that another service could take at once."""
     claim = plan.claims.get(CPU_LIMIT)
     if claim is None or not claim.service or plan.facts.policy.observe:
         return 0
     return plan.facts.limits[CPU_LIMIT] - max(claim.floor, claim.idle, claim.kept, claim.use, claim.search)
 
 
-def _steady(plan: Plan, millicores: int, before: int | None) -> int | None:
-    """A figure that follows the use. Each change of it costs a retained message, so a small one is left out."""
+def _debounced(plan: Plan, millicores: int, before: int | None) -> int | None:
+    """The published value of a figure that follows the usage.
+
+    Each change costs a message, so small ones are skipped.
+    """
     if millicores <= 0:
         return None
     near = before is not None and abs(millicores - before) < tuning.DEADBAND * plan.facts.limits[CPU_LIMIT]
@@ -243,7 +275,11 @@ def _steady(plan: Plan, millicores: int, before: int | None) -> int | None:
 
 
 def _not_borrowing_texts(plan: Plan) -> Iterable[str]:
-    """Nobody needs to act while its weight is about to change, a person holds it, or the node is just busy."""
+    """Why a background job borrows no CPU, if a user has to act on that.
+
+    Nobody has to act while the job's weight is about to change, while the job is paused or only observed, or while
+    it is starved on a busy node.
+    """
     facts, reported = plan.facts, plan.workload.reported
     coming = facts.yields and reported and facts.now - reported.at < tuning.SETTLED_S
     starved = facts.record.starvation is not None and facts.record.starvation.lasts
@@ -253,9 +289,10 @@ def _not_borrowing_texts(plan: Plan) -> Iterable[str]:
         yield f"it is background work, but borrows no CPU: {why}"
 
 
-def _attention_texts(plan: Plan) -> Iterable[str]:
-    growth, limits = plan.facts.record.growth, plan.facts.limits
-    if growth is not None and growth.leaks and MEMORY_LIMIT in limits:
+def _application_faults(plan: Plan) -> Iterable[str]:
+    """The signs that the application itself needs repair: a memory leak, or a hang."""
+    growth = plan.facts.record.growth
+    if growth is not None and growth.leaks and MEMORY_LIMIT in plan.facts.limits:
         rate = (growth.last_mib - growth.first_mib) / max(growth.last_at - growth.first_at, 0.1)
         per = f"{rate:.0f} MiB/s" if rate >= 1 else f"{rate * 60:.1f} MiB/min"
         how = "within its preallocation" if growth.leak_from_mib else f"through {len(growth.limits) - 1} raises"
@@ -265,6 +302,11 @@ def _attention_texts(plan: Plan) -> Iterable[str]:
         )
     if plan.facts.episode.gave_up.spins:
         yield "likely hung: it used all the CPU that it got, and was no better for it. Look at the application"
+
+
+def _limits_not_applied(plan: Plan) -> Iterable[str]:
+    """The limits that a workload should have, but that PolicyManager cannot or may not set."""
+    limits = plan.facts.limits
     lower = {name for name in limits if plan.dry_run and limits[name] < baseline_in_mode(plan.facts, name)}
     if lower:
         what = "a lower CPU weight than its own" if lower == {WEIGHT} else "less than its own limits"
@@ -280,8 +322,8 @@ def _attention_texts(plan: Plan) -> Iterable[str]:
 
 
 def loans_of(plans: Iterable[Plan], known: Iterable[Loan], now_ms: int) -> tuple[Loan, ...]:
-    """The loans of a node: what its lenders have less than their own limits."""
-    since, loans = {one.lender: one.since for one in known}, []
+    """The loans of a node: how far each lender is below its baseline, and for which borrower."""
+    since, loans = {loan.lender: loan.since for loan in known}, []
     for facts in (plan.facts for plan in plans):
         baseline = {name: baseline_in_mode(facts, name) for name in ROOMS if name in facts.limits}
         lent = {name: baseline[name] - facts.limits[name] for name in baseline if facts.account(name).lent_to}
@@ -294,4 +336,4 @@ def loans_of(plans: Iterable[Plan], known: Iterable[Loan], now_ms: int) -> tuple
                 since=since.get(facts.name, now_ms),
             )
             loans.append(loan)
-    return tuple(sorted(loans, key=lambda one: (one.since, one.lender))[:LOANS_MAX])
+    return tuple(sorted(loans, key=lambda loan: (loan.since, loan.lender))[:LOANS_MAX])

@@ -1,4 +1,4 @@
-"""Which limits an event shows to be too low. Pure."""
+"""Finds the limits that a performance event shows to be too low. Pure."""
 
 import math
 from typing import Final, NamedTuple
@@ -13,10 +13,13 @@ from schemas.metrics import Strain
 from schemas.performance import PerfEvent
 
 NODE_BUSY_PERCENT: Final = 90.0
-"""At this CPU usage a node is busy: containers compete by weight, unless their limits are backed by capacity."""
+"""A node is busy from this CPU usage on.
+
+Containers without a CPU limit, and those on an overcommitted node, then compete by weight.
+"""
 NEIGHBOURS_NAMED: Final = 3
 BUSY_MILLICORES: Final = 50
-"""A neighbour that uses less is not named."""
+"""A neighbour that uses less CPU than this is not named as a cause."""
 MEMORY_METRIC: Final = "memory_percent"
 
 
@@ -35,17 +38,17 @@ class Finding(NamedTuple):
 
 
 def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
-    """A finding for CPU and for memory, and one for the weight if that is short."""
+    """A finding for the CPU limit and for the memory limit, and a third for the CPU weight if that is too low."""
     strain, used = event.strain or Strain(), event.usage or Amount()
     about_cpu = is_about_cpu(event)
     cpu = facts.signs.cpu(used.cpu, facts.limits.get(CPU_LIMIT), strain)
 
-    _, text = _use(facts, event, CPU_LIMIT)
-    text += _sign("is throttled in {:.0f} % of its periods", strain.cpu_throttled_percent)
+    _, text = _describe_usage(facts, event, CPU_LIMIT)
+    text += _describe_sign("is throttled in {:.0f} % of its periods", strain.cpu_throttled_percent)
     short = about_cpu and CPU_LIMIT in facts.limits and cpu.short
     found = {CPU_LIMIT: Finding(short, text, Bottleneck.CPU_LIMIT)}
 
-    # A job that is merely busy gets no weight: it would cancel that of the application that waits behind it.
+    # Only a late service gets more weight. Raising a busy job's weight too would cancel the service's advantage.
     waits = cpu.waits and not cpu.throttled and somebody_waits(event)
     by_weight = CPU_LIMIT not in facts.limits or (short and facts.overcommitted and somebody_waits(event))
     crowded = by_weight and (event.node_cpu_percent or 0) >= NODE_BUSY_PERCENT
@@ -59,27 +62,31 @@ def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
 
 
 def _memory_finding(facts: Facts, event: PerfEvent) -> Finding:
-    """The finding for the memory limit. Only an application that is late gets memory for its page cache."""
-    policy, strain, metrics = facts.policy, event.strain or Strain(), _metrics(event)
-    percent, text = _use(facts, event, MEMORY_LIMIT)
-    text += _sign("waits for memory {:.0f} % of the time", strain.memory_pressure_percent)
-    text += _sign("was at its limit {} times", strain.memory_limit_hits)
-    text += _sign("had {} processes killed for lack of memory", strain.oom_kills)
-    # Memory that is high but steady is not short. MonitoringServer names it when it grows towards the limit.
+    """The finding for the memory limit. Only a late service gets more memory for its page cache."""
+    policy, strain, metrics = facts.policy, event.strain or Strain(), _bad_metrics(event)
+    percent, text = _describe_usage(facts, event, MEMORY_LIMIT)
+    text += _describe_sign("waits for memory {:.0f} % of the time", strain.memory_pressure_percent)
+    text += _describe_sign("was at its limit {} times", strain.memory_limit_hits)
+    text += _describe_sign("had {} processes killed for lack of memory", strain.oom_kills)
+    # By default, high but steady usage is no shortage. MonitoringServer reports `memory_percent` in the event
+    # when the usage grows towards the limit.
     high = percent >= policy.memory_percent and (facts.high_memory_is_short or not metrics)
     short = MEMORY_LIMIT in facts.limits and (high or MEMORY_METRIC in metrics or memory_ran_out(facts, event))
     bottleneck = Bottleneck.MEMORY_LIMIT
     if not short and MEMORY_LIMIT in facts.limits and somebody_waits(event) and cache_is_short(strain):
         short, bottleneck = True, Bottleneck.PAGE_CACHE
         text += f", but its page cache fills the rest, and it read {strain.memory_refaults} pages from disk again"
-    then = event.limits.memory_limit if event.limits else None
-    if short and then is not None and MEMORY.exceeds(facts.limits[MEMORY_LIMIT], then):
-        short, text = False, f"{text}, but under {MEMORY.show(then)}, before its raise was in force"
+    sampled_limit = event.limits.memory_limit if event.limits else None
+    if short and sampled_limit is not None and MEMORY.exceeds(facts.limits[MEMORY_LIMIT], sampled_limit):
+        short, text = False, f"{text}, but under {MEMORY.show(sampled_limit)}, before its raise was in force"
     return Finding(short, text, bottleneck)
 
 
 def _behind_others(facts: Facts, event: PerfEvent, text: str) -> Finding:
-    """The finding for the weight. It names the busiest neighbours, unless most of the load is not theirs."""
+    """The finding for the weight.
+
+    It names the busiest neighbours, unless most of the load is outside containers.
+    """
     others, node_cpu = facts.neighbourhood()
     in_others = sum(others.values())
     outside = (event.node_cpu_percent or 0) * (node_cpu or 0) / 100 - in_others - (event.usage or Amount()).cpu
@@ -93,39 +100,52 @@ def _behind_others(facts: Facts, event: PerfEvent, text: str) -> Finding:
     return Finding(True, text + (f", beside {beside}" if named else ""), Bottleneck.NEIGHBOURS, named)
 
 
-def _metrics(event: PerfEvent) -> set[str]:
-    return {one.metric for one in event.indicators if one.over} or {one.metric for one in event.indicators}
+def _bad_metrics(event: PerfEvent) -> set[str]:
+    """The names of the event's metrics that miss their threshold. If none does, the names of all its metrics."""
+    return {indicator.metric for indicator in event.indicators if indicator.over} or {
+        indicator.metric for indicator in event.indicators
+    }
 
 
 def is_about_cpu(event: PerfEvent) -> bool:
-    """Whether CPU could cure what the event tells. An event about memory raises no CPU."""
-    return _metrics(event) != {MEMORY_METRIC}
+    """Whether more CPU could solve what the event reports. An event that is only about memory raises no CPU."""
+    return _bad_metrics(event) != {MEMORY_METRIC}
 
 
 def somebody_waits(event: PerfEvent) -> bool:
-    """Whether a service is late, by its metric or the kernel. An event without metrics is taken at its word."""
-    return not event.indicators or any(one.tells_lateness and one.over for one in event.indicators)
+    """Whether the event reports a late service, by an application metric or by the kernel's counters.
+
+    An event without any metrics is assumed to report one.
+    """
+    return not event.indicators or any(
+        indicator.tells_lateness and indicator.over for indicator in event.indicators
+    )
 
 
 def memory_ran_out(facts: Facts, event: PerfEvent) -> bool:
-    """Whether the kernel has proved the memory limit too low for what cannot be reclaimed."""
+    """Whether the kernel's counters prove that the limit is too low for the memory that cannot be reclaimed."""
     strain = event.strain or Strain()
-    if strain.memory_refaults is not None and _use(facts, event, MEMORY_LIMIT)[0] < facts.policy.memory_percent:
-        # It waits for page cache then, as a recorder does too. The refaults tell whether more would help.
+    if (
+        strain.memory_refaults is not None
+        and _describe_usage(facts, event, MEMORY_LIMIT)[0] < facts.policy.memory_percent
+    ):
+        # With low usage, memory pressure comes from the page cache. Any program that streams files causes that,
+        # such as a video recorder. Only the refaults show whether more memory would help.
         strain = strain.model_copy(update={"memory_pressure_percent": None})
     return facts.signs.memory(strain) or bool(strain.oom_kills)
 
 
-def _use(facts: Facts, event: PerfEvent, name: str) -> tuple[float, str]:
+def _describe_usage(facts: Facts, event: PerfEvent, name: str) -> tuple[float, str]:
+    """The usage as a percentage of the present limit, and in words."""
     kind, limit, used = ROOMS[name], facts.limits.get(name), event.usage or Amount()
     text = f"it uses {kind.show(kind.room(used))}"
     if limit is None:
         return 0.0, f"{text} {kind.noun}, without a limit"
-    then = max(limit, (event.limits and event.limits.number(name)) or 0)
-    # A short sample can hold parts of two periods, and so more than the limit.
-    text = f"it uses {kind.show(min(kind.room(used), then))} of {kind.show(then)} {kind.noun}"
+    shown_limit = max(limit, (event.limits and event.limits.number(name)) or 0)
+    # A short sample can span parts of two CFS periods, and then shows more usage than the limit. Cap the text.
+    text = f"it uses {kind.show(min(kind.room(used), shown_limit))} of {kind.show(shown_limit)} {kind.noun}"
     return 100 * kind.room(used) / limit, text
 
 
-def _sign(text: str, value: float | None) -> str:
+def _describe_sign(text: str, value: float | None) -> str:
     return f" and {text.format(value)}" if value else ""

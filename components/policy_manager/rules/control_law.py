@@ -1,7 +1,8 @@
 """The control law for CPU. The application's metric says whether to act; the kernel's counters say how much. Pure.
 
-A queue grows while any controller looks and acts. So a service keeps what its peaks need, and less use does not
-lower it. `tuning.py` has the numbers, `demand.py` the bounds, and `allocate.py` says who gets what it asks for.
+A request queue grows during the time that any controller needs to measure and act. So a service keeps the limit
+that its peaks need, even while its usage is lower. `tuning.py` has the constants, and `demand.py` has the bounds.
+`allocate.py` decides whether a workload gets what it asks for.
 """
 
 import math
@@ -17,16 +18,16 @@ from schemas.units import MILLICORES_PER_CPU
 
 
 class Phase(StrEnum):
-    """The states of the law."""
+    """The states of the control law."""
 
     BASELINE = "BASELINE"
-    """It has not been late for lack of CPU."""
+    """The workload has not recently been late for lack of CPU. It asks for its baseline."""
     SEARCHING = "SEARCHING"
-    """Its limit hides its need."""
+    """The workload is throttled, so its need cannot be measured. Its limit is raised step by step."""
     READY = "READY"
-    """A search has ended."""
+    """A search has ended. A service asks for its peak need, and a job for its present need."""
     GAVE_UP = "GAVE_UP"
-    """More did not help. `verdict.py` has set it back, and tells when the evidence changes."""
+    """More CPU did not help. `verdict.py` has taken the raises back, and decides when to try again."""
 
 
 def phase_of(facts: Facts) -> Phase:
@@ -46,60 +47,87 @@ def next_need(facts: Facts) -> Record:
         return facts.record
     match phase_of(facts):
         case Phase.BASELINE:
-            return _at_rest(facts, 0)
+            return _without_search(facts, 0)
         case Phase.SEARCHING:
             return step(facts, CPU_LIMIT, facts.throttling) if _step_is_due(facts) else facts.record
         case Phase.READY:
-            return _at_rest(facts, _measured_need(facts))
+            return _without_search(facts, _need_to_keep(facts))
         case Phase.GAVE_UP:
-            return _at_rest(facts, min(_measured_need(facts), facts.account(CPU_LIMIT).need))
+            return _without_search(facts, min(_need_to_keep(facts), facts.account(CPU_LIMIT).need))
 
 
 def _step_is_due(facts: Facts) -> bool:
-    """One that is in time gets a single step: if it stays saturated, it only soaks up what it gets."""
+    """Whether a saturation alone, without a new event, justifies the next step of a search.
+
+    A workload that is in time gets a single step. If it is still saturated and in time after that, it is a program
+    that uses whatever CPU it gets.
+    """
     return facts.saturated and (not facts.waits_for_metric if facts.late else facts.record.search is None)
 
 
 def _next_limit(facts: Facts, stepped: int) -> int:
-    """Its limit × `factor`, or its peak need. If that was not enough, all that its busy threads can use."""
+    """The CPU limit that the next step of a search tries. `stepped` is the present limit × `factor`.
+
+    A service first tries `stepped`, or its remembered peak need if that is higher. If that is not enough, it jumps
+    to all that its busy threads can use, within its fair share of the node: a service with one thread goes from
+    200m to 400m and then to 1000m. Jobs, and policies that set `factor` or `patience`, always take plain steps.
+    """
     if not facts.service or facts.policy.model_fields_set & {"factor", "patience"}:
         return stepped
-    again = facts.record.search is not None and facts.limits[CPU_LIMIT] > facts.record.search.from_limit
-    usable = min((facts.usage.cpu.threads or 0) * MILLICORES_PER_CPU, facts.fair_share()) if again else 0
+    first_step_failed = (
+        facts.record.search is not None and facts.limits[CPU_LIMIT] > facts.record.search.from_limit
+    )
+    usable = (
+        min((facts.usage.cpu.threads or 0) * MILLICORES_PER_CPU, facts.fair_share()) if first_step_failed else 0
+    )
     return max(stepped, facts.peak_need, usable)
 
 
-def _measured_need(facts: Facts) -> int:
-    """Its peak need, unless it needs more right now. A job has no peak need, so it follows its use."""
+def _need_to_keep(facts: Facts) -> int:
+    """The CPU limit that a workload asks for between searches.
+
+    That is its peak need, unless its present need is clearly higher. A job has no peak need, so its limit follows
+    its present need. A result that is at most `MARGIN` above the present limit is not worth a raise.
+    """
     present, peak = facts.cpu_need, max(facts.peak_need, facts.baseline(CPU_LIMIT))
-    before, limit = facts.account(CPU_LIMIT).need, facts.limits[CPU_LIMIT]
+    previous_need, limit = facts.account(CPU_LIMIT).need, facts.limits[CPU_LIMIT]
     if present is None or present > peak * tuning.MARGIN:
         peak = max(
-            peak, before if present is None or abs(present - before) < tuning.DEADBAND * before else present
+            peak,
+            previous_need
+            if present is None or abs(present - previous_need) < tuning.DEADBAND * previous_need
+            else present,
         )
     return limit if limit < peak <= limit * tuning.MARGIN else peak
 
 
-# What these decisions write into the record
+# The functions below write the decisions of the control law into the record.
 
 
 def remember_peaks(facts: Facts) -> Record:
-    """The record with a service's newest need among its peaks, and without those whose time is over."""
-    record, found = facts.record, facts.usage.cpu.load
+    """The record with a service's newest need added to its peaks, and without the peaks that have expired."""
+    record, load = facts.record, facts.usage.cpu.load
     above_baseline = facts.helped or facts.is_preallocated(CPU_LIMIT)
     if not (record.headroom or above_baseline):
         return record
-    counts = facts.service and above_baseline and not facts.starting and CPU_LIMIT not in facts.episode.given_up
-    need = found.millicores if counts and found and found.since > record.useless_until and facts.sampled else 0
+    counts_as_peak = (
+        facts.service and above_baseline and not facts.starting and CPU_LIMIT not in facts.episode.given_up
+    )
+    need = (
+        load.millicores if counts_as_peak and load and load.since > record.useless_until and facts.sampled else 0
+    )
     need = min(need, ceiling(facts, CPU_LIMIT).limit) if need else 0
-    if kept := facts.headroom:
-        kept = kept.with_need(need, facts.running_s, facts.headroom_s)
-    kept = kept if kept and kept.peaks else None
-    return record if kept == record.headroom else replace(record, headroom=kept)
+    if headroom := facts.headroom:
+        headroom = headroom.with_need(need, facts.running_s, facts.headroom_s)
+    headroom = headroom if headroom and headroom.peaks else None
+    return record if headroom == record.headroom else replace(record, headroom=headroom)
 
 
 def step(facts: Facts, name: str, evidence: str, too_low: int = 0) -> Record:
-    """The record after one step of a search. `too_low` is a higher limit that is known to fail."""
+    """The record after one step of a search for the limit `name`.
+
+    `too_low` is a limit above the present one that has already proved too low. The step then starts from there.
+    """
     record, limit = facts.record, facts.limits[name]
     need = math.ceil(round(max(limit, too_low) * facts.policy.factor, 6))  # 1000 × 1.1 must not be 1101
     while KINDS[name].same(need, limit):  # the kernel's rounding would swallow the step of a small factor
@@ -114,7 +142,7 @@ def step(facts: Facts, name: str, evidence: str, too_low: int = 0) -> Record:
 
 
 def require(facts: Facts, name: str, need: int, evidence: str) -> Record:
-    """The record that asks for a higher limit."""
+    """The record in which the workload asks for the higher limit `need`, with `evidence` as the reason."""
     record, why = facts.record, "; ".join(filter(None, (facts.episode.symptom, evidence)))
     account = replace(facts.account(name), baseline=facts.baseline(name), need=need, why=why)
     if episode := record.episode:
@@ -123,8 +151,8 @@ def require(facts: Facts, name: str, need: int, evidence: str) -> Record:
     return replace(record.with_accounts(**{name: account}), searched_at=searched_at)
 
 
-def _at_rest(facts: Facts, need: int) -> Record:
-    """The record without a search. What the workload has above `need` is spare."""
+def _without_search(facts: Facts, need: int) -> Record:
+    """The record with `need` as the CPU need and no open search. What the workload has above `need` is spare."""
     record, account = facts.record, facts.account(CPU_LIMIT)
     record = replace(record, search=None, held_since=facts.now) if record.search else record
     need, why = max(need, account.baseline), account.why

@@ -1,4 +1,4 @@
-"""What a workload should have now if its node were empty. Pure."""
+"""A workload's demand: the limit that it should have now if no other workload needed the capacity. Pure."""
 
 import math
 from typing import Final, NamedTuple
@@ -16,7 +16,7 @@ _TEMPORARY: Final = {CauseType.STARTUP_BOOST: "its start is over", CauseType.MOD
 
 
 class Demand(NamedTuple):
-    """A limit, with the cause and the reason that an action for it names."""
+    """A limit, with the cause and the reason that an action for this limit would report."""
 
     limit: int
     cause: CauseType
@@ -24,7 +24,7 @@ class Demand(NamedTuple):
 
 
 class Ceiling(NamedTuple):
-    """The most that automatic scaling gives, and why."""
+    """The highest limit that automatic scaling may set, and the reason for that bound."""
 
     limit: int
     why: str
@@ -32,7 +32,10 @@ class Ceiling(NamedTuple):
 
 
 def demand(facts: Facts, name: str) -> Demand:
-    """The demand for one limit. Each layer may replace the one before."""
+    """The demand for one limit.
+
+    It starts at the baseline, and each layer may replace the result of the one before.
+    """
     found = _baseline(facts, name)
     for layer in (_needed, _spare, _in_use, _weight_by_priority, _boosted, _bounded, _safe, _yielding):
         found = layer(facts, name, found)
@@ -40,7 +43,7 @@ def demand(facts: Facts, name: str) -> Demand:
 
 
 def baseline_in_mode(facts: Facts, name: str) -> int:
-    """Its own limit, within the bounds of the mode."""
+    """The workload's baseline, within the `min` and `max` of the present vehicle mode."""
     return _bounded(facts, name, _baseline(facts, name)).limit
 
 
@@ -52,7 +55,7 @@ def _baseline(facts: Facts, name: str) -> Demand:
 
 
 def _needed(facts: Facts, name: str, found: Demand) -> Demand:
-    """The need, which `law.py` keeps up to date."""
+    """Raise the demand to the need, which `control_law.py` keeps up to date."""
     account = facts.account(name)
     if account.need > max(found.limit, facts.limits[name]):
         return Demand(account.need, CauseType.PERF, account.why)
@@ -60,7 +63,7 @@ def _needed(facts: Facts, name: str, found: Demand) -> Demand:
 
 
 def _spare(facts: Facts, name: str, found: Demand) -> Demand:
-    """Spare is kept, but never asked for."""
+    """Let the workload keep the spare that it has. A limit is never raised to regain spare."""
     return found._replace(limit=max(found.limit, min(facts.account(name).with_spare, facts.limits[name])))
 
 
@@ -78,7 +81,7 @@ def used_preallocation(facts: Facts, name: str) -> int:
 
 
 def _in_use(facts: Facts, name: str, found: Demand) -> Demand:
-    """Preallocated capacity that is in use ranks as any other need."""
+    """Preallocated capacity that the workload really uses becomes demand, and ranks like any other need."""
     used = used_preallocation(facts, name)
     return (
         found._replace(limit=used, why="it uses this much of its preallocation") if used > found.limit else found
@@ -86,7 +89,7 @@ def _in_use(facts: Facts, name: str, found: Demand) -> Demand:
 
 
 def _weight_by_priority(facts: Facts, name: str, found: Demand) -> Demand:
-    """A lower priority never ends with the higher weight."""
+    """Raise a service's weight if a lower priority has a raised weight, so that weights follow priorities."""
     if name != WEIGHT or facts.outweighed_by is None or found.limit >= (weight := ceiling(facts, name).limit):
         return found
     return Demand(weight, CauseType.PERF, f"{facts.outweighed_by}, of a lower priority, gets more weight")
@@ -100,6 +103,7 @@ def _boosted(facts: Facts, name: str, found: Demand) -> Demand:
 
 
 def _bounded(facts: Facts, name: str, found: Demand) -> Demand:
+    """Keep the demand below its ceiling. In a vehicle mode, also raise it to the mode's minimum."""
     policy, (most, why, _) = facts.policy, ceiling(facts, name)
     least = min(policy.min.number(name) or 0, facts.possible.get(name, (LARGEST_QUANTITY, ""))[0])
     if policy.mode is not None and found.limit < least:
@@ -112,26 +116,30 @@ def _bounded(facts: Facts, name: str, found: Demand) -> Demand:
 
 
 def _safe(facts: Facts, name: str, found: Demand) -> Demand:
-    """Memory cannot be taken from a process, not even by a mode."""
+    """Keep a memory limit above what the workload has used. Even a mode must not cause an OOM kill."""
     if name != MEMORY_LIMIT:
         return found
     limit = facts.limits[name]
     safe = min(limit, facts.safe_memory(facts.account(name).baseline) or limit)
     if safe <= found.limit:
         return found
-    # ResourceManager grants nothing above the maximum, not even a fall.
+    # ResourceManager refuses any target above the maximum, even a decrease. Such a limit stays as it is.
     stays = safe > (facts.policy.max.memory_limit or safe)
     return found._replace(limit=limit if stays else safe, why=f"it has taken up to {facts.memory_peak or limit}Mi")
 
 
 def _yielding(facts: Facts, name: str, found: Demand) -> Demand:
+    """Give a background job the lowest weight."""
     if name == WEIGHT and facts.yields:
         return Demand(CPU_SHARES_MIN, CauseType.LEND, "background work yields to everybody")
     return found
 
 
 def ceiling(facts: Facts, name: str) -> Ceiling:
-    """The most that automatic scaling gives, and why. Only a mode cuts a limit that piriscale has not touched."""
+    """The highest limit that automatic scaling may set, and the reason for that bound.
+
+    If a container was created with more than its policy's `max`, it keeps that limit. Only a mode lowers it.
+    """
     policy, baseline, limit, show = (
         facts.policy,
         facts.account(name).baseline,
@@ -143,8 +151,8 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
         weight = weight_for(policy.priority, policy.max_shares, facts.default_weight)
         return Ceiling(max(weight, baseline), f"the maximum weight for priority {policy.priority} is {weight}")
     if (most := policy.max.number(name)) is not None:
-        spared = policy.mode is None and limit == baseline
-        bounds.append(Ceiling(max(most, baseline) if spared else most, f"its maximum is {show(most)}"))
+        untouched = policy.mode is None and limit == baseline
+        bounds.append(Ceiling(max(most, baseline) if untouched else most, f"its maximum is {show(most)}"))
     elif name == MEMORY_LIMIT and policy.max_memory_factor is not None:
         most = math.floor(baseline * policy.max_memory_factor)
         why = f"its maximum is {show(most)}, {policy.max_memory_factor:g} × its own memory (max_memory_factor)"
@@ -158,7 +166,7 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
         # A remembered peak proves that the program can use more, even if its start has a single thread.
         least = max(baseline, policy.min.cpu_limit or 0, facts.peak_need)
         bounds.append(Ceiling(max(most, least), why, Bottleneck.THREADS))
-    return min(bounds, key=lambda one: one.limit)
+    return min(bounds, key=lambda bound: bound.limit)
 
 
 def weight_for(priority: int, max_shares: int, default: int = KERNEL_CPU_SHARES) -> int:

@@ -1,4 +1,7 @@
-"""How performance events begin, continue and end an episode. Pure: facts in, a new record out."""
+"""How performance events begin, continue and end an episode.
+
+Pure: each function takes facts and returns a record.
+"""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
@@ -31,10 +34,15 @@ from schemas.performance import PerfEvent
 from schemas.scaling import Cause, ScalingAction
 
 STEPS_MAX: Final = 64
+"""The most raises of one episode that are kept for its verdict."""
 
 
 class Decision(NamedTuple):
-    """What an event leads to. If `record.pending_event_id` names the event, the reconciler answers it."""
+    """What an event leads to.
+
+    If `record.pending_event_id` names the event, the reconciler answers it. Otherwise no action is needed, and
+    `reason` and `message` are the event's outcome.
+    """
 
     record: Record
     reason: Reason | None = None
@@ -42,22 +50,19 @@ class Decision(NamedTuple):
 
 
 def degraded(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> Decision:
-    """Decide what a degradation asks for. `raising` is the open action that raises a limit, if there is one.
+    """Decide what a `perf/degraded` event asks for. `raising` is the id of an open raise, if there is one.
 
-    The event is the workload's own, or that of a caller with this workload's use.
+    The event is either the workload's own, or the event of a late caller with this workload's usage filled in.
     """
     if facts.record.pending_event_id is not None or (
         raising is not None and not _killed_at_requested_limit(facts, event)
     ):
         text = f"action {raising or 'for its last event'} has not ended yet"
         return Decision(_record_event(facts, event), Reason.COOLDOWN, text)
-    lends = any(
-        facts.account(name).lent_to and limit < baseline_in_mode(facts, name)
-        for name, limit in facts.limits.items()
-    )
-    if lends and (facts.paused is not None or not memory_ran_out(facts, event)):
+    if _is_lending(facts) and (facts.paused is not None or not memory_ran_out(facts, event)):
+        # A lender first gets its baseline back. A later event shows whether it needs more than that.
         return Decision(replace(facts.record, needed_baseline_at=facts.now, pending_event_id=event.event_id))
-    if facts.paused is not None:  # its need is noted, so that it is met when the pause ends
+    if facts.paused is not None:  # the need is recorded, so that it is met when the pause ends
         noted, text = degraded(replace(facts, paused=None), event), f"automatic scaling is paused {facts.paused}"
         return Decision(replace(noted.record, pending_event_id=None), Reason.PAUSED, text)
     previous = facts.episode.reading
@@ -68,43 +73,57 @@ def degraded(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> D
     if left_s > 0 and not _measured_under(facts.limits, event) and not memory_ran_out(facts, event):
         return Decision(facts.record, Reason.COOLDOWN, f"{left_s:.1f} s of {facts.policy.cooldown_s:g} s are left")
     found = findings(facts, event)
-    short = frozenset(name for name, one in found.items() if one.short)
-    diagnoses = tuple(found[name].diagnosis(name) for name in sorted(short))
-    record = facts.record.with_episode(short=short, diagnoses=diagnoses)
-    wanting = short | {CPU_LIMIT} if facts.cpu_short else short  # an event may rest on a single sample
-    record = _cap_needs(record, {name: limit for name, limit in facts.limits.items() if name not in wanting})
-    if MEMORY_LIMIT in short and found[MEMORY_LIMIT].bottleneck is not Bottleneck.PAGE_CACHE:
-        record = memory_growth.record_growth(facts, record, event)
-    record = verdict.while_late(replace(facts, record=record), previous)
+    record = verdict.while_late(replace(facts, record=_record_findings(facts, event, found)), previous)
     return _answer(replace(facts, record=record), event, found)
 
 
+def _is_lending(facts: Facts) -> bool:
+    """Whether one of the workload's limits is below its baseline because it lends to another workload."""
+    return any(
+        facts.account(name).lent_to and limit < baseline_in_mode(facts, name)
+        for name, limit in facts.limits.items()
+    )
+
+
+def _record_findings(facts: Facts, event: PerfEvent, found: Mapping[str, Finding]) -> Record:
+    """The record with the limits that are short. An unmet need for any other limit is dropped."""
+    short = frozenset(name for name, finding in found.items() if finding.short)
+    diagnoses = tuple(found[name].diagnosis(name) for name in sorted(short))
+    record = facts.record.with_episode(short=short, diagnoses=diagnoses)
+    # An event may be based on a single sample. So the CPU need also stays if the recent samples show a shortage.
+    still_needed = short | {CPU_LIMIT} if facts.cpu_short else short
+    record = _cap_needs(record, {name: limit for name, limit in facts.limits.items() if name not in still_needed})
+    if MEMORY_LIMIT in short and found[MEMORY_LIMIT].bottleneck is not Bottleneck.PAGE_CACHE:
+        record = memory_growth.record_growth(facts, record, event)
+    return record
+
+
 def _answer(facts: Facts, event: PerfEvent, found: Mapping[str, Finding]) -> Decision:
-    """The first rule that applies wins."""
-    record, episode, seen = facts.record, facts.episode, "; ".join(one.text for one in found.values())
+    """Ask for more of each limit that is short, or give the first reason why no limit can be raised."""
+    record, episode, evidence = facts.record, facts.episode, "; ".join(finding.text for finding in found.values())
     if not episode.short and not facts.limits.keys() & {CPU_LIMIT, MEMORY_LIMIT}:
-        return Decision(record, Reason.UNLIMITED, f"nothing to raise: {seen}")
+        return Decision(record, Reason.UNLIMITED, f"nothing to raise: {evidence}")
     proven = {MEMORY_LIMIT} if memory_ran_out(facts, event) else set()
     short = episode.short - (episode.given_up - proven)
     if not short and episode.given_up:
-        return Decision(record, Reason.NO_EFFECT, f"{episode.gave_up.why}; now {seen}")
+        return Decision(record, Reason.NO_EFFECT, f"{episode.gave_up.why}; now {evidence}")
     if not short:
-        return Decision(record, Reason.NO_BOTTLENECK, f"neither is short: {seen}")
+        return Decision(record, Reason.NO_BOTTLENECK, f"neither is short: {evidence}")
     if facts.boosted and not (short := short - {CPU_LIMIT}):
         return Decision(record, Reason.COOLDOWN, "it has just started, and has more for a while")
     if facts.has_loan and not (short := short - {CPU_LIMIT}):
         return Decision(record, Reason.AT_MAXIMUM, BORROWS)
-    below = [name for name in sorted(short) if facts.limits[name] < ceiling(facts, name).limit]
-    if not below:
+    raisable = [name for name in sorted(short) if facts.limits[name] < ceiling(facts, name).limit]
+    if not raisable:
         text = "; ".join(f"{found[name].text}; {ceiling(facts, name).why}" for name in sorted(short))
         return Decision(record, Reason.AT_MAXIMUM, text)
-    for name in below:
-        record = _raised(replace(facts, record=record), event, name, found[name].text)
+    for name in raisable:
+        record = _with_raise(replace(facts, record=record), event, name, found[name].text)
     return Decision(replace(record, pending_event_id=event.event_id))
 
 
-def _raised(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
-    """The record that asks for more of one limit. A weight follows the priority, so it needs no search."""
+def _with_raise(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
+    """The record that asks for more of one limit. A weight follows from the priority, so it needs no search."""
     if name == WEIGHT:
         return control_law.require(facts, name, ceiling(facts, name).limit, evidence)
     if name == CPU_LIMIT:
@@ -114,7 +133,7 @@ def _raised(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
 
 
 def _record_event(facts: Facts, event: PerfEvent) -> Record:
-    """The record with the event's episode. Raises that have no verdict yet go on into it."""
+    """The record with the event's episode. A new episode takes over the raises that have no verdict yet."""
     record, episode = facts.record, facts.record.episode
     if episode is None or episode.episode_id != event.episode_id:
         episode = Episode(
@@ -137,32 +156,40 @@ def _record_event(facts: Facts, event: PerfEvent) -> Record:
 
 
 def _killed_at_requested_limit(facts: Facts, event: PerfEvent) -> bool:
-    """Whether the container was OOM-killed although it had its requested memory. No later event comes in time."""
-    account, then = facts.record.accounts.get(MEMORY_LIMIT), event.limits and event.limits.memory_limit
-    return bool(account and then and event.strain and event.strain.oom_kills and then >= account.need)
+    """Whether the container was OOM-killed although it already had the memory limit that was last asked for.
+
+    Such an event must be acted on even while that raise is still open, because no later event would come in time.
+    """
+    account, limit_at_kill = facts.record.accounts.get(MEMORY_LIMIT), event.limits and event.limits.memory_limit
+    return bool(
+        account and limit_at_kill and event.strain and event.strain.oom_kills and limit_at_kill >= account.need
+    )
 
 
 def _measured_under(limits: Mapping[str, int], event: PerfEvent) -> bool:
-    """Whether the event shows at least these limits. Else it says nothing about them."""
+    """Whether the event was measured under at least these limits.
+
+    Otherwise it cannot show that they are too low.
+    """
     sampled = event.limits.numbers if event.limits is not None else {}
     both = sampled.keys() & limits.keys()
     return bool(both) and not any(KINDS[name].exceeds(limits[name], sampled[name]) for name in both)
 
 
 def _cap_needs(record: Record, limits: Mapping[str, int]) -> Record:
-    """A record that asks for no more than these limits."""
-    accounts = {name: one for name, one in record.accounts.items() if name in limits}
+    """The record in which no need exceeds these limits. A need is never capped below its baseline."""
+    accounts = {name: account for name, account in record.accounts.items() if name in limits}
     return record.with_accounts(
         **{
-            name: replace(one, need=min(one.need, max(limits[name], one.baseline)))
-            for name, one in accounts.items()
+            name: replace(account, need=min(account.need, max(limits[name], account.baseline)))
+            for name, account in accounts.items()
         }
     )
 
 
 def recovered(facts: Facts, event: PerfEvent, open_actions: Iterable[ScalingAction] = ()) -> Decision:
-    """End the episode."""
-    for action in open_actions:  # a raise can take effect before its status is here
+    """Decide on a `perf/recovered` event, which ends the workload's own episode."""
+    for action in open_actions:  # a raise can take effect before its final status arrives
         if action.cause.type is CauseType.PERF and _measured_under(action.target.numbers, event):
             facts = replace(facts, record=_with_step(facts.record, action, facts.now))
     own_episode = facts.record.episode is not None and facts.record.episode.caller is None
@@ -171,7 +198,10 @@ def recovered(facts: Facts, event: PerfEvent, open_actions: Iterable[ScalingActi
 
 
 def end_episode(facts: Facts, recovery: PerfEvent | None = None) -> Record:
-    """The record after its episode. Without a recovery nobody knows how that ended, and there is no verdict."""
+    """The record after its episode has ended.
+
+    Without a `recovery` the outcome is unknown, so there is no verdict.
+    """
     record = verdict.at_recovery(facts, recovery) if recovery else facts.record
     return replace(_cap_needs(record, facts.limits), episode=None, recovered_at=facts.now, proposed={})
 
@@ -206,12 +236,15 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
     if not episode.urgent and all(
         target[name] <= replace(facts, limits=before).account(name).with_spare for name in before
     ):
-        return record  # a job has only got back what it had
+        return record  # the job only got back a limit that it had before, so there is nothing to judge
     return _with_step(record, action, facts.now)
 
 
 def _with_preallocation(account: Account, cause: Cause, *, switched_on: bool) -> Account:
-    """The account after an action. When preallocation ends, what the workload keeps of it is ordinary spare."""
+    """The account after an action.
+
+    When preallocation is switched off, what the workload keeps is ordinary spare.
+    """
     preallocated = account.given > account.baseline and bool(account.preallocated or cause.preallocation)
     if preallocated and cause.preallocation and not switched_on:
         return replace(account, preallocated=False, with_spare=account.given)

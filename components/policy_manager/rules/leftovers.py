@@ -1,7 +1,8 @@
-"""Recognizes a loan or a preallocation of which no record is left, so that it does not become a baseline. Pure.
+"""Recognizes borrowed CPU or preallocation whose record was lost, so that it does not become a baseline. Pure.
 
-That happens when `up --temporary` is killed, or when the journal is lost together with the retained plans. A
-changed limit normally is its owner's. So only limits are recognized that an owner would hardly choose.
+A record is lost when `up --temporary` is killed, or when the journal is lost together with the retained plans.
+Normally a changed limit is assumed to be the owner's choice. So this rule recognizes only limits that an owner
+would hardly choose: the lowest weight on a background job, and exactly the target of preallocation.
 """
 
 from dataclasses import replace

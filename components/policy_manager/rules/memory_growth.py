@@ -1,4 +1,8 @@
-"""Memory that grows: a raise for growth alone is on trial, and growth without end is a likely leak. Pure."""
+"""The rules for memory usage that grows. Pure.
+
+A raise that was made only because the usage approached the limit is on trial: it is taken back if the usage then
+stays below the earlier limit. Usage that outgrows one limit after another is reported as a likely leak.
+"""
 
 import math
 from dataclasses import replace
@@ -16,40 +20,42 @@ from schemas.metrics import Strain
 from schemas.performance import PerfEvent
 
 NEEDLESS_S: Final = 5.0
-"""A memory raise was needless if the use stays steady and below the earlier limit for this long."""
+"""A memory raise was needless if the usage stays steady and below the earlier limit for this long."""
 GROWTH_KEPT_S: Final = 600.0
+"""Growth is forgotten when it has paused for this long, plus three times as long as it had lasted."""
 LIMITS_MAX: Final = 64
 
 
 def record_growth(facts: Facts, record: Record, event: PerfEvent) -> Record:
-    """The record after memory ran short under the present limit."""
-    used, limit, known = used_by(event).memory, facts.limits[MEMORY_LIMIT], record.growth
-    if known is None or limit < known.limits[-1]:
-        known = Growth(first_at=facts.now, first_mib=used, last_at=facts.now, last_mib=used, limits=(limit,))
-    elif limit > known.limits[-1] and used > known.last_mib:
-        known = replace(known, last_at=facts.now, last_mib=used, limits=(*known.limits[-LIMITS_MAX:], limit))
-    return replace(record, growth=known)
+    """The record after an event has shown that memory is short under the present limit."""
+    used, limit, growth = used_by(event).memory, facts.limits[MEMORY_LIMIT], record.growth
+    if growth is None or limit < growth.limits[-1]:
+        growth = Growth(first_at=facts.now, first_mib=used, last_at=facts.now, last_mib=used, limits=(limit,))
+    elif limit > growth.limits[-1] and used > growth.last_mib:
+        growth = replace(growth, last_at=facts.now, last_mib=used, limits=(*growth.limits[-LIMITS_MAX:], limit))
+    return replace(record, growth=growth)
 
 
 def record_preallocated_growth(facts: Facts) -> Record:
     """The record after the usage has grown within preallocated memory, where no event would show a leak in time.
 
-    Without preallocation, a leak is reported when the second raise runs short. This reports it at the same usage,
-    or when it nears a lower maximum. With a baseline of 100 MiB and default settings, that is at 320 MiB.
+    Without preallocation, a leak is reported when the second raise runs short. This rule reports it at the same
+    usage, or earlier if the workload's maximum is lower. With a baseline of 100 MiB and default settings, the
+    second raise gives 400 MiB, so the leak is reported at 80 % of that, which is 320 MiB.
     """
-    record, known, policy = facts.record, facts.record.growth, facts.policy
+    record, growth, policy = facts.record, facts.record.growth, facts.policy
     used = facts.usage.memory.since(facts.now - tuning.SETTLED_S) or 0
     if not facts.is_preallocated(MEMORY_LIMIT) or used <= (baseline := facts.account(MEMORY_LIMIT).baseline):
         return record
     last_limit = min(baseline * policy.factor ** (LEAK_AFTER - 1), ceiling(facts, MEMORY_LIMIT).limit)
     leak_from_mib = math.floor(last_limit * policy.memory_percent / 100)
-    if known is None or used * tuning.MARGIN < known.last_mib:
-        known = Growth(first_at=facts.now, first_mib=used, last_at=facts.now, last_mib=used, limits=(used,))
-    elif used >= known.last_mib * tuning.MARGIN or known.last_mib < leak_from_mib <= used:
-        known = replace(known, last_at=facts.now, last_mib=used, limits=(*known.limits[-LIMITS_MAX:], used))
+    if growth is None or used * tuning.MARGIN < growth.last_mib:
+        growth = Growth(first_at=facts.now, first_mib=used, last_at=facts.now, last_mib=used, limits=(used,))
+    elif used >= growth.last_mib * tuning.MARGIN or growth.last_mib < leak_from_mib <= used:
+        growth = replace(growth, last_at=facts.now, last_mib=used, limits=(*growth.limits[-LIMITS_MAX:], used))
     else:
         return record
-    return replace(record, growth=replace(known, leak_from_mib=leak_from_mib))
+    return replace(record, growth=replace(growth, leak_from_mib=leak_from_mib))
 
 
 def on_trial(facts: Facts, record: Record, event: PerfEvent) -> Record:
@@ -63,7 +69,7 @@ def on_trial(facts: Facts, record: Record, event: PerfEvent) -> Record:
 
 
 def end_trial(facts: Facts) -> Record:
-    """The record without a memory raise that proved needless."""
+    """The record in which a memory raise on trial is taken back, if it has proved needless."""
     record, account = facts.record, facts.record.accounts.get(MEMORY_LIMIT)
     if account is None or (before := account.on_trial_from) is None or account.given <= before:
         return record
@@ -77,13 +83,12 @@ def end_trial(facts: Facts) -> Record:
 
 
 def forget_growth(facts: Facts) -> Record:
-    """The record without growth that has long stopped."""
+    """The record without its history of growth, if the growth stopped long ago."""
     record, growth = facts.record, facts.record.growth
     if growth is not None and facts.now - growth.last_at > GROWTH_KEPT_S + 3 * (growth.last_at - growth.first_at):
         memory = record.accounts.get(MEMORY_LIMIT)
-        if (
-            growth.leaks or memory is None or _needed_limit(facts) <= memory.baseline
-        ):  # else a slow leak may be under way
+        # Unreported growth is kept while the workload needs more than its baseline, because it may be a slow leak.
+        if growth.leaks or memory is None or _needed_limit(facts) <= memory.baseline:
             return replace(record, growth=None)
     return record
 

@@ -38,7 +38,7 @@ def why_denied(facts: Facts, name: str) -> str | None:
 def mark_accounts(facts: Facts) -> Record:
     """The record in which each raised limit counts as preallocated, even if it was first raised for a need.
 
-    When that need ends, the limit stays where it is. No action would then record that it is only preallocated.
+    When that need ends, the limit stays where it is. So there would be no action whose completion could mark it.
     """
     unmarked = {
         name: replace(account, preallocated=True)

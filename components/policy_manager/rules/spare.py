@@ -1,4 +1,8 @@
-"""Spare is what a workload holds above its need. If nobody asks for it, it goes after `restore_after_s`. Pure."""
+"""Returns spare, which is the part of a limit above the workload's need. Pure.
+
+Another workload can take spare at any time. If none does, the limit steps back towards its baseline after each
+`restore_after_s`.
+"""
 
 import math
 from dataclasses import replace
@@ -11,11 +15,17 @@ from schemas.enums import WorkloadClass
 from schemas.limits import KINDS
 
 WEIGHT_AFTER_S: Final = 60.0
-"""A weight returns after this long even if `restore_after_s` is "never": nobody could take it back otherwise."""
+"""A raised weight returns after this long even if `restore_after_s` is "never".
+
+A weight takes no capacity, so no other workload's need would ever take it back.
+"""
 
 
 def release(facts: Facts) -> Record:
-    """After an episode, raised memory and weight are spare. Memory that is in use is a floor anyway."""
+    """The record in which raised memory and a raised weight become spare, shortly after an episode has ended.
+
+    This cannot cause an OOM kill, because `demand.py` never lowers a limit below the memory that is in use.
+    """
     record = facts.record
     if record.episode is not None or facts.now - max(record.recovered_at, record.held_since) < tuning.SETTLED_S:
         return record
@@ -27,19 +37,26 @@ def release(facts: Facts) -> Record:
 
 
 def step_back(facts: Facts) -> Record:
-    """One step towards the baseline after a time of health: by the factor at most, as far as its use allows."""
+    """The record after one step towards the baseline, for each limit whose spare was not needed for long enough.
+
+    A step divides the limit by at most `factor`, and stops at the recent need. With a baseline of 200m, an idle
+    job goes from 800m to 400m, and one `restore_after_s` later to 200m. A weight returns in a single step.
+    """
     record = facts.record
     held_s = facts.now - max(record.recovered_at, record.held_since)
     for name, account in facts.record.accounts.items():
-        # A camera that is switched off stays late, but not for lack of CPU.
-        wanting = record.search or (record.episode and facts.cpu_short) if name == CPU_LIMIT else record.episode
-        if wanting or account.with_spare <= account.baseline or held_s < (wait_s := _wait_s(facts, name)):
+        # An episode alone does not keep spare CPU. For example, a service whose camera is switched off misses its
+        # frame rate for as long as that lasts, but is not short of CPU.
+        still_short = (
+            record.search or (record.episode and facts.cpu_short) if name == CPU_LIMIT else record.episode
+        )
+        if still_short or account.with_spare <= account.baseline or held_s < (wait_s := _wait_s(facts, name)):
             continue
-        has, needed = min(account.with_spare, account.given), _peak_need(facts, name, wait_s)
-        if needed is None or needed > max(account.baseline, has * (1 - tuning.DEADBAND)):
+        kept, needed = min(account.with_spare, account.given), _recent_need(facts, name, wait_s)
+        if needed is None or needed > max(account.baseline, kept * (1 - tuning.DEADBAND)):
             continue
         lower = max(
-            account.baseline, needed, 0 if name == WEIGHT else min(has - 1, math.ceil(has / facts.policy.factor))
+            account.baseline, needed, 0 if name == WEIGHT else min(kept - 1, math.ceil(kept / facts.policy.factor))
         )
         lower = account.baseline if KINDS[name].same(account.baseline, lower) else lower
         why = f"it {'did not use it' if record.episode else 'was healthy'} for {wait_s:g} s"
@@ -49,22 +66,24 @@ def step_back(facts: Facts) -> Record:
 
 
 def _wait_s(facts: Facts, name: str) -> float:
+    """How long the spare of a limit must have been unused before each step back."""
     if name == CPU_LIMIT and facts.service:
         return facts.headroom_s
-    if name == WEIGHT and facts.policy.workload_class is WorkloadClass.SERVICE:  # else it is late each minute
+    if name == WEIGHT and facts.policy.workload_class is WorkloadClass.SERVICE:
+        # If its weight returned after a minute, a service beside busy neighbours would be late once a minute.
         return min(facts.headroom_s, tuning.HEADROOM_S)
     return facts.policy.restore_after_s or (WEIGHT_AFTER_S if name == WEIGHT else math.inf)
 
 
-def _peak_need(facts: Facts, name: str, over_s: float) -> int | None:
-    """The most that the workload has lately needed of a limit; None: not known."""
+def _recent_need(facts: Facts, name: str, over_s: float) -> int | None:
+    """The most that the workload has needed of a limit in the last `over_s` seconds; None: not known."""
     if name == CPU_LIMIT:
         if facts.cpu_need is None:
             return None
-        lately = (
+        recent_peak = (
             0 if facts.service else facts.usage.cpu.peak_needs.since(facts.now - over_s + tuning.SETTLED_S) or 0
         )
-        return max(facts.account(name).need, round(lately / tuning.MARGIN))
+        return max(facts.account(name).need, round(recent_peak / tuning.MARGIN))
     if name != MEMORY_LIMIT:
         return 0
     need, safe = facts.memory_need(over_s), facts.safe_memory(facts.account(name).baseline)

@@ -1,6 +1,7 @@
-"""A service that is saturated before its first answer searches as any other. What that takes is no headroom. Pure.
+"""Helps a service that is saturated while it starts, before it has answered its first request. Pure.
 
-Such a start is a boost without a size, so `Record.boost_until` has the end of both.
+Such a service searches for its CPU limit like any late service. But the CPU that its start takes is not remembered
+as a peak. This automatic help and the configured boost both expire at `Record.boost_until`.
 """
 
 from dataclasses import replace
@@ -12,20 +13,28 @@ from schemas.performance import START_MAX_S, PerfDegraded, PerfEvent, PerfRecove
 
 
 def after_event(facts: Facts, record: Record, event: PerfEvent) -> Record:
-    """The record with the start's end after an event. Only the application's own metric brings it nearer."""
+    """The record with `boost_until` updated for an event.
+
+    An event that reports a starting container begins the automatic help. Only an event with the application's own
+    metric ends the help or the boost early, because only that shows that the application answers.
+    """
     if event.workload_id != facts.name:
         return record
-    answered = not event.indicators or any(one.is_app_metric for one in event.indicators)
+    answered = not event.indicators or any(indicator.is_app_metric for indicator in event.indicators)
     if facts.policy.startup is not None:
         return replace(record, boost_until=LONG_AGO) if answered and isinstance(event, PerfRecovered) else record
     if isinstance(event, PerfDegraded) and event.starting:
         return record if facts.starting else replace(record, boost_until=facts.now + START_MAX_S)
-    forgotten_at = facts.now + 2 * tuning.SETTLED_S  # the need is the higher of two means
+    # The need is the higher of the last two measurements, so the start's usage takes this long to leave it.
+    forgotten_at = facts.now + 2 * tuning.SETTLED_S
     return replace(record, boost_until=min(record.boost_until, forgotten_at)) if answered else record
 
 
 def end_if_due(facts: Facts) -> Record:
-    """The record after its start. It keeps what it needs now, and no spare."""
+    """The record after the start has ended.
+
+    After automatic help, the workload keeps its present need but no spare.
+    """
     if facts.starting or facts.record.boost_until == LONG_AGO:
         return facts.record
     record = replace(facts.record, boost_until=LONG_AGO)

@@ -18,16 +18,23 @@ from schemas.metrics import ContainerUse
 UNLIMITED_BASELINE: Final = 100
 """The millicores that a job without a CPU limit must get while it has work to do."""
 USUAL_WAIT: Final = 0.25
-"""A job may lose this share of its time to others. Each burst of a service delays it a little."""
+"""A job may wait for a CPU for this share of its time, because each burst of a service delays it a little."""
 STARVED_S: Final = 0.7
-"""A job is starved when it has lost this much time beyond that. One second without any CPU is enough."""
+"""A job is starved when it has lost this much time beyond `USUAL_WAIT`. One second without CPU counts 0.75 s."""
 REST_S: Final = (60.0, 3600.0)
-"""How long the node must have room before a job yields again, at first and at most. A relapse doubles it."""
+"""How long the node must have room before a job gets the lowest weight again: the first time, and at most.
+
+The time doubles whenever the job is starved again within the longer of the two.
+"""
 RIVALS_NAMED: Final = 3
 
 
 def lost_time(lost_s: float, sample: ContainerUse, span_s: float, baseline: int | None) -> float:
-    """The seconds that a job has lately waited for a CPU while it got less than its baseline, after a sample."""
+    """Update `lost_s`, the time that a job has recently waited for a CPU while it got less than its baseline.
+
+    `sample` covers `span_s` seconds. A job that gets its baseline, or is throttled by its own limit, starts again
+    at zero.
+    """
     baseline = baseline or UNLIMITED_BASELINE
     if spends_quota(sample.usage.cpu, baseline) or sample.cpu_throttled_percent:
         return 0.0
@@ -52,7 +59,9 @@ def update(facts: Facts, lost_s: float, crowded_at: float) -> Record:
         relapse = last is not None and facts.now - last.ended_at < REST_S[1]
         rest_s = min(2 * last.rest_s, REST_S[1]) if last and relapse else REST_S[0]
         others = facts.neighbourhood().cpu_by_name
-        busy = sorted((name for name in others if others[name] >= UNLIMITED_BASELINE), key=lambda it: -others[it])
+        busy = sorted(
+            (name for name in others if others[name] >= UNLIMITED_BASELINE), key=lambda name: -others[name]
+        )
         return replace(record, starvation=Starvation(at=facts.now, by=tuple(busy[:RIVALS_NAMED]), rest_s=rest_s))
     if last is not None and last.lasts and facts.now - max(last.at, crowded_at) >= last.rest_s:
         return replace(record, starvation=replace(last, ended_at=facts.now))

@@ -1,6 +1,7 @@
-"""Whether the raises of an episode helped, and giving up on those that did not. Pure.
+"""Judges whether the raises of an episode helped, and gives up on those that did not. Pure.
 
-While a queue grows, each single step looks useless. So all raises of an episode get one verdict.
+While a queue grows, the metric gets worse after each single raise, even if the raises will help in the end. So all
+raises of an episode get one verdict together.
 """
 
 from collections.abc import Sequence
@@ -17,19 +18,27 @@ from schemas.diagnosis import Bottleneck
 from schemas.performance import Ending, PerfEvent, PerfRecovered, RaiseVerdict
 
 CLEAR_DROP: Final = 0.3
-"""A use has clearly dropped when it is lower by this share."""
+"""CPU usage has clearly dropped when it is lower by this share."""
 TURNS_WITHIN_S: Final = 3.0
-"""A queue shrinks once there is CPU enough. A metric that stays at its worst for longer has another cause."""
+"""With enough CPU, a queue begins to shrink within this time.
+
+A metric that improves only later may have done so for another reason.
+"""
 SMALL_BURST_PERIODS: Final = 3
-"""Work that fits into so many quotas waits for no more periods than that."""
+"""A burst that fits into the quota of this many CFS periods is delayed by at most that many periods."""
 RELAPSE_S: Final = 60.0
-"""A few samples can hide a metric's noise. An episode within this time after a verdict may show it."""
+"""A new episode within this time can put the last verdict in doubt.
+
+That verdict may have rested on too few samples to show how noisy the metric is.
+"""
 
 
 def at_recovery(facts: Facts, event: PerfEvent) -> Record:
-    """The record with the result of the episode that a recovery ends."""
+    """The record with the result of the episode's raises, when a recovery ends the episode."""
     steps = facts.episode.steps
-    found = next((one for one in event.indicators if steps and one.metric == steps[0].before.metric), None)
+    found = next(
+        (indicator for indicator in event.indicators if steps and indicator.metric == steps[0].before.metric), None
+    )
     if found is None:
         return facts.record
     after = replace(
@@ -42,27 +51,37 @@ def at_recovery(facts: Facts, event: PerfEvent) -> Record:
 
 
 def while_late(facts: Facts, previous: Reading | None) -> Record:
-    """The record after an event of an episode that goes on. `previous` is the reading of the event before."""
+    """The record after another event of an open episode. `previous` is the reading of the event before.
+
+    The raises are judged as soon as waiting longer, or raising further, can no longer help.
+    """
     facts = replace(facts, record=_after_relapse(facts))
     facts = replace(facts, record=_with_preallocation_on_trial(facts))
     record, episode = facts.record, facts.episode
     steps = episode.steps or (episode.judged.steps if episode.judged else ())
     steps = steps or ((episode.preallocation,) if episode.preallocation else ())
-    if (now := episode.reading) is None or not steps:
-        return _resumed(record) if now and _worse_since_giving_up(episode.gave_up, now) else record
-    if now.in_time or (not _out_of_patience(facts, now) and _may_still_help(facts, steps, now, previous)):
+    if (reading := episode.reading) is None or not steps:
+        return _resumed(record) if reading and _worse_since_giving_up(episode.gave_up, reading) else record
+    if reading.in_time or (
+        not _out_of_patience(facts, reading) and _may_still_help(facts, steps, reading, previous)
+    ):
         return record
     before = worst_before(steps)
-    if now.metric != before.metric:  # such as a metric that fell silent; the raises wait for its return
+    if reading.metric != before.metric:  # for example, the metric is no longer reported; the verdict waits for it
         return record
-    better = not now.is_app_metric or now.better_than(before)
-    if _files_never_fit(facts, steps):  # any cache helps a little
-        better = _half_as_good(before, now)
-    if better and not episode.steps:
-        return record
-    record = _with_result(facts, result := _result(facts, steps, now, better=better))
-    if better and not _out_of_patience(facts, now):
-        return record.with_episode(judged=result if now.is_app_metric else None)
+    return _judge(facts, steps, before, reading)
+
+
+def _judge(facts: Facts, steps: tuple[Step, ...], before: Reading, reading: Reading) -> Record:
+    """The record with the result of raises after which the workload is still late. It may give up on them."""
+    better = not reading.is_app_metric or reading.better_than(before)
+    if _files_never_fit(facts, steps):  # more page cache always helps a little, so require a factor of two
+        better = _half_as_good(before, reading)
+    if better and not facts.episode.steps:  # there is no new raise whose result could be reported
+        return facts.record
+    record = _with_result(facts, result := _result(facts, steps, reading, better=better))
+    if better and not _out_of_patience(facts, reading):
+        return record.with_episode(judged=result if reading.is_app_metric else None)
     return _give_up(replace(facts, record=record), result, undo=facts.policy.undo and not better)
 
 
@@ -79,7 +98,7 @@ def _with_preallocation_on_trial(facts: Facts) -> Record:
         return record.with_episode(preallocation=None)
     # The spinning itself may have been recorded as a peak, just before the episode began.
     peaks = facts.headroom.peaks if facts.headroom else ()
-    peak_need = next((it.millicores for it in peaks if facts.running_s - it.running_s > tuning.DRAIN_S), 0)
+    peak_need = next((peak.millicores for peak in peaks if facts.running_s - peak.running_s > tuning.DRAIN_S), 0)
     needed = max(facts.account(CPU_LIMIT).baseline, peak_need)
     if episode.preallocation is not None or reading.used.cpu <= needed:
         return record
@@ -95,18 +114,21 @@ def _with_preallocation_on_trial(facts: Facts) -> Record:
 
 
 def _after_relapse(facts: Facts) -> Record:
-    """The record in which the last help is doubted, if the noise that is known by now explains it."""
-    record, last, now = facts.record, facts.record.last_help, facts.episode.reading
-    if last is None or now is None or now.trend is None or now.metric != last.after.metric:
+    """The record in which the last verdict "helped" is put in doubt, if the metric's noise explains the gain."""
+    record, last, reading = facts.record, facts.record.last_help, facts.episode.reading
+    if last is None or reading is None or reading.trend is None or reading.metric != last.after.metric:
         return record
     if facts.now - last.after.at > RELAPSE_S:
         return replace(record, last_help=None)
-    if now.trend.crosses_by_chance and (doubt := _within_noise(last.steps, replace(last.after, trend=now.trend))):
+    if reading.trend.crosses_by_chance and (
+        doubt := _within_noise(last.steps, replace(last.after, trend=reading.trend))
+    ):
         return replace(record, last_help=None, results=(*record.results, replace(last, doubt=doubt)))
     return record
 
 
 def _within_noise(steps: Sequence[Step], after: Reading) -> str:
+    """The doubt about a gain that is no larger than the metric's noise; empty: the gain is larger."""
     if after.trend is None or after.beyond_noise(worst_before(steps).value):
         return ""
     return f"that is within its noise of ± {rounded(after.trend.noise)}"
@@ -125,12 +147,12 @@ def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bo
 
 
 def _doubt(steps: Sequence[Step], after: Reading) -> str:
-    """Why a better metric is no evidence for the raises; empty: it is."""
+    """Why a better metric does not prove that the raises helped; empty: there is no such doubt."""
     if (trend := after.trend) is None:
         return ""
     if doubt := _within_noise(steps, after):
         return doubt
-    if any(MEMORY_LIMIT in step.target for step in steps):  # a cache takes its time to fill
+    if any(MEMORY_LIMIT in step.target for step in steps):  # a cache fills slowly, so a late gain is no doubt
         return ""
     if trend.before_at_limit is not None and not after.better_than(replace(after, value=trend.before_at_limit)):
         return "it was as good at its earlier limit, so that may be noise"
@@ -139,7 +161,11 @@ def _doubt(steps: Sequence[Step], after: Reading) -> str:
 
 
 def _barely_used(facts: Facts, steps: Sequence[Step], after: Reading) -> str:
-    """The doubt about a latency that fell by more than the earlier CPU limit can have cost; empty: none."""
+    """The doubt about a latency that improved by more than the earlier CPU limit can explain; empty: no doubt.
+
+    If each burst fitted into three periods of the earlier limit, that limit cost at most 300 ms. A latency that
+    dropped from 2000 ms to 50 ms then had another cause.
+    """
     if after.metric != "latency_ms" or any(step.came_from.keys() != {CPU_LIMIT} for step in steps):
         return ""
     limit, peak = steps[0].came_from[CPU_LIMIT], facts.usage.cpu.peak_uses.since(steps[0].at)
@@ -151,37 +177,37 @@ def _barely_used(facts: Facts, steps: Sequence[Step], after: Reading) -> str:
 
 
 def _files_never_fit(facts: Facts, steps: Sequence[Step]) -> bool:
-    """Whether the page cache is still short, and no raise of the CPU limit shares the verdict."""
-    still_short = any(one.bottleneck is Bottleneck.PAGE_CACHE for one in facts.episode.diagnoses)
+    """Whether the page cache is still too small after the raises, and none of them raised the CPU limit."""
+    still_short = any(diagnosis.bottleneck is Bottleneck.PAGE_CACHE for diagnosis in facts.episode.diagnoses)
     return still_short and not any(CPU_LIMIT in step.target for step in steps)
 
 
-def _may_still_help(facts: Facts, steps: Sequence[Step], now: Reading, previous: Reading | None) -> bool:
-    """Whether more is to come, or the workload is still working on its queue or filling its cache."""
+def _may_still_help(facts: Facts, steps: Sequence[Step], reading: Reading, previous: Reading | None) -> bool:
+    """Whether it is too early for a verdict: another raise is possible, a queue drains, or a cache still fills."""
     episode = facts.episode
     for name in episode.short - episode.given_up:
         can_have = facts.account(name).need <= facts.limits[name] or facts.waits_for_extra
         if can_have and facts.limits[name] < ceiling(facts, name).limit:
             return True
-    queue_moves = CPU_LIMIT in episode.short and previous is not None and not now.same(previous)
+    queue_moves = CPU_LIMIT in episode.short and previous is not None and not reading.same(previous)
     warms_up = any(MEMORY_LIMIT in step.target for step in steps) and MEMORY_LIMIT not in episode.short
     if warms_up and facts.now - facts.usage.cache_grew_at < tuning.DRAIN_S:
         return True
-    return queue_moves or facts.now - _last_new_high(steps) < tuning.DRAIN_S
+    return queue_moves or facts.now - _last_new_high_at(steps) < tuning.DRAIN_S
 
 
-def _last_new_high(steps: Sequence[Step]) -> float:
-    """When a limit last rose to where it had not been in the episode."""
+def _last_new_high_at(steps: Sequence[Step]) -> float:
+    """When a limit last reached a new maximum within the episode. Regaining an earlier value does not count."""
     names = {name for step in steps for name in step.target}
     return max(max(steps, key=lambda step: step.target.get(name, 0)).at for name in names)
 
 
-def _out_of_patience(facts: Facts, now: Reading) -> bool:
-    """Whether `patience` is set, and so many raises in a row have left the application's metric as it was."""
-    if facts.patience is None or not now.is_app_metric:
+def _out_of_patience(facts: Facts, reading: Reading) -> bool:
+    """Whether `patience` is set, and that many raises in a row have left the application's metric unchanged."""
+    if facts.patience is None or not reading.is_app_metric:
         return False
     last = facts.episode.steps[-facts.patience :]
-    return len(last) == facts.patience and all(now.same(step.before) for step in last)
+    return len(last) == facts.patience and all(reading.same(step.before) for step in last)
 
 
 def _with_result(facts: Facts, result: Result) -> Record:
@@ -189,7 +215,7 @@ def _with_result(facts: Facts, result: Result) -> Record:
 
 
 def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
-    """The record without its oldest result, and the verdict on that; None: none is due."""
+    """Remove the oldest result from the record, and return the record with its verdict; None: none is due."""
     record = facts.record
     if not record.results:
         return None
@@ -203,16 +229,17 @@ def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
     else:
         verdict = RaiseVerdict.HELPED if result.better else RaiseVerdict.DID_NOT_HELP
     if verdict.in_vain and CPU_LIMIT in result.came_from:
-        keeps_raise = record.episode is None and not result.peak_need  # as spare, whose use is no peak either
+        # After the episode, the workload keeps the useless raise as spare. Using that spare is no peak either.
+        keeps_raise = record.episode is None and not result.peak_need
         record = record.without_peaks_above(result.peak_need, UNTIL_NEXT_RAISE if keeps_raise else facts.now)
     last_help = result if verdict is RaiseVerdict.HELPED and result.after.in_time else record.last_help
     return replace(record, results=record.results[1:], last_help=last_help), verdict
 
 
 def _was_needed(facts: Facts, result: Result) -> bool | None:
-    """Whether the earlier limits held the workload back; None: a memory raise is still on trial.
+    """Whether the limits before the raises were really too low; None: a memory raise is still on trial.
 
-    A metric can recover by itself, as after a backlog of old samples. The raise has not helped then.
+    A metric can recover by itself, for example when old samples leave its window. The raise was needless then.
     """
     first, names = result.steps[0], result.came_from.keys()
     if CPU_LIMIT in names:
@@ -229,7 +256,10 @@ def _was_needed(facts: Facts, result: Result) -> bool | None:
 
 
 def _give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
-    """No more raises of the result's limits. With `undo` they go back to where they came from."""
+    """The record in which the result's limits are no longer raised.
+
+    With `undo`, they return to their old values.
+    """
     record, count = facts.record, sum(bool(step.action_id) for step in result.steps)
     why = {0: "preallocated CPU", 1: "one scaling"}.get(count, f"{count} scalings") + " did not help"
     why += f"{' enough' if result.better else ''}: {result}"
@@ -250,18 +280,23 @@ def _give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
     return record.with_episode(given_up=facts.episode.given_up | names, gave_up=gave_up, preallocation=None)
 
 
-def _worse_since_giving_up(gave_up: GaveUp, now: Reading) -> bool:
-    """Whether the metric has become half as good. So the raises had helped after all."""
+def _worse_since_giving_up(gave_up: GaveUp, reading: Reading) -> bool:
+    """Whether the metric has become twice as bad since giving up. The raises had then helped after all."""
     then = gave_up.reading
-    return then is not None and then.metric == now.metric and _half_as_good(now, then)
+    return then is not None and then.metric == reading.metric and _half_as_good(reading, then)
 
 
-def _half_as_good(one: Reading, other: Reading) -> bool:
-    return one.gain(other) <= (-0.5 if one.lower_is_worse else -1)
+def _half_as_good(reading: Reading, other: Reading) -> bool:
+    """Whether `reading` is at most half as good as `other`, such as twice the latency or half the throughput."""
+    return reading.gain(other) <= (-0.5 if reading.lower_is_worse else -1)
 
 
 def reconsider(facts: Facts) -> Record:
-    """Giving up ends when the evidence changes: the workload is saturated, and was seen to need less."""
+    """The record in which raises are allowed again, if the evidence has changed since giving up.
+
+    That is so if the workload is saturated now although it was seen to use clearly less, because its usage then
+    follows a load. A workload that seemed hung is also tried again after `RETRY_S`.
+    """
     record, last = facts.record, facts.cpu_use(tuning.MEAN_S)
     if record.episode is None or not record.episode.given_up:
         return record

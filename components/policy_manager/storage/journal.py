@@ -1,4 +1,4 @@
-"""PolicyManager's durable memory: each decision is stored before it is published."""
+"""PolicyManager's SQLite journal. Each decision is stored here before it is published."""
 
 import logging
 from collections import defaultdict
@@ -63,7 +63,7 @@ _MIGRATIONS: Final = (
     ) FROM standing;
     DROP TABLE standing;
     """,
-    # The rows of `history` and `lender` wait for `migrations.py`: it needs their workload's limits.
+    # `migrations.py` converts the rows of `history` and `lender` later, when their workload's limits are known.
     """
     CREATE TABLE record (node TEXT, workload TEXT, body TEXT NOT NULL, PRIMARY KEY (node, workload));
     CREATE TABLE clock (id INTEGER PRIMARY KEY, seconds REAL NOT NULL, epoch_ms INTEGER NOT NULL);
@@ -72,14 +72,14 @@ _MIGRATIONS: Final = (
         FROM loans, json_each(loans.body, '$.loans');
     DROP TABLE loans;
     """,
-    # An episode has one verdict, so the raises that were found to help are done with.
+    # All raises of an episode now get one verdict. Raises that already have the verdict HELPED are dropped.
     """
     UPDATE record SET body = json_set(body, '$.episode.steps', (
         SELECT json_group_array(json_set(value, '$.at', json_extract(body, '$.ended_at')))
         FROM json_each(body, '$.episode.steps') WHERE json_extract(value, '$.verdict') IS NOT 'HELPED'
     )) WHERE CASE WHEN json_valid(body) THEN json_type(body, '$.episode.steps') = 'array' END;
     """,
-    # Peaks age with running time.
+    # Peaks age only while PolicyManager runs, so the clock also stores the time in which it did not.
     """
     ALTER TABLE clock ADD COLUMN stopped_s REAL NOT NULL DEFAULT 0;
     UPDATE record SET body = json_remove(body, '$.falls') WHERE json_valid(body);
@@ -92,7 +92,7 @@ _RECORD: Final = TypeAdapter(Record)
 
 @dataclass(frozen=True)
 class Decided:
-    """A performance event that was decided: its outcome, or none while its action is open."""
+    """The decision on a performance event. It has no outcome while the event's action is still open."""
 
     outcome: PerfOutcome | None
     wire: Wire | None
@@ -108,35 +108,37 @@ class Change:
     outcomes: list[PerfOutcome] = field(default_factory=list)
     effects: list[PerfEffect] = field(default_factory=list)
     records: dict[Key, Record | None] = field(default_factory=dict)
-    """None deletes a record."""
+    """The new record of each changed workload. None deletes the record."""
     converted: list[Key] = field(default_factory=list)
-    """Workloads whose rows of an earlier version are a record now."""
+    """The workloads whose rows from an earlier version of the journal have now been converted to a record."""
     begins: list[ScalingAction] = field(default_factory=list)
     ends: list[str] = field(default_factory=list)
     pauses: tuple[Pause, ...] | None = None
     mode: str | None = None
     """The new mode of the vehicle; empty: none; None: unchanged."""
     notices: list[str] = field(default_factory=list)
-    """For `piriscale history`."""
+    """Texts that `piriscale history` shows, such as the end of a mode."""
     clock: bool = False
     """Whether to store the clock even if nothing else changes."""
 
 
 class Journal:
-    """Every method that writes does so in one transaction. All raise StorageError; then nothing was changed.
+    """The journal's database.
 
-    The journal has a clock of its own, which goes on over restarts and never runs backwards. A vehicle's wall
-    clock jumps, and the monotonic one begins anew at each boot.
+    Each write is one transaction. A method that raises StorageError has changed nothing.
+
+    The journal has its own clock, which continues across restarts and never runs backwards. Neither system clock
+    would do: a vehicle's wall clock jumps, and the monotonic clock restarts at each boot.
     """
 
     def __init__(self, path: Path | None) -> None:
         """Open or create the file (None: in memory, for tests)."""
         self.database = Database(path, _MIGRATIONS)
         self._offset = self.stopped_s = 0.0
-        """The part of the clock's time in which PolicyManager did not run."""
+        """`stopped_s` is the part of the clock's time in which PolicyManager did not run."""
 
     def resume(self, now: Instant) -> bool:
-        """Set the clock. Returns whether the journal has been written before."""
+        """Continue the clock from its stored value. Returns whether the journal has been written before."""
         rows = cast(
             "list[tuple[float, int, float]]", self.database.query("SELECT seconds, epoch_ms, stopped_s FROM clock")
         )
@@ -146,7 +148,7 @@ class Journal:
         return bool(rows)
 
     def clock(self, now: Instant) -> float:
-        """The journal's time, seconds."""
+        """The time on the journal's clock, in seconds."""
         return now.monotonic + self._offset
 
     def event(self, event_id: str) -> Decided | None:
@@ -158,7 +160,7 @@ class Journal:
         return Decided(PerfOutcome.model_validate_json(outcome) if outcome else None, Wire(wire) if wire else None)
 
     def open_actions(self) -> list[ScalingAction]:
-        """The actions that have not ended. An unreadable one is deleted, and its event is decided again."""
+        """The actions that have not ended. An unreadable action is deleted, and its event is decided again."""
         found = []
         rows = self._texts("SELECT action_id, event_id, body FROM open_action ORDER BY rowid")
         for action_id, event_id, body in rows:
@@ -182,7 +184,7 @@ class Journal:
                 )
 
     def earlier(self) -> dict[Key, LegacyRecord]:
-        """What an earlier version stored, of workloads that have no record yet."""
+        """What a journal up to version 7 stored about the workloads that have no record yet."""
         found: defaultdict[Key, LegacyRecord] = defaultdict(LegacyRecord)
         for node, workload, body in self._texts("SELECT node, workload, body FROM history"):
             found[node, workload].history = body
@@ -216,16 +218,17 @@ class Journal:
             )
             run(
                 "INSERT INTO event (event_id, wire, decided_ms) VALUES (?, ?, ?)",
-                [(one.event_id, one.wire, now.epoch_ms) for one in change.events],
+                [(event.event_id, event.wire, now.epoch_ms) for event in change.events],
             )
             run(
                 "INSERT INTO event (event_id, wire, outcome, decided_ms) VALUES (?, ?, ?, ?)"
                 " ON CONFLICT (event_id) DO UPDATE SET outcome = excluded.outcome",
-                [(one.event_id, one.wire, _text(one), now.epoch_ms) for one in change.outcomes],
+                [(outcome.event_id, outcome.wire, _text(outcome), now.epoch_ms) for outcome in change.outcomes],
             )
             run(
                 "UPDATE event SET effect = ? WHERE event_id = ?",
-                [(_text(it), it.event_id) for it in reversed(change.effects)],  # its own raise is the first
+                # Several raises can refer to one event. The first is the event's own, so it is written last.
+                [(_text(effect), effect.event_id) for effect in reversed(change.effects)],
             )
             run("DELETE FROM open_action WHERE action_id = ?", [*zip(change.ends)])
             run(
@@ -239,9 +242,9 @@ class Journal:
             ):
                 run(f"DELETE FROM {table} WHERE node = ? AND workload = ?", keys)  # noqa: S608
             kept = [
-                (*key, _RECORD.dump_json(one, by_alias=True).decode())
-                for key, one in change.records.items()
-                if one
+                (*key, _RECORD.dump_json(record, by_alias=True).decode())
+                for key, record in change.records.items()
+                if record
             ]
             run("INSERT INTO record VALUES (?, ?, ?)", kept)
             run("INSERT INTO notice VALUES (?, NULL, NULL, ?)", [(now.epoch_ms, text) for text in change.notices])

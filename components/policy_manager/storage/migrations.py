@@ -1,4 +1,4 @@
-"""Records from a journal up to version 7, or from the retained plans after a journal was lost. Pure."""
+"""Builds records from a journal up to version 7, or from the retained plans after a journal was lost. Pure."""
 
 import json
 from collections.abc import Mapping
@@ -18,7 +18,11 @@ from schemas.scaling import Loan
 
 @dataclass
 class LegacyRecord:
-    """One workload in a journal up to version 7, as JSON. It has limits to return to, but not the present ones."""
+    """One workload in a journal up to version 7, as JSON.
+
+    Those versions stored the limits to return to, but not the present limits. So the conversion has to wait until
+    ResourceManager reports them.
+    """
 
     history: str = "{}"
     loans: list[str] = field(default_factory=list)
@@ -32,7 +36,7 @@ class LegacyRecord:
             return LONG_AGO if epoch_ms is None else at - max(0, now.epoch_ms - epoch_ms) / 1000
 
         return Record(
-            accounts={name: one for name in limits if (one := self._account(history, name, limits[name]))},
+            accounts={name: account for name in limits if (account := self._account(history, name, limits[name]))},
             episode=_episode(history["episode"], at) if "episode" in history else None,
             recovered_at=moment(history.get("recovered", (0, now.epoch_ms))[1]),
             ended_at=moment(history.get("ended", (0, None))[1]),
@@ -42,14 +46,14 @@ class LegacyRecord:
 
     def _account(self, history: Mapping[str, Any], name: str, limit: int) -> Account | None:
         loans = [
-            one
-            for one in map(Loan.model_validate_json, self.loans)
-            if name in ROOMS and ROOMS[name].room(one.lent)
+            loan
+            for loan in map(Loan.model_validate_json, self.loans)
+            if name in ROOMS and ROOMS[name].room(loan.lent)
         ]
         temporary = (
             (CauseType.MODE, history.get("before_mode", {}).get(name)),
             (CauseType.STARTUP_BOOST, history.get("temporary", {}).get("before", {}).get(name)),
-            (CauseType.LEND, max((ROOMS[name].room(one.had) for one in loans), default=None)),
+            (CauseType.LEND, max((ROOMS[name].room(loan.had) for loan in loans), default=None)),
         )
         cause, need = next(((cause, before) for cause, before in temporary if before), (CauseType.PERF, limit))
         baseline = history.get("baseline", {}).get(name) or need
@@ -68,22 +72,26 @@ def _episode(stored: Mapping[str, Any], at: float) -> Episode:
 
     steps = (
         Step(
-            action_id=one["action_id"],
-            event_id=one["event_id"],
-            before=reading(one, one["before"]),
-            came_from=one["came_from"],
-            target=one["target"],
+            action_id=step["action_id"],
+            event_id=step["event_id"],
+            before=reading(step, step["before"]),
+            came_from=step["came_from"],
+            target=step["target"],
             at=at,
         )
-        for one in stored.get("steps", ())
-        if one.get("in_force") and one.get("verdict") != "HELPED"
+        for step in stored.get("steps", ())
+        if step.get("in_force") and step.get("verdict") != "HELPED"
     )
     given_up = frozenset(SCALED if stored.get("given_up") else ())
     return Episode(episode_id=stored["episode_id"], last_event_at=at, steps=tuple(steps), given_up=given_up)
 
 
 def adopted(retained: WorkloadDemand, at: float) -> Record:
-    """The record that a retained plan shows. Extra returns in steps, and what is missing returns at once."""
+    """The record that a retained plan implies.
+
+    A limit above its baseline later steps back as usual. A limit below its baseline is treated as lent, so it is
+    restored at once.
+    """
     baseline, given = retained.baseline.numbers, retained.given.numbers
     preallocated = rooms(retained.preallocated or Amount())
     accounts = {

@@ -1,0 +1,76 @@
+"""What ResourceManager and ActionController report about one workload: its state, and the fate of actions."""
+
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from components.policy_manager.inputs.record import CPU_LIMIT
+from schemas.enums import Reason
+from schemas.limits import ROOMS, SCALED, SHORTAGES, Limits
+from schemas.resources import ResourceState
+from schemas.scaling import ScalingAction
+
+_NO_LIMITS: Final = Limits()
+
+
+@dataclass
+class Refused:
+    """The last failed or rejected action for a limit, and when the limit may be tried again."""
+
+    times: int
+    """How many actions for the limit have failed in a row."""
+    at: float
+    retry_at: float
+    action: ScalingAction
+    reason: Reason | None
+    text: str
+
+
+class Foreign(NamedTuple):
+    """An open action that PolicyManager did not send, such as a manual action."""
+
+    until: float
+    """When the action is forgotten unless more progress is reported. Its final status may get lost."""
+    waits_for: Limits | None
+    """The action's target, if the action has had to wait for capacity."""
+
+
+@dataclass(frozen=True)
+class Reported:
+    """A workload's state as ResourceManager reports it, converted to the numbers that planning needs."""
+
+    state: ResourceState
+    at: float
+    last_seen: Limits = _NO_LIMITS
+    """The limits that the container last had while it ran. The raise of an OOM-killed job starts from these."""
+
+    @cached_property
+    def desired(self) -> dict[str, int]:
+        """The scaled limits that ResourceManager enforces."""
+        return (self.state.desired or _NO_LIMITS).only(SCALED).numbers
+
+    @cached_property
+    def limits(self) -> dict[str, int]:
+        """The scaled limits that the container has, or is about to get."""
+        actual = (
+            (self.state.actual or self.last_seen.merged(self.state.desired or _NO_LIMITS)).only(SCALED).numbers
+        )
+        return {name: self.desired.get(name, value) for name, value in actual.items()}
+
+    @cached_property
+    def held(self) -> dict[str, int]:
+        """The capacity that the workload takes. A stopped workload still takes its limits if it is managed."""
+        kept = self.limits if self.state.desired is not None else {}
+        actual = self.state.actual.numbers if self.state.actual is not None else kept
+        desired = {} if self.withheld else self.desired
+        return {name: self.allocated(name, max(actual.get(name, 0), desired.get(name, 0))) for name in ROOMS}
+
+    def allocated(self, name: str, limit: int) -> int:
+        """The part of a limit that takes capacity. The idle CPU that a background job borrows takes none."""
+        baseline = self.state.cpu_baseline
+        return min(limit, baseline) if name == CPU_LIMIT and baseline is not None else limit
+
+    @property
+    def withheld(self) -> bool:
+        """Whether the container returned after its capacity was freed, and its desired limits do not fit yet."""
+        return self.state.actual is not None and self.state.reason in SHORTAGES
