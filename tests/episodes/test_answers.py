@@ -9,7 +9,7 @@ import pytest
 from components.tools.cli.commands.status import Selection
 from components.tools.cli.commands.why import answer
 from components.tools.overview.timeline import Timelines
-from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT, Bottleneck
+from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT, STARVED_JOB, Bottleneck
 from schemas.enums import CauseType, ConnectionState
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
@@ -198,6 +198,33 @@ def test_a_stable_name_finds_the_episodes_of_all_deployments(drive):
         drive.relieved_episode(name)
     assert drive.json("why", "nav")["episode"]["workload_id"] == "nav.b2.agent"
     assert len(drive.json("history", "--workload", "nav")["actions"]) == 4
+
+
+@pytest.mark.parametrize(
+    ("others", "cause", "paste"),
+    [
+        (["indexer", "xz"], "the background job indexer was starved by xz", "--label piriscale.class=background"),
+        (["indexer"], "the background job indexer was starved", "ps -eo pcpu"),
+    ],
+)
+def test_a_starved_job_is_named_instead_of_the_application(drive, others, cause, paste):
+    drive.degrade()
+    drive.say(demand("NEIGHBOURS", others=others, evidence=f"indexer {STARVED_JOB}"))
+    drive.samples(500)
+    drive.say(demand("NONE"))
+    drive.samples(500, 500, 500)
+    drive.recover()
+    found = drive.json("why", "web")
+    assert f"cause: {cause}" in found["text"]
+    assert found["remedy"]["paste"].startswith(paste)
+    assert all(name in found["remedy"]["text"] for name in others)
+
+
+def test_history_takes_a_bare_name(drive):
+    for name in ("web", "cam"):
+        drive.relieved_episode(name)
+    assert [one["workload_id"] for one in drive.json("history", "web", "--episodes")["episodes"]] == ["web"]
+    assert drive.cli("history", "web", "--workload", "cam").exit_code == 2
 
 
 def test_needs_finds_the_one_raise_that_did_not_help(drive):
