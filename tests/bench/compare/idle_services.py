@@ -19,7 +19,9 @@ SERVICES = 50
 CREATED_CPUS, CREATED_MIB = 0.02, 32
 """On two processors, the memory targets of all fit the node, and the CPU targets of about a quarter."""
 REST_S = 5
-"""The start counts as over this long after the last `up` has settled."""
+"""The start is over when no node has completed a scaling for this long."""
+START_WITHIN_S = 90
+"""Scalings that go on for longer count as scalings after the start."""
 
 AT_START = Measure("scalings at the start", "")
 AFTERWARDS = Measure("scalings after the start", "", Goal())
@@ -36,6 +38,15 @@ def _start_services(podman):
         return list(pool.map(start, (f"idle-{number}" for number in range(SERVICES))))
 
 
+def _await_rest(of_nodes):
+    began = time.monotonic()
+    time.sleep(REST_S)
+    while (now := time.monotonic()) < began + START_WITHIN_S:
+        if not any(messages.scalings(now - REST_S, now) for messages in of_nodes):
+            return
+        time.sleep(0.5)
+
+
 def play(plan):
     with ExitStack() as stack:
         nodes = []
@@ -44,7 +55,7 @@ def play(plan):
             boxes = _start_services(podman)
             up, messages = start_piriscale(stack, contender, podman)
             nodes.append((Result(contender=contender, seed=seed), boxes, up, messages))
-        time.sleep(REST_S)
+        _await_rest([messages for *_, messages in nodes])
         began, before = time.monotonic(), [cpu_seconds(up.pid) for _, _, up, _ in nodes]
         time.sleep(plan.seconds)
         ended, after = time.monotonic(), [cpu_seconds(up.pid) for _, _, up, _ in nodes]
