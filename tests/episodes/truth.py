@@ -202,7 +202,7 @@ def oom_kill_beside_another_cause(play):
     else:
         play.service().load = play.rng.uniform(1.2, 2.5)
         second = "also: "
-    play.until(lambda: (plan := play.plan("web")) and plan.diagnoses and plan.diagnoses[0].limit, 20)
+    play.until(lambda: (plan := play.plan("web")) and any(one.limit for one in plan.diagnoses or ()), 20)
     play.wait(play.rng.uniform(0, 0.3))
     play.kill()
     play.wait(15)
