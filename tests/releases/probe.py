@@ -169,6 +169,12 @@ def rules(files, labelled):
     ]
 
 
+def played(setups):
+    """What generated setups give. The tests' own package is found last, so the release's packages come first."""
+    sys.path.append(str(Path(__file__).parents[2]))
+    return importlib.import_module("tests.releases.generated.node").play(setups)
+
+
 def main():
     folder, entry, argument = json.load(sys.stdin)
     for package in PACKAGES:
@@ -181,6 +187,7 @@ def main():
         "settings": lambda: settings(*argument),
         "labels": lambda: labels(argument),
         "rules": lambda: rules(*argument),
+        "played": lambda: played(argument),
         "readings": lambda: runpy.run_path(str(Path(__file__).with_name("reading.py")))["readings"](argument),
     }
     json.dump(questions[sys.argv[1]](), sys.stdout)

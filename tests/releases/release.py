@@ -40,12 +40,13 @@ class Release:
             self.command(*words), env=self.environment, capture_output=True, text=True, timeout=60, check=False
         )
 
-    def probe(self, question, argument=None):
+    def probe(self, question, argument=None, timeout_s=60):
         """Ask `probe.py`, which runs with this release's code."""
         command = [sys.executable, "-P", str(Path(__file__).with_name("probe.py")), question]
         given = json.dumps([str(self.folder), self.entry, argument])
+        environment = self.environment | {"PYTHONHASHSEED": "0"}  # so that each run takes the same course
         done = subprocess.run(
-            command, env=self.environment, input=given, capture_output=True, text=True, timeout=60, check=False
+            command, env=environment, input=given, capture_output=True, text=True, timeout=timeout_s, check=False
         )
         assert done.returncode == 0, done.stderr
         return json.loads(done.stdout)

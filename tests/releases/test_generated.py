@@ -1,0 +1,80 @@
+"""Setups that are drawn by a seed give what they gave under the last two releases, apart from listed differences."""
+
+import pytest
+
+from tests.releases.generated.differences import ALLOWED, unexplained
+from tests.releases.generated.setups import draw, played
+from tests.releases.generated.sources import SOURCES
+from tests.releases.release import OURS, ROOT
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+
+SETUPS = [draw(seed) for seed in range(30)]
+FURTHER_SEEDS = [range(first, first + 30) for first in range(30, 150, 30)]
+
+BROKEN_BY_0_4_0 = [
+    ("on a full node", ("cpu", "raised", "raised too little")),
+    ("a named metric beside a fast probe", ("cpu", "raised", "not raised")),
+    ("a named metric beside a broken probe", ("samples", True, False)),
+    ("a named metric beside a chosen one", ("cpu", "raised", "not raised")),
+    ("a redirect to a stream", ("status", 0, 1)),
+    ("a redirect to a large page", ("samples", True, False)),
+    ("a redirect to a login", ("status", 0, 1)),
+    ("a redirect to HTTPS", ("status", 0, 1)),
+    ("a redirect to localhost", ("status", 0, 1)),
+    ("an excluded route with a star and no series yet", ("samples", True, False)),
+    ("an HTTPS probe whose first handshake stalls", ("samples", True, False)),
+    ("a job", ("status", 0, 1)),
+]
+"""The regressions that 0.4.0 is known to have: a trait of the workload, and how it differs from 0.3.0."""
+
+
+@pytest.fixture(scope="module")
+def releases(fourth, fifth):
+    return {"0.3.0": fourth, "0.4.0": fifth}
+
+
+@pytest.fixture(scope="module")
+def released(releases):
+    return {version: played(release, SETUPS) for version, release in releases.items()}
+
+
+def assert_only_allowed_differences(setups, released):
+    ours = played(OURS, setups)
+    faults = [
+        f"against {version}, {one}"
+        for version, theirs in released.items()
+        for one in unexplained(version, setups, theirs, ours)
+    ]
+    assert not faults, "\n".join([*faults, "To see a seed, run: python -m tests.releases.generated SEED"])
+
+
+def test_this_code_differs_from_the_last_two_releases_only_as_listed(released):
+    assert_only_allowed_differences(SETUPS, released)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("seeds", FURTHER_SEEDS, ids=lambda seeds: f"from-{seeds.start}")
+def test_also_with_further_seeds(releases, seeds):
+    setups = [draw(seed) for seed in seeds]
+    assert_only_allowed_differences(setups, {version: played(one, setups) for version, one in releases.items()})
+
+
+def test_the_comparison_finds_each_regression_of_0_4_0(released):
+    found = unexplained("0.3.0", SETUPS, released["0.3.0"], released["0.4.0"])
+    missed = [
+        (trait, change)
+        for trait, change in BROKEN_BY_0_4_0
+        if not any(one.has(trait) and one.change == change for one in found)
+    ]
+    assert missed == []
+
+
+def test_each_kind_of_source_is_compared_with_both_releases(released):
+    compared = [setup for setup in SETUPS if all(setup["seed"] in runs for runs in released.values())]
+    assert {trait for setup in compared for one in setup["workloads"] for trait in one["traits"]} >= SOURCES.keys()
+
+
+def test_each_changed_default_is_on_the_upgrade_page():
+    page = (ROOT / "components/docs/upgrading.md").read_text()
+    assert [one.key for one in ALLOWED if one.key not in page] == []
