@@ -1,6 +1,7 @@
 """How labels from several places add up, and which members of a pod or model they mean. Pure."""
 
 from collections.abc import Callable, Iterable, Mapping
+from functools import cache
 from typing import Any, Final
 
 from components.common.labels import LABEL_OF
@@ -66,14 +67,18 @@ def scope_to_member(members: Mapping[str, OwnPolicy]) -> dict[str, OwnPolicy]:
 
     Platforms put the group's name and `-` or `_` before a member's. So the shortest name with that end is meant.
     """
+
+    @cache
+    def member_called(wanted: str) -> str | None:
+        peers = (peer for peer, labels in members.items() if labels.container == wanted)
+        endings = (f"-{wanted}", f"_{wanted}")
+        return min((peer for peer in peers if f"-{peer}".endswith(endings)), key=len, default=None)
+
     scoped = dict(members)
     for name, own in members.items():
         if (wanted := own.container) is None:
             continue
-        peers = [peer for peer, labels in members.items() if labels.container == wanted]
-        meant = min(
-            (peer for peer in peers if f"-{peer}".endswith((f"-{wanted}", f"_{wanted}"))), key=len, default=None
-        )
+        meant = member_called(wanted)
         if meant is None:
             text = f"no member with these labels is called {wanted}, so they count for each; correct the name"
             scoped[name] = with_warning(without(own, ["container"]), "container", text)

@@ -90,6 +90,10 @@ READ = {
         model("\n".join((f"a0: &a0 {{{OFF}}}", *(f"a{n + 1}: &a{n + 1} [*a{n}, *a{n}]" for n in range(200))))),
         1,
     ),
+    "many containers, of which a label names one": (
+        model("", listed("{name: c#}", 4000), f"{OFF},piriscale.container: c0"),
+        4000,
+    ),
 }
 REFUSED = {
     "a chain of merges": (

@@ -5,7 +5,7 @@ import json
 import tempfile
 import time
 import urllib.request
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -43,11 +43,15 @@ class Bench:
         """One more foreign client, to be used as a context manager."""
         return ForeignClient(self.port, **options)
 
+    def capacity(self) -> dict[str, Any]:
+        """The node's newest capacity. It follows a change a moment later, so look at it with `eventually`."""
+        return self.client.heard(f"resources/capacity/{NODE}")[-1]
+
     def await_room(self) -> None:
         """Wait until the room of earlier tests' containers is free again, which is held for a while."""
         end = time.monotonic() + SETTLE_WITHIN_S
         while True:
-            now = self.client.heard(f"resources/capacity/{NODE}")[-1]
+            now = self.capacity()
             if now["available"]["cpu"] >= ROOM_SHARE * (now["total"]["cpu"] - now["reserved"]["cpu"]):
                 return
             assert time.monotonic() < end, f"no room for a test: {now}"
@@ -58,7 +62,7 @@ class Bench:
         end = time.monotonic() + SETTLE_WITHIN_S
         before, since = None, 0.0
         while time.monotonic() < end:
-            capacity = self.client.heard(f"resources/capacity/{NODE}")[-1]
+            capacity = self.capacity()
             if capacity == before and time.monotonic() - since > SETTLED_FOR_S:
                 return int(capacity["available"]["cpu"])
             if capacity != before:
@@ -141,6 +145,14 @@ def _await_ready(client: ForeignClient, system: RunningSystem) -> None:
         )
     except AssertionError as error:
         raise AssertionError(f"{error}\n{system.log_tail(40)}") from error
+
+
+def eventually(condition: Callable[[], Any], what: str, within_s: float = SETTLE_WITHIN_S) -> None:
+    """Wait until a condition holds, and fail with `what` if it does not in time."""
+    end = time.monotonic() + within_s
+    while not condition():
+        assert time.monotonic() < end, what
+        time.sleep(0.05)
 
 
 def states_of(client: ForeignClient, workload: str) -> list[str]:

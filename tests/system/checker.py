@@ -5,6 +5,7 @@ report of each test: how long a state said SYNCHRONIZED of limits that were not 
 container did not have what is desired of it for more than 2 s, and no viewer was told so of this container.
 """
 
+import copy
 import threading
 import time
 import uuid
@@ -92,6 +93,8 @@ class Checker:
         self._cgroups: dict[tuple[str, str], Path] = {}
         self._streaks: dict[str, float] = {}
         self._findings = Findings()
+        self.watched_s: defaultdict[str, float] = defaultdict(float)
+        """By workload: for how long its state was compared with the kernel."""
         self._end = threading.Event()
         self._thread = threading.Thread(target=self._work, name="checker", daemon=True)
 
@@ -112,6 +115,12 @@ class Checker:
     def ended(self) -> bool:
         """Whether it looks no more."""
         return self._end.is_set()
+
+    @property
+    def findings(self) -> Findings:
+        """A copy of what was found so far."""
+        with self._lock:
+            return copy.deepcopy(self._findings)
 
     def take(self) -> Findings:
         """What was found since it was asked last."""
@@ -145,6 +154,7 @@ class Checker:
         for key, state in self._seen.workloads.items():
             kernel = self._kernel(key)
             name = key[1]
+            self.watched_s[name] += since_s if kernel is not None else 0
             wrong = kernel is not None and differ(state.desired, kernel)
             claims = state.sync_state is SyncState.SYNCHRONIZED and state.actual is not None
             if kernel is not None and claims and (wrong or differ(state.actual, kernel)):

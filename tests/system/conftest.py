@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from components.tools.cli.demo.private_podman import PrivatePodman, missing
-from tests.fixtures.podman import FaultyPodman
+from tests.fixtures.podman import FaultyPodman, MakeBox, boxes_on
 from tests.fixtures.podman import box as box
 from tests.fixtures.podman import own_podman as own_podman
 from tests.fixtures.podman import private_podman as private_podman
@@ -46,6 +46,29 @@ def module_podman() -> Iterator[PrivatePodman]:
     require(missing() is None, missing() or "")
     with FaultyPodman(Path(tempfile.mkdtemp(prefix="ps-podman-"))) as podman:
         yield podman
+
+
+@pytest.fixture
+def module_box(module_podman: PrivatePodman) -> Iterator[MakeBox]:
+    """As `box`, on the Podman of this file."""
+    with boxes_on(module_podman) as make:
+        yield make
+
+
+@pytest.fixture
+def own_box(own_podman: PrivatePodman) -> Iterator[MakeBox]:
+    """As `box`, on the Podman of this test."""
+    with boxes_on(own_podman) as make:
+        yield make
+
+
+@pytest.fixture(autouse=True)
+def one_system_for_each_podman(request: pytest.FixtureRequest) -> None:
+    """Two systems on one Podman count and scale the same containers, and so fail each other's tests by chance."""
+    uses_shared_podman = "private_podman" in request.fixturenames
+    assert "bench" in request.fixturenames or not uses_shared_podman, (
+        "the shared Podman belongs to the system `bench`; use own_podman and own_box, or module_podman and module_box"
+    )
 
 
 @pytest.fixture(autouse=True)

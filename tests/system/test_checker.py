@@ -1,6 +1,5 @@
 """The checker that stands beside each of these tests can turn red, and does so only for a viewer that lies."""
 
-import time
 from collections.abc import Iterator
 
 import pytest
@@ -11,17 +10,18 @@ from components.tools.overview.events import Level
 from components.tools.overview.newest import Key
 from schemas.limits import Limits
 from tests.fixtures.podman import Box, MakeBox
-from tests.system.bench import NODE, Bench, running
-from tests.system.checker import WELL_MAX_S, Checker, Findings
+from tests.speed import bound_s
+from tests.system.bench import NODE, Bench, eventually, running
+from tests.system.checker import EVERY_S, WELL_MAX_S, Checker
 
 SEEN_WITHIN_S = 20.0
 
 
 @pytest.fixture(scope="module")
-def reporting(private_podman: PrivatePodman) -> Iterator[Bench]:
+def reporting(module_podman: PrivatePodman) -> Iterator[Bench]:
     """One that tells of drift and leaves it: so what is desired stays out of force."""
     with running(
-        {"podman_url": private_podman.url, "sync_interval_s": 1}, resource_manager={"drift": "report"}
+        {"podman_url": module_podman.url, "sync_interval_s": 1}, resource_manager={"drift": "report"}
     ) as bench:
         yield bench
 
@@ -32,40 +32,49 @@ def foreign(bench: Bench, box: MakeBox) -> Box:
     bench.client.state(NODE, container.name, lambda body: "cpu_limit" in body["actual"])
     final = bench.client.final(bench.client.scale(NODE, container.name, target={"cpu_limit": 150}))
     assert final["outcome"] == "COMPLETED", str(final)
+    bench.client.state(
+        NODE, container.name, lambda b: (b["sync_state"], b["actual"]["cpu_limit"]) == ("SYNCHRONIZED", 150)
+    )
     return container
 
 
-def findings(checker: Checker, container: Box, seconds: float) -> Findings:
-    checker.take()
-    container.write_cpu(5_000)
-    time.sleep(seconds)
-    return checker.take()
+def await_looks(checker: Checker, container: Box, seconds: float) -> None:
+    """Wait until the checker has watched this container for so much longer. A busy machine delays its rounds."""
+    end = checker.watched_s[container.name] + seconds
+    eventually(lambda: checker.watched_s[container.name] >= end, "the checker watches", SEEN_WITHIN_S)
 
 
 def test_a_viewer_that_speaks_only_of_other_things_than_a_foreign_limit_is_found_out(
-    reporting: Bench, box: MakeBox
+    reporting: Bench, module_box: MakeBox
 ) -> None:
-    container = foreign(reporting, box)
+    container = foreign(reporting, module_box)
     told = [
         Need("another drifted", Level.BAD, f"drift_detected {NODE}/other", NODE, "other"),
         Need("it is slow", Level.WARN, f"degraded {NODE}/{container.name}", NODE, container.name),
         Need("scaling is paused", Level.WARN, "paused everywhere"),
     ]
     with Checker(reporting.port, lambda _seen, _now_ms: told) as lied_to:
-        time.sleep(0.5)
-        found = findings(lied_to, container, WELL_MAX_S + 2)
+        container.write_cpu(5_000)
+        eventually(lambda: lied_to.findings.too_long, "the lie is found out", SEEN_WITHIN_S)
+        found = lied_to.take()
 
     assert found.too_long == [container.name]
     assert container.name in str(found)
 
 
-def test_a_true_viewer_tells_of_it_in_time(reporting: Bench, box: MakeBox) -> None:
-    container = foreign(reporting, box)
+def test_a_true_viewer_tells_of_it_in_time(reporting: Bench, module_box: MakeBox) -> None:
+    container = foreign(reporting, module_box)
     with Checker(reporting.port) as beside:
-        time.sleep(0.5)
-        found = findings(beside, container, WELL_MAX_S + 2)
+        await_looks(beside, container, EVERY_S)
+        container.write_cpu(5_000)
+        reporting.client.state(NODE, container.name, lambda body: body["sync_state"] == "DRIFT_DETECTED")
+        await_looks(beside, container, 0.5)
+        until_told = beside.take()
+        await_looks(beside, container, WELL_MAX_S + 1)
+        afterwards = beside.take()
 
-    assert found.too_long == []
+    assert until_told.well_s[container.name] <= bound_s(WELL_MAX_S, busy_s=6)
+    assert afterwards.too_long == []
 
 
 class Elsewhere(Checker):
@@ -75,22 +84,22 @@ class Elsewhere(Checker):
         return Limits(cpu_limit=50, memory_limit=64)
 
 
-def test_how_long_a_state_claims_what_is_not_enforced_is_counted(reporting: Bench, box: MakeBox) -> None:
-    container = foreign(reporting, box)
+def test_how_long_a_state_claims_what_is_not_enforced_is_counted(reporting: Bench, module_box: MakeBox) -> None:
+    container = foreign(reporting, module_box)
     with Elsewhere(reporting.port) as beside:
-        time.sleep(1.5)
+        await_looks(beside, container, 1)
         found = beside.take()
 
     assert found.claimed_s[container.name] > 0.5
     assert f"({container.name} " in str(found)
 
 
-def test_nothing_is_found_where_what_is_desired_is_in_force(reporting: Bench, box: MakeBox) -> None:
-    container = foreign(reporting, box)
+def test_nothing_is_found_where_what_is_desired_is_in_force(reporting: Bench, module_box: MakeBox) -> None:
+    container = foreign(reporting, module_box)
     with Checker(reporting.port, lambda _seen, _now_ms: []) as beside:
-        time.sleep(0.5)
+        await_looks(beside, container, 0.5)
         beside.take()
-        time.sleep(1)
+        await_looks(beside, container, 1)
         found = beside.take()
 
     assert found.claimed_s[container.name] == 0

@@ -8,7 +8,7 @@ import pytest
 from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.fixtures.podman import Box, MakeBox
 from tests.speed import bound_s
-from tests.system.bench import NODE, Bench, running
+from tests.system.bench import NODE, Bench, eventually, running
 from tests.system.checker import EVERY_S
 from tests.system.foreign import Body
 
@@ -22,13 +22,6 @@ def managed(bench: Bench, container: Box, cpu: int = 300) -> Body:
     final = bench.client.final(bench.client.scale(NODE, container.name, target={"cpu_limit": cpu}))
     assert final["outcome"] == "COMPLETED", final
     return bench.client.state(NODE, container.name, lambda b: b["sync_state"] == "SYNCHRONIZED", since=since)
-
-
-def eventually(condition: Callable[[], bool], what: str, within_s: float = WITHIN_S) -> None:
-    end = time.monotonic() + within_s
-    while not condition():
-        assert time.monotonic() < end, what
-        time.sleep(0.05)
 
 
 def by_podman_update(container: Box) -> None:
@@ -74,9 +67,9 @@ def keeps_limits(container: Box, change: Callable[[Box], None]) -> bool:
 
 
 @pytest.fixture(scope="module")
-def ordinary(private_podman: PrivatePodman) -> Iterator[Bench]:
+def ordinary(module_podman: PrivatePodman) -> Iterator[Bench]:
     """All periods as a user has them who configures none."""
-    with running({"podman_url": private_podman.url, "metrics_interval_s": 1.0}) as bench:
+    with running({"podman_url": module_podman.url, "metrics_interval_s": 1.0}) as bench:
         yield bench
 
 
@@ -86,9 +79,9 @@ MENDED_WITHIN_S = bound_s(2.0, busy_s=10)
 
 @pytest.mark.parametrize("change", [by_podman_update, by_a_write_into_the_cgroup])
 def test_a_change_that_no_event_tells_of_is_found_and_mended_in_seconds(
-    ordinary: Bench, box: MakeBox, change: Callable[[Box], None]
+    ordinary: Bench, module_box: MakeBox, change: Callable[[Box], None]
 ) -> None:
-    container = box(cpus=0.2, memory_mib=64)
+    container = module_box(cpus=0.2, memory_mib=64)
     for _ in range(4):
         managed(ordinary, container)  # an action in between, or the next change would be a contest
         since, began = ordinary.client.mark(), time.monotonic()
@@ -104,9 +97,11 @@ def test_a_change_that_no_event_tells_of_is_found_and_mended_in_seconds(
 
 @pytest.mark.slow
 @pytest.mark.unequal("races its own writes against a dozen actions, each with a bound of its own")
-def test_a_limit_overwritten_during_an_action_is_seen_soon_after_it_ended(ordinary: Bench, box: MakeBox) -> None:
+def test_a_limit_overwritten_during_an_action_is_seen_soon_after_it_ended(
+    ordinary: Bench, module_box: MakeBox
+) -> None:
     """Whoever races an action with `podman update` may win; that its value is in force is told, and mended."""
-    container = box(cpus=0.2, memory_mib=64)
+    container = module_box(cpus=0.2, memory_mib=64)
     managed(ordinary, container)
     file, topic = container.directory("cpu") / "cpu.cfs_quota_us", f"resources/state/{NODE}/{container.name}"
     for number in range(12):
@@ -251,9 +246,9 @@ def test_who_changes_it_again_is_told_and_not_fought_until_somebody_decides(benc
 
 @pytest.mark.slow
 @pytest.mark.extended
-def test_a_second_writer_is_seen_for_as_long_as_it_writes(ordinary: Bench, box: MakeBox) -> None:
+def test_a_second_writer_is_seen_for_as_long_as_it_writes(ordinary: Bench, module_box: MakeBox) -> None:
     """Once a second its value was undone, and each look found all synchronized."""
-    container = box(cpus=0.2, memory_mib=64)
+    container = module_box(cpus=0.2, memory_mib=64)
     managed(ordinary, container)
     topic = f"resources/state/{NODE}/{container.name}"
     looks = []
@@ -276,17 +271,17 @@ def test_released_it_is_left_as_it_is_and_defended_no_more(bench: Bench, box: Ma
 
 
 @pytest.fixture(params=["report", "adopt"])
-def lenient(request: pytest.FixtureRequest, private_podman: PrivatePodman) -> Iterator[tuple[str, Bench]]:
+def lenient(request: pytest.FixtureRequest, own_podman: PrivatePodman) -> Iterator[tuple[str, Bench]]:
     with running(
-        {"podman_url": private_podman.url, "sync_interval_s": 1},
+        {"podman_url": own_podman.url, "sync_interval_s": 1},
         resource_manager={"drift": request.param, "absent_hold_s": 2},
     ) as bench:
         yield request.param, bench
 
 
-def test_drift_is_reported_or_adopted_as_configured(lenient: tuple[str, Bench], box: MakeBox) -> None:
+def test_drift_is_reported_or_adopted_as_configured(lenient: tuple[str, Bench], own_box: MakeBox) -> None:
     mode, bench = lenient
-    container = box(cpus=0.2, memory_mib=64)
+    container = own_box(cpus=0.2, memory_mib=64)
     before = managed(bench, container)
     since = bench.client.mark()
     by_a_write_into_the_cgroup(container)

@@ -16,16 +16,16 @@ LATE = "late-1"
 
 
 @pytest.fixture(scope="module")
-def own_bench(private_podman: PrivatePodman) -> Iterator[Bench]:
-    with running({"podman_url": private_podman.url}) as bench:
+def own_bench(module_podman: PrivatePodman) -> Iterator[Bench]:
+    with running({"podman_url": module_podman.url}) as bench:
         yield bench
 
 
 def test_an_action_as_soon_as_a_new_agent_is_connected_is_completed(
-    own_bench: Bench, box: MakeBox, private_podman: PrivatePodman, tmp_path: Path
+    own_bench: Bench, module_box: MakeBox, module_podman: PrivatePodman, tmp_path: Path
 ) -> None:
-    container = box(cpus=0.2, memory_mib=64)
-    agent = {"node": LATE, "podman_url": private_podman.url, "state_dir": str(tmp_path / "agent")}
+    container = module_box(cpus=0.2, memory_mib=64)
+    agent = {"node": LATE, "podman_url": module_podman.url, "state_dir": str(tmp_path / "agent")}
     body = {"broker": {"url": f"mqtt://127.0.0.1:{own_bench.port}"}, "node_agent": agent, "metrics": {"port": 0}}
     file = tmp_path / "late.toml"
     file.write_text(toml(body), encoding="utf-8")

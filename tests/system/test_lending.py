@@ -31,18 +31,18 @@ def until_quota(container: Box, quota: int, within_s: float) -> float:
 @pytest.mark.timeout(200)
 @pytest.mark.extended
 def test_a_full_node_lends_what_sleeps_and_gives_it_back(
-    private_podman: PrivatePodman, box: MakeBox, request: pytest.FixtureRequest
+    own_podman: PrivatePodman, own_box: MakeBox, request: pytest.FixtureRequest
 ) -> None:
     total = (os.cpu_count() or 1) * 1000
     with running(
-        {"podman_url": private_podman.url, "metrics_interval_s": 1},
+        {"podman_url": own_podman.url, "metrics_interval_s": 1},
         monitoring={"thresholds": [{"workload": "ecu-*", "latency_ms": 300, "cpu_percent": "off"}]},
         policy=[{"workload": "sleeper", "lend": True}, {"workload": "*"}],
         resource_manager={"reserved": {"cpu": "200m", "memory": "1Gi"}},
     ) as bench:
-        needs = box("ecu-needs", *BUSY, cpus=0.6, memory_mib=64)
-        sleeper = box("sleeper", *WAKES, cpus=(total - 1200) / 1000, memory_mib=64)
-        others = [box(cpus=0.2, memory_mib=64) for _ in range(2)]
+        needs = own_box("ecu-needs", *BUSY, cpus=0.6, memory_mib=64)
+        sleeper = own_box("sleeper", *WAKES, cpus=(total - 1200) / 1000, memory_mib=64)
+        others = [own_box(cpus=0.2, memory_mib=64) for _ in range(2)]
         before = sleeper.quota_and_period[0]
         bench.client.await_message(f"resources/capacity/{NODE}", lambda b: b["available"]["cpu"] == 0)
         time.sleep(WATCHED_S)
@@ -56,4 +56,4 @@ def test_a_full_node_lends_what_sleeps_and_gives_it_back(
         assert [other.quota_and_period[0] for other in others] == [20_000, 20_000]
         os.kill(sleeper.pid, signal.SIGUSR1)
         request.node.user_properties.append(("returned_s", until_quota(sleeper, before, PATIENCE_S)))
-        assert needs.quota_and_period[0] == 60_000
+        until_quota(needs, 60_000, PATIENCE_S)

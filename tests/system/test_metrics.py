@@ -1,7 +1,6 @@
 """What Prometheus sees of a running system: base units, and no series of what is gone."""
 
 import time
-from collections.abc import Callable
 
 import pytest
 
@@ -58,13 +57,6 @@ def test_nothing_measured_outlives_a_managed_container(bench: Bench, box: MakeBo
     state = bench.client.state(NODE, container.name, lambda b: b.get("reason") == reason, since=removed)
     assert (state["sync_state"], state.get("actual"), state["desired"]) == ("UNKNOWN", None, {"cpu_limit": 300})
     within(2.0, lambda: not any(bench.samples(name, **labels) for name in MEASURED))
-
-
-def within(seconds: float, condition: Callable[[], bool]) -> None:
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, f"not so within {seconds} s"
-        time.sleep(0.05)
 
 
 def test_the_room_of_what_nobody_asked_limits_for_is_free_when_it_is_gone(bench: Bench, box: MakeBox) -> None:

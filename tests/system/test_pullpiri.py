@@ -51,7 +51,7 @@ def test_its_model_is_scaled_by_hand_and_by_its_stress_metric(bench: Bench, box:
     told = bench.client.await_message(
         "perf/outcome", lambda b: b["workload_id"] == container.name and b["outcome"] == "COMPLETED", since=since
     )
-    assert container.quota_and_period == (30_000, 100_000), told
+    assert container.quota_and_period[0] >= 30_000, told  # the search may have taken its next step already
     assert not [b for b in bench.client.heard("deadletter/monitoring_server", since) if MODEL in b["topic"]]
 
 
@@ -116,7 +116,9 @@ def test_after_pause_and_release_its_scaler_is_the_owner(bench: Bench, box: Make
     container = box(cpus=0.2, memory_mib=64)
     scaled_by_us(bench, container)
     says(bench, "pause", "--workload", container.name)
+    released = bench.client.mark()
     says(bench, "release", container.name)
+    bench.client.state(NODE, container.name, lambda b: "desired" not in b, since=released)
     since = bench.client.mark()
 
     scaled_by_pullpiri(container)
@@ -129,9 +131,9 @@ def test_after_pause_and_release_its_scaler_is_the_owner(bench: Bench, box: Make
 
 
 @pytest.mark.slow
-def test_with_adopt_what_its_scaler_sets_is_desired(private_podman: PrivatePodman, box: MakeBox) -> None:
-    container = box(cpus=0.2, memory_mib=64)
-    with running({"podman_url": private_podman.url}, resource_manager={"drift": "adopt"}) as bench:
+def test_with_adopt_what_its_scaler_sets_is_desired(own_podman: PrivatePodman, own_box: MakeBox) -> None:
+    container = own_box(cpus=0.2, memory_mib=64)
+    with running({"podman_url": own_podman.url}, resource_manager={"drift": "adopt"}) as bench:
         scaled_by_us(bench, container)
         since = bench.client.mark()
 

@@ -24,7 +24,7 @@ BURSTS = (
 
 
 @pytest.fixture(scope="module")
-def client(private_podman: PrivatePodman, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ForeignClient]:
+def client(module_podman: PrivatePodman, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ForeignClient]:
     """The system with its defaults, and thresholds for some."""
     sections = {
         "monitoring": {
@@ -38,7 +38,7 @@ def client(private_podman: PrivatePodman, tmp_path_factory: pytest.TempPathFacto
     }
     folder = tmp_path_factory.mktemp("relief")
     with running_broker() as broker:
-        agent = {"podman_url": private_podman.url}
+        agent = {"podman_url": module_podman.url}
         with (
             Fleet(folder, f"mqtt://127.0.0.1:{broker.port}", agent, sections) as fleet,
             ForeignClient(broker.port) as client,
@@ -58,19 +58,19 @@ def until(box: Box, quota: int) -> float:
 
 
 def test_a_load_that_steps_up_has_eight_times_its_limit_within_seconds(
-    client: ForeignClient, box: MakeBox, private_podman: PrivatePodman
+    client: ForeignClient, module_box: MakeBox, module_podman: PrivatePodman
 ) -> None:
-    step = box("step-1", "sh", "-c", TWO_THREADS_LATER, cpus=0.05, memory_mib=64)
+    step = module_box("step-1", "sh", "-c", TWO_THREADS_LATER, cpus=0.05, memory_mib=64)
     client.state(NODE, step.name, lambda body: "actual" in body)
-    private_podman.command("exec", step.name, "/bin/busybox", "touch", "/go")
+    module_podman.command("exec", step.name, "/bin/busybox", "touch", "/go")
     until(step, 40_000)
     first = client.await_message("scaling/action", lambda body: body["workload_id"] == step.name)
     assert first["target"] == {"cpu_limit": 100}
 
 
-def test_a_burst_that_the_average_hides_is_seen_and_cured(client: ForeignClient, box: MakeBox) -> None:
+def test_a_burst_that_the_average_hides_is_seen_and_cured(client: ForeignClient, module_box: MakeBox) -> None:
     """The application is slow because the kernel throttles it, though it uses less than its limit."""
-    burst = box("burst-1", "sh", "-c", BURSTS, cpus=0.2, memory_mib=64)
+    burst = module_box("burst-1", "sh", "-c", BURSTS, cpus=0.2, memory_mib=64)
     ended = threading.Event()
 
     def app() -> None:
@@ -89,10 +89,10 @@ def test_a_burst_that_the_average_hides_is_seen_and_cured(client: ForeignClient,
 
 
 def test_a_container_whose_process_was_killed_for_want_of_memory_gets_more(
-    client: ForeignClient, box: MakeBox
+    client: ForeignClient, module_box: MakeBox
 ) -> None:
     script = "/bin/busybox sleep 3; /bin/busybox tail /dev/zero; /bin/busybox sleep 100"
-    grows = box("grows-1", "sh", "-c", script, memory_mib=32)
+    grows = module_box("grows-1", "sh", "-c", script, memory_mib=32)
     told = client.await_message("perf/degraded", lambda body: body["workload_id"] == grows.name)
     # Now and then a sample sees the memory fill up. The event then comes before the kill.
     seen_filling = told["usage"]["memory"] > 0.8 * told["limits"]["memory_limit"]
