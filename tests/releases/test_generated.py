@@ -1,4 +1,4 @@
-"""Setups that are drawn by a seed give what they gave under the last two releases, apart from listed differences."""
+"""Generated setups give what they gave under the last two releases, apart from listed differences."""
 
 import pytest
 

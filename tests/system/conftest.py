@@ -67,7 +67,7 @@ def one_system_for_each_podman(request: pytest.FixtureRequest) -> None:
     """Two systems on one Podman count and scale the same containers, and so fail each other's tests by chance."""
     uses_shared_podman = "private_podman" in request.fixturenames
     assert "bench" in request.fixturenames or not uses_shared_podman, (
-        "the shared Podman belongs to the system `bench`; use own_podman and own_box, or module_podman and module_box"
+        "the shared Podman belongs to `bench`; use own_podman and own_box, or module_podman and module_box"
     )
 
 

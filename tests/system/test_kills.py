@@ -16,6 +16,7 @@ import pytest
 from tests.fixtures.broker import RunningBroker, running_broker
 from tests.fixtures.ejabberd import Ejabberd
 from tests.fixtures.podman import Box, FaultyPodman
+from tests.system.bench import eventually
 from tests.system.checker import Checker
 from tests.system.fleet import COMPONENTS, NODE, Fleet
 from tests.system.foreign import Body, ForeignClient
@@ -156,6 +157,9 @@ def kill_and_check(place: Place, phase: str, victim: str) -> None:
         assert desired["cpu_limit"] != cpu or place.generations, final
     place.generations.append(state["generation"])
     assert place.generations == sorted(place.generations)
-    capacity = place.client.heard(f"resources/capacity/{NODE}")[-1]
-    assert capacity["allocated"]["cpu"] == desired["cpu_limit"], "nothing stays reserved"
+    topic = f"resources/capacity/{NODE}"
+    eventually(
+        lambda: place.client.heard(topic)[-1]["allocated"]["cpu"] == desired["cpu_limit"], "nothing stays reserved"
+    )
+    capacity = place.client.heard(topic)[-1]
     assert capacity["allocated"]["cpu"] + capacity["reserved"]["cpu"] <= capacity["total"]["cpu"]

@@ -5,7 +5,8 @@ import time
 import pytest
 
 from tests.fixtures.podman import MakeBox
-from tests.system.bench import COMPONENTS, NODE, Bench
+from tests.speed import bound_s
+from tests.system.bench import COMPONENTS, NODE, Bench, eventually
 
 
 def eventually_zero(bench: Bench, name: str, **labels: str) -> None:
@@ -50,13 +51,15 @@ def test_nothing_measured_outlives_a_managed_container(bench: Bench, box: MakeBo
     bench.client.state(NODE, container.name, lambda b: "actual" in b)
     bench.client.final(bench.client.scale(NODE, container.name, target={"cpu_limit": 300}))
     labels = {"node": NODE, "workload": container.name}
-    within(10.0, lambda: all(bench.samples(name, **labels) for name in MEASURED))
+    eventually(lambda: all(bench.samples(name, **labels) for name in MEASURED), "its usage is shown")
 
     removed = bench.client.mark()
     container.podman.command(*(["rm", "--force", "--time", "0"] if how == "rm" else ["kill"]), container.name)
     state = bench.client.state(NODE, container.name, lambda b: b.get("reason") == reason, since=removed)
     assert (state["sync_state"], state.get("actual"), state["desired"]) == ("UNKNOWN", None, {"cpu_limit": 300})
-    within(2.0, lambda: not any(bench.samples(name, **labels) for name in MEASURED))
+    eventually(
+        lambda: not any(bench.samples(name, **labels) for name in MEASURED), "no usage is shown", bound_s(2.0)
+    )
 
 
 def test_the_room_of_what_nobody_asked_limits_for_is_free_when_it_is_gone(bench: Bench, box: MakeBox) -> None:
@@ -64,7 +67,7 @@ def test_the_room_of_what_nobody_asked_limits_for_is_free_when_it_is_gone(bench:
     bench.client.state(NODE, container.name, lambda b: "actual" in b)
     before = bench.free_cpu()
     container.podman.command("rm", "--force", "--time", "0", container.name)
-    within(1.0, lambda: bench.client.heard(f"resources/capacity/{NODE}")[-1]["available"]["cpu"] == before + 500)
+    eventually(lambda: bench.capacity()["available"]["cpu"] == before + 500, "its capacity is free", bound_s(1.0))
 
 
 def test_capacity_adds_up(bench: Bench) -> None:

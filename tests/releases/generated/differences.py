@@ -98,6 +98,8 @@ NAMED_METRICS = (
     "a named metric beside a fast probe",
     "a named metric beside a broken probe",
     "a named metric beside a chosen one",
+    "only the metric shows the load",
+    "a topic beside a fast probe",
 )
 REDIRECTS_TO_NO_PAGE = tuple(
     f"a redirect to {where}" for where in ("a stream", "a large page", "a login", "HTTPS", "localhost", "itself")
@@ -158,7 +160,7 @@ ALLOWED = [
         "on a full node",
         where=lambda one: one.anybody_has("a lender that was helped once") and not one.is_calm,
     ),
-    corrected("0.4.0", "It ignored a slow named metric.", SAMPLED | NOTICED, *NAMED_METRICS),
+    corrected("0.4.0", "It ignored a slow named metric beside another source.", SAMPLED | NOTICED, *NAMED_METRICS),
     corrected(
         "0.4.0",
         "It took a redirect that leads to no page for a fault, or for no sample.",

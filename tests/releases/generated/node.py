@@ -47,6 +47,7 @@ STEP_S, LONG_STEP_S = 0.25, 1.0
 SETTLED_S = 15
 """So long after a change of the load, the clock goes on in long steps."""
 MEMORY = 256
+IN_MEMORY = "/dev/shm"  # noqa: S108 - a private folder is made there, so that no commit waits for a disk
 
 
 def now():
@@ -197,7 +198,7 @@ class Node:
 def play(setups):
     """For each setup, what is seen at the end of each phase."""
     logging.disable(logging.WARNING)
-    in_memory = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
+    in_memory = IN_MEMORY if os.access(IN_MEMORY, os.W_OK) else None
     seen = []
     for setup in setups:
         CLOCK.seconds = 1000.0

@@ -19,7 +19,9 @@ KINDS_IN_TURN = 2
 
 def draw(seed):
     rng = random.Random(seed)
-    cpu, phases, workloads = _full_node(rng) if seed % 3 == 2 else _node_with_room(rng, seed - seed // 3)
+    cpu, phases, workloads = (
+        _full_node(rng, seed // 3) if seed % 3 == 2 else _node_with_room(rng, seed - seed // 3)
+    )
 
     def entries(kind):
         return [{"workload": one.name, **entry} for one in workloads for entry in getattr(one, kind)]
@@ -65,6 +67,8 @@ def _rule(rng, one, label, value):
 
 
 def _node_with_room(rng, turn):
+    """In its first turn, each kind of source has a plain peak, and no rule that could hide a difference."""
+    first_round = KINDS_IN_TURN * turn < len(SOURCES)
     phases = [{"seconds": seconds} for seconds in (PEAK_S, PEAK_S, CALM_S)]
     kinds = [list(SOURCES)[(KINDS_IN_TURN * turn + step) % len(SOURCES)] for step in range(KINDS_IN_TURN)]
     kinds += rng.choices(list(SOURCES), k=2)
@@ -72,7 +76,8 @@ def _node_with_room(rng, turn):
     for one, kind in zip(workloads, kinds, strict=False):
         one.traits.append(kind)
         peak = round(one.cpu * rng.choice((1.3, 1.8)))
-        one.needs = rng.choice(([IDLE, peak, IDLE], [IDLE, peak, IDLE], [peak, peak, IDLE], [IDLE, IDLE, peak]))
+        loads = [IDLE, peak, IDLE], [peak, peak, IDLE], [IDLE, IDLE, peak]
+        one.needs = loads[0] if first_round and one in workloads[:KINDS_IN_TURN] else rng.choice(loads)
         SOURCES[kind](rng, one)
         _watch(rng, one)
     for one in workloads[KINDS_IN_TURN:-1]:
@@ -83,7 +88,7 @@ def _node_with_room(rng, turn):
             one.traits.append("capped while parking")
             one.policies.append({"mode": "parking", "max": {"cpu": f"{one.cpu}m"}})
             rng.choice(phases)["mode"] = "parking"
-    _job(rng, workloads[-1], len(phases), classes=KINDS_IN_TURN * turn >= len(SOURCES))
+    _job(rng, workloads[-1], len(phases), classes=not first_round)
     return 16_000, phases, workloads
 
 
@@ -104,9 +109,17 @@ def _job(rng, one, phases, *, classes):
         _rule(rng, one, "class", rng.choice(("service", "background")))
 
 
-def _full_node(rng):
-    """Of 1800m for containers, at most 400m are free. The owner of the most has a peak first, or none."""
-    phases = [{"seconds": seconds} for seconds in (3, PEAK_S, rng.choice((75, LONG_CALM_S)), PEAK_S, CALM_S)]
+def _full_node(rng, turn):
+    """Of 1800m for containers, at most 400m are free. The largest container may have a peak, and then another has.
+
+    Chance seldom draws all that a loan after a peak needs, so every fourth turn has it.
+    """
+
+    def chance(share):
+        """The answer that leads towards that loan is the likelier one."""
+        return share > 0.5 if turn % 4 == 0 else rng.random() < share
+
+    phases = [{"seconds": seconds} for seconds in (3, PEAK_S, LONG_CALM_S if chance(0.6) else 75, PEAK_S, CALM_S)]
     large, small, third = workloads = [
         _workload(n, cpu) for n, cpu in enumerate((800, 300, rng.choice((300, 500))))
     ]
@@ -114,21 +127,21 @@ def _full_node(rng):
         own_samples(rng, one)
         one.traits += ["its own samples"]
         _watch(rng, one)
-    had_peak = rng.random() < 0.7
+    had_peak = chance(0.7)
     large.needs = [IDLE, 900 if had_peak else IDLE, IDLE, IDLE, rng.choice((IDLE, 700))]
-    small.needs = [IDLE, IDLE, IDLE, rng.choice((450, 1000, 1000)), IDLE]
-    if rng.random() < 0.7:
+    small.needs = [IDLE, IDLE, IDLE, 1000 if chance(0.7) else 450, IDLE]
+    if chance(0.7):
         _rule(rng, large, "lend", True)
         large.traits += ["a lender that was helped once"] * had_peak
-    if rng.random() < 0.8:
-        _rule(rng, small, "priority", rng.choice((100, 100, 50, 10)))
-    if rng.random() < 0.2:
+    if chance(0.8):
+        _rule(rng, small, "priority", 100 if chance(0.6) else rng.choice((50, 10)))
+    if chance(0.3):
         _rule(rng, large, *rng.choice((("reclaim", False), ("priority", 90), ("observe", True))))
-    if rng.random() < 0.5:
+    if chance(0.5):
         _job(rng, third, len(phases), classes=True)
     else:
         third.needs = [IDLE] * len(phases)
-    earlier_default = rng.random() < 0.25
+    earlier_default = chance(0.25)
     for one in workloads:
         one.traits.append("on a full node")
         if earlier_default:

@@ -71,8 +71,9 @@ def https_probe(_rng, one):
 
 
 def https_probe_under_load(rng, one):
-    """The container is throttled from its start, so the very first handshake stalls."""
+    """The container is throttled from its start and may not be raised, so the very first handshake stalls."""
     https_probe(rng, one)
+    one.labels["cpu-max"] = f"{one.cpu}m"
     one.needs = [round(one.cpu * 1.8)] * 2 + [IDLE]
 
 
@@ -90,9 +91,20 @@ def named_metric(rng, one):
 
 
 def named_beside_probe(rng, one, status=200):
+    """The file names the metric, and a label names the probe."""
     one.offer("frame_time_ms", "gauge")
+    one.read(rng, "prometheus", "/metrics", in_file=True, metric="frame_time_ms")
+    one.page("/health", status=status)
+    one.labels["probe"] = f":{one.server['port']}/health"
+
+
+def named_and_probe(rng, one):
+    """Either may stand in the file or in a label, and either may be the one that shows the load."""
+    slow = rng.choice(("probe", "metric"))
+    one.traits.append(f"only the {slow} shows the load")
+    one.offer("frame_time_ms", "gauge", follows=slow == "metric")
     one.read(rng, "prometheus", "/metrics", metric="frame_time_ms")
-    probe(rng, one, follows=False, status=status)
+    probe(rng, one, follows=slow == "probe")
 
 
 def named_beside_chosen(rng, one):
@@ -159,6 +171,7 @@ SOURCES = {
     "a named metric beside a fast probe": named_beside_probe,
     "a named metric beside a broken probe": lambda rng, one: named_beside_probe(rng, one, status=404),
     "a named metric beside a chosen one": named_beside_chosen,
+    "a named metric and a probe": named_and_probe,
     "pauses beside a probe": pauses_beside_probe,
     "a probe and an endpoint": probe_and_endpoint,
     "an excluded route": lambda rng, one: exclusion(rng, one, "/health", route="/health"),
