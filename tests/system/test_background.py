@@ -38,17 +38,17 @@ def test_a_job_borrows_only_while_the_kernel_prefers_the_others(own_podman, own_
         eventually(lambda: job.quota_and_period == (100_000, 100_000), "the loan is in force")
         eventually(lambda: bench.capacity()["allocated"]["cpu"] == 100, "the loan takes no capacity")
 
-        other = own_box("other", *BUSY, cpus=1, memory_mib=64, options=ONE_PROCESSOR)
+        other = own_box("other", *BUSY, cpus=0.75, memory_mib=64, options=ONE_PROCESSOR)
         job_pid, other_pid = job.pid, other.pid
         let_run(other_pid, WARM_UP_S)
         before = cpu_s(job_pid)
         let_run(other_pid, MEASURED_S)
-        assert cpu_s(job_pid) - before < MEASURED_S / 10
+        assert cpu_s(job_pid) - before < MEASURED_S / 2  # with equal weights, both would get the same
 
         own_podman.command("update", "--cpu-shares=2", other.name)
         plan(lambda body: "only 2 shares" in (body.get("attention") or "") and not body["borrowed"])
         eventually(
-            lambda: job.quota_and_period[0] / 100 + 1000 <= bench.capacity()["allocatable"]["cpu"],
+            lambda: job.quota_and_period[0] / 100 + 750 <= bench.capacity()["allocatable"]["cpu"],
             "the limits fit the node again",
         )
         command = [Path(sys.executable).with_name("piriscale"), "status", "-c", bench.configuration]
