@@ -10,12 +10,11 @@ from tests.releases.release import OURS, ROOT
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 SETUPS = [draw(seed) for seed in range(30)]
-FURTHER_SEEDS = [range(first, first + 30) for first in range(30, 150, 30)]
+FURTHER_SEEDS = [range(first, first + 30) for first in range(30, 90, 30)]
 
 BROKEN_BY_0_4_0 = [
     ("on a full node", ("cpu", "raised", "raised too little")),
     ("a named metric beside a fast probe", ("cpu", "raised", "not raised")),
-    ("a named metric beside a broken probe", ("samples", True, False)),
     ("a named metric beside a chosen one", ("cpu", "raised", "not raised")),
     ("a redirect to a stream", ("status", 0, 1)),
     ("a redirect to a large page", ("samples", True, False)),

@@ -154,11 +154,24 @@ ALLOWED = [
         where=had_a_peak,
     ),
     corrected(
+        "0.3.0",
+        "It never asked a probe beside a named metric, so `status` did not report that the probe is broken.",
+        NOW_TOLD,
+        "a named metric beside a broken probe",
+    ),
+    corrected(
         "0.4.0",
         "A lender with headroom lent nothing.",
         RAISED_ENOUGH | NOW_WELL,
         "on a full node",
         where=lambda one: one.anybody_has("a lender that was helped once") and not one.is_calm,
+    ),
+    corrected(
+        "0.4.0",
+        "A lender did not get its headroom back after another service's peak.",
+        RAISED,
+        "a lender that was helped once",
+        where=lambda one: one.is_calm,
     ),
     corrected("0.4.0", "It ignored a slow named metric beside another source.", SAMPLED | NOTICED, *NAMED_METRICS),
     corrected(
