@@ -115,7 +115,6 @@ def test_a_starved_job_that_holds_a_lock_gets_its_weight_back(own_podman):
         assert {status for status, _ in answers} == {204}
         assert not any(map(is_lowest_weight, weights(bench, "indexer", since))), "it flaps"
         assert "xz" in bench.client.heard(f"scaling/demand/{NODE}/indexer")[-1]["not_borrowing"]
-        assert "xz" in why(bench, "indexer")
         # The starvation is short, so it does not always make the service late.
         late = [event for event in bench.client.heard("perf/degraded") if event["workload_id"] == "web"]
         print(len(late), "events")

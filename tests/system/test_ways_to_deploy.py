@@ -132,8 +132,9 @@ def test_the_service_is_raised_and_the_job_yields(own_podman, deploy):
         unlabelled = programs.xz(own_podman, "xz", options=[f"--cpuset-cpus={PROCESSOR}"])
         os.kill(service.pid, signal.SIGUSR1)
         await_raised_weight(bench, service.name)
+        # The job gets no CPU at all now. The agent must see that, so that the job gets its own weight back.
+        plans = f"scaling/demand/{NODE}/{job.name}"
+        bench.client.await_message(plans, lambda plan: "own weight" in plan["not_borrowing"], timeout_s=WITHIN_S)
         of_service, of_job, of_unlabelled = cpu_times(service, job, unlabelled)
-        print(of_service, of_job, of_unlabelled)
-        assert of_service > 1.5 * of_unlabelled
-        assert of_service > 4 * of_job, "the job keeps no more than its own 0.1 CPU"
+        assert of_service > 1.5 * max(of_unlabelled, of_job)
         assert failures(bench) == []

@@ -2,6 +2,7 @@
 
 Limits are read again only after they were written. Nothing else is read while the CPU counter stands still: a
 container that did not run was neither throttled nor killed, and took no memory.
+The exception is a container with the lowest weight, which may stand still because it gets no CPU at all.
 """
 
 import os
@@ -20,7 +21,7 @@ from components.node_agent.podman.cgroup.runqueue import RunQueue
 from components.node_agent.podman.cgroup.units import UNIT_LIMITS, WEIGHT, UnitCounters, unit_of
 from components.node_agent.podman.cgroup.watches import Watches
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Enforced, QuickReading
-from schemas.limits import ROOMS, Limits, parse_cpuset
+from schemas.limits import ROOMS, Limits, is_lowest_weight, parse_cpuset
 from schemas.node import CGROUP_PATH_MAX, CpuPlace, Parent
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
@@ -80,7 +81,7 @@ class RunReader:
     def unchanged(self) -> Enforced | None:
         """The last reading, if it still holds. Reads one file."""
         with self._lock:
-            if self._last is None or not self.watch.quiet:
+            if self._last is None or not self.watch.quiet or is_lowest_weight(self._last.limits.cpu_shares):
                 return None
             if self._last_counter is None or self._counter() != self._last_counter:
                 return None
@@ -131,7 +132,7 @@ class RunReader:
             counters = self._unit.add_to(counters)
         waited_us = counters.cpu_pressure_us
         if waited_us is None and self._queue is not None:
-            waited_us = self._queue.waited_us(now)
+            waited_us = self._queue.waited_us(now, may_starve=is_lowest_weight(seen.limits.cpu_shares))
         left = most is not None and use.reclaimable >= CACHE_LEFT * most * BYTES_PER_MIB
         fill = round(100 * (use.used + use.reclaimable) / (most * BYTES_PER_MIB)) if most else None
         return replace(

@@ -41,6 +41,18 @@ def test_many_tasks_cannot_wait_longer_than_time_passes(waited):
     assert waited(2, {1: 0.9, 2: 0.9, 3: 0.9}) == 1
 
 
+@pytest.mark.parametrize(("state", "totals"), [("R", [0, 1, 2, 2.5]), ("S", [0, 0, 0, 1])])
+def test_a_starved_task_counts_as_waiting_before_it_gets_a_cpu_and_not_again_afterwards(tmp_path, state, totals):
+    queue, found = RunQueue(str(tmp_path), str(tmp_path / "tasks")), []
+    (tmp_path / "tasks").write_text("1\n")
+    (tmp_path / "1").mkdir()
+    (tmp_path / "1/stat").write_text(f"1 (a) S b) {state} 0\n")
+    for now, counters in enumerate(["5 0 7", "5 0 7", "5 0 7", "9 2500000000 8"]):
+        (tmp_path / "1/schedstat").write_text(counters)
+        found.append(queue.waited_us(now, may_starve=True) / 1e6)
+    assert found == totals
+
+
 def test_a_kernel_that_does_not_count_gives_no_value(waited):
     assert waited(1, {1: None}) is None
 
