@@ -64,11 +64,11 @@ def test_a_job_borrows_what_is_idle(owner):
 
 
 def test_the_service_gets_the_processor_when_it_wants_it(owner):
-    """The busy service starves the jobs, so they get their own weight back. The service's raise outweighs that."""
+    """The capped job is starved, so it gets its own 200m back. The job without a limit keeps yielding."""
     only_busy(owner, *QUADLETS)
     owner.until("test $(cat /sys/fs/cgroup/system.slice/navigation.service/cpu.weight) -gt 150")
     found = shares(owner)
-    assert found["navigation"] > 1.5 * max(found["free-job"], found["capped-job"])
+    assert found["navigation"] > 0.7 and found["free-job"] < 0.1
 
 
 def test_without_its_label_a_job_has_its_own_limit_and_weight_again(owner):
