@@ -202,7 +202,9 @@ def oom_kill_beside_another_cause(play):
     else:
         play.service().load = play.rng.uniform(1.2, 2.5)
         second = "also: "
-    play.until(lambda: (plan := play.plan("web")) and any(one.limit for one in plan.diagnoses or ()), 20)
+    for _ in play.run(20):  # the play without raises may never diagnose the second cause
+        if (plan := play.plan("web")) and any(one.limit for one in plan.diagnoses or ()):
+            break
     play.wait(play.rng.uniform(0, 0.3))
     play.kill()
     play.wait(15)
