@@ -182,3 +182,10 @@ def test_a_full_dev_shm_of_the_default_size_is_noted(shared, noted):
     use = ContainerUse(workload_id="web", usage=Amount(memory=shared + 5), memory_shared=shared)
     seen = picture([*well(NODE), workload("web"), health(), ContainerMetrics(node=NODE, containers=[use])])
     assert ("--shm-size" in str(answer((NODE, "web"), seen, None).lines)) is noted
+
+
+def test_a_background_job_that_does_not_borrow_is_told_why():
+    job = workload("job").model_copy(update={"policy": OwnPolicy(workload_class="background")})
+    seen = picture([*well(NODE), job, demand(name="job", not_borrowing="xz starved it")])
+    lines = dict(answer((NODE, "job"), seen, None).lines)
+    assert (lines["cause"], "yields" in lines["you can"]) == ("xz starved it", False)

@@ -80,7 +80,7 @@ def _fitting_label(own: OwnPolicy) -> Remedy:
     if own.probe or own.prometheus:
         return Remedy("its source lacks a threshold; create it with yours", "--label piriscale.latency-ms=300")
     if own.workload_class:
-        return Remedy("it yields to everybody; if somebody waits for it, create it with", _SERVICE)
+        return Remedy("it is a background job; if somebody waits for it, create it with", _SERVICE)
     return Remedy(
         "if it can wait, use piriscale.class=background; if somebody waits for it, create it with", _SERVICE
     )

@@ -29,6 +29,7 @@ from schemas.allocation import WorkloadDemand
 from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerUse
 from schemas.performance import WatchedBy
+from schemas.wording import for_people
 
 _WITHOUT_THRESHOLD: Final[dict[str | None, str]] = {
     WatchedBy.USE: "it is watched by its use alone, as a job, so it gets no weight and no headroom",
@@ -142,6 +143,8 @@ def _without_metric(overview: Overview, key: Key, sample: ContainerUse | None, n
         metric = ("metric", "late when its limit throttles it, it waits for a processor, or its memory runs out")
         return Answer(key, f"{who} is a service that the kernel does not hold back", [metric, *notes])
     cause = _WITHOUT_THRESHOLD.get(watched_by, "no threshold, so piriscale cannot see whether it is late")
+    if key in overview.demands and (reason := overview.demands[key].not_borrowing):
+        cause = for_people(reason)
     remedy, *others = remedies_for_unwatched(key[1], overview.workloads[key].policy)
     lines = [("cause", listed(hindrance_of(sample) if sample else "", cause)), *notes, *advise(remedy)]
     lines += (line for other in others for line in advise(other, "or"))
