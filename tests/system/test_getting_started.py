@@ -33,7 +33,8 @@ STEPS = {
     "recommend": "1",
     "scale": "1",
     "message": "web_cpu == 250",
-    "switch on": "web_cpu > 250 && job_cpu > 100",
+    "switch on": "web_cpu > 250",
+    "borrow": "job_cpu > 100 && job_weight <= 2",
     "preallocate": "web_memory == 256",
     "undo": "1",
     "remove": None,
@@ -75,8 +76,9 @@ def test_each_step_has_its_effect_in_the_kernel_and_the_last_one_undoes_them(tmp
     assert web["observe"] == web["recommend"] == job["observe"] == job["message"] == created
     assert (web["scale"].cpu, web["message"].cpu) == (200, 250)
     assert web["switch on"].cpu > 250
-    assert job["switch on"].cpu > 100
-    assert job["switch on"].weight <= 2
+    assert job["switch on"] == created
+    assert job["borrow"].cpu > 100
+    assert job["borrow"].weight <= 2
     assert (web["preallocate"].memory, job["preallocate"].memory) == (256, 64)
     assert (web["undo"], job["undo"]) == (created._replace(cpu=250), created)
     assert "paused" not in afterwards
