@@ -89,7 +89,7 @@ def _why_not_first(other: WorkloadRecord, place: CpuPlace) -> str | None:
     if depth < len(ours) and not is_lowest_weight(next(iter(place.shares[depth:]), None)):
         return (
             f"its weight counts only inside {place.path}, and {other.name} runs outside; run the job in a pod "
-            "of its own or in none, and in the same slice as the services"
+            "of its own or in none (podman-compose --in-pod=false), and in the same slice as the services"
         )
     weight = next(iter(there.shares[depth:]), other.in_force.cpu_shares) or 0
     if weight < OUTWEIGHS_FROM:
