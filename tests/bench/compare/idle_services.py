@@ -64,7 +64,9 @@ def play(plan):
             result.add(AFTERWARDS, "", messages.scalings(began, ended))
             result.add(UP, "", 100 * (last - first) / (ended - began))
             if result.contender.preallocates:
-                result.add(RAISED, "", sum(box.memory > CREATED_MIB << 20 for box in boxes))
+                result.add(RAISED, "", raised := sum(box.memory > CREATED_MIB << 20 for box in boxes))
+                if raised < SERVICES:
+                    result.wrong.append(f"only {raised} of {SERVICES} services got preallocated memory")
             result.events = [(at, text) for at, text in messages.events(began) if at >= 0]
             yield result
 

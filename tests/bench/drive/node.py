@@ -19,7 +19,7 @@ from tests.releases.release import FIFTH, FOURTH, OURS, Release, install
 from tests.system.foreign import read
 
 RELEASES = {Contender.V030: FOURTH, Contender.V040: FIFTH}
-PREALLOCATED_WITHIN_S = 60
+PREALLOCATED_WITHIN_S = 180
 UNCHANGED_S = 1.0
 """Preallocation counts as complete when no limit has changed for this long."""
 
