@@ -19,7 +19,6 @@ from tests.fixtures import programs
 from tests.fixtures.podman import Box
 from tests.requirements import require
 from tests.system.bench import NODE, running
-from tests.system.test_background import cpu_ns
 
 PROCESSOR = min(os.sched_getaffinity(0))
 PINNED = ("/bin/busybox", "taskset", "-c", str(PROCESSOR))
@@ -102,6 +101,10 @@ def await_raised_weight(bench, service):
         return state["desired"]["cpu_shares"] > 3000 and state["sync_state"] == "SYNCHRONIZED"
 
     bench.client.await_message(f"resources/state/{NODE}/{service}", raised, timeout_s=WITHIN_S)
+
+
+def cpu_ns(pid):
+    return int(Path(f"/proc/{pid}/schedstat").read_text(encoding="ascii").split()[0])
 
 
 def cpu_times(*boxes):
