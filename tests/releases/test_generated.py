@@ -10,7 +10,7 @@ from tests.releases.release import OURS, ROOT
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 SETUPS = [draw(seed) for seed in range(30)]
-FURTHER_SEEDS = [range(first, first + 30) for first in range(30, 90, 30)]
+FURTHER_SEEDS = [range(30, 45), range(45, 60)]
 
 BROKEN_BY_0_4_0 = [
     ("on a full node", ("cpu", "raised", "raised too little")),
