@@ -50,6 +50,15 @@ def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
         return Share()
     active = [row for row in rows if row.counts]
     unset = [name for name in ROOMS if record.in_force.number(name) is None]
+    taken = tuple(map(max, zip(*_possible_amounts(record, active, unset), strict=True)))
+    unlimited = record.running and record.actual is not None and bool(unset or record.unlimited)
+    asked = (record.in_force, record.desired or Limits(), *(row.target for row in active))
+    cpu_by_use = unlimited and all(limits.cpu_limit is None for limits in asked)
+    return Share(taken, unlimited, record.parents if any(taken) else (), cpu_by_use)
+
+
+def _possible_amounts(record: WorkloadRecord, active: Sequence[ActionRow], unset: Sequence[str]) -> list[Numbers]:
+    """The amounts that a workload has, may get, or may return to. `unset` names the limits that it lacks."""
     sources: list[Numbers] = [_NOTHING]
     # A container that does not run keeps its capacity only if somebody asks for limits.
     if record.managed or record.running or (active and record.awaits_start):
@@ -64,12 +73,8 @@ def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
     if (baseline := record.borrows_above) is not None:
         granted = (row.target.cpu_limit or 0 for row in active if not row.action_id.startswith(LOAN))
         most = max((baseline, *granted))
-        sources = [_with_cpu_at_most(one, most) for one in sources]
-    taken = tuple(map(max, zip(*sources, strict=True)))
-    unlimited = record.running and record.actual is not None and bool(unset or record.unlimited)
-    asked = (record.in_force, record.desired or Limits(), *(row.target for row in active))
-    cpu_by_use = unlimited and all(limits.cpu_limit is None for limits in asked)
-    return Share(taken, unlimited, record.parents if any(taken) else (), cpu_by_use)
+        return [_with_cpu_at_most(one, most) for one in sources]
+    return sources
 
 
 def without_outranked_use(shares: Mapping[str, Share], priority_of: Callable[[str], int]) -> Iterable[Share]:
