@@ -127,7 +127,9 @@ class PolicyManager(Durable):
         if event is not None and work.change.begins:  # send the action now, and the plan at the next tick
             self.state.changed.add(name)
             return work.out
-        return [*work.out, *(retained(node, plans, now.epoch_ms) if node and informed else ())]
+        published = [*retained(node, plans, now.epoch_ms)] if node and informed else []
+        self.state.sizing.follow(node.demands.values() if node else ())
+        return [*work.out, *published]
 
     def due(self, now: Instant) -> Iterator[Output]:
         """Reconcile the nodes whose inputs changed.
@@ -138,7 +140,8 @@ class PolicyManager(Durable):
             self._chore_at = now.monotonic + CHORE_S
             self.state.changed |= self._active - self._sampled
             self._sampled.clear()
-            yield from self.state.sizing.tick(now)
+            if now.monotonic >= self._informed_at + CHORE_S:  # by then a first plan has found the baselines
+                yield from self.state.sizing.tick(now)
             self._write_pending(now)
         elif self.problem is not None:
             return

@@ -33,7 +33,7 @@ AGAIN_WITHIN_S: Final = 60.0
 """A limit is contested if somebody changes it again within this time after a correction."""
 OFTEN_S: Final = 3600.0
 """Replaces AGAIN_WITHIN_S from the second correction in a row on."""
-QUIET_S: Final = 300.0
+CONTEST_OVER_S: Final = 300.0
 """The desired limits are restored once the other party has changed nothing for this long."""
 _HEALED_BY_A_REPORT: Final = frozenset({Reason.NODE_UNAVAILABLE, Reason.QUERY_FAILED})
 
@@ -68,7 +68,7 @@ def retry_due(work: UnitOfWork) -> None:
         record = work.ledger.workloads.get(key)
         if record is None or not record.managed or (contest.seen is None and now >= contest.at + OFTEN_S):
             del work.live.contests[key]
-        elif contest.seen is not None and now >= contest.changed_at + QUIET_S:
+        elif contest.seen is not None and now >= contest.changed_at + CONTEST_OVER_S:
             check_drift(work, record, ReconcileCause.PERIODIC)
     for key in list(work.ledger.active):
         _check_drift_of(work, key, ReconcileCause.ROLLBACK)
@@ -228,7 +228,7 @@ def _update_contest(
     seen = record.in_force.only(set(record.desired_limits.by_name))
     if seen != contest.seen:
         contest = replace(contest, seen=seen, changed_at=contest.changed_at if contest.seen == Limits() else now)
-    elif now >= contest.changed_at + QUIET_S:
+    elif now >= contest.changed_at + CONTEST_OVER_S:
         del work.live.contests[record.key]
         return None
     work.live.contests[record.key] = contest
@@ -245,7 +245,8 @@ def _report_contest(
     text = difference(record.desired_limits, record.in_force, wrong or sorted(record.desired_limits.by_name))
     message = (
         f"{text}; somebody else changed it again after it was corrected ({contest.known}). "
-        f"piriscale stops correcting it until it is unchanged for {QUIET_S / 60:g} minutes. Either stop the other "
+        f"piriscale stops correcting it until it is unchanged for {CONTEST_OVER_S / 60:g} minutes. "
+        "Either stop the other "
         f"program and run `piriscale own {record.name}`, or run `piriscale release {record.name}`"
     )
     return work.save(replace(record, reason=Reason.CONTESTED, message=message))

@@ -78,10 +78,10 @@ def _prepare() -> None:
     _replace(outbox, os=SimpleNamespace(urandom=lambda _size: bytes.fromhex(f"{next(numbers):032d}")))
     _replace(dispatch, _decode=once, about=lambda **_: _NO_CONTEXT)
     _replace(status, version=lambda: "simulated")
-    _replace(drift, AGAIN_WITHIN_S=CONTEST_S[0], QUIET_S=CONTEST_S[1])
+    _replace(drift, AGAIN_WITHIN_S=CONTEST_S[0], CONTEST_OVER_S=CONTEST_S[1])
     _replace(meters, REMEMBERED_S=LENT_AFTER_S)
     # Nothing here falls short between two usual looks.
-    _replace(sampling, REMEMBERED_S=LENT_AFTER_S, FAST_S=1.0, USUAL_MAX_S=0.0)
+    _replace(sampling, REMEMBERED_S=LENT_AFTER_S, FAST_PERIOD_S=1.0, USUAL_MAX_S=0.0)
 
 
 def _replace(module: ModuleType, **names: object) -> None:

@@ -43,7 +43,7 @@ ASLEEP_CHECK_S: Final = 0.35
 
 If all sleep, the regular sample counts as a check, so two more each second are enough.
 """
-FAST_S: Final = 0.1
+FAST_PERIOD_S: Final = 0.1
 USUAL_MAX_S: Final = 10.0
 """A metrics interval longer than this turns fast sampling off."""
 
@@ -152,7 +152,7 @@ class Sampler:
 
     @property
     def _samples_between(self) -> bool:
-        return FAST_S < self._interval_s <= USUAL_MAX_S and bool(self._limited or self._fast)
+        return FAST_PERIOD_S < self._interval_s <= USUAL_MAX_S and bool(self._limited or self._fast)
 
     def tick(self, now: Instant) -> list[Output]:
         """Begin what is due."""
@@ -221,7 +221,7 @@ class Sampler:
         sample, check = bool(self._fast) and now.monotonic >= self._sample_at, now.monotonic >= self._check_at
         if not self._between.due(now) or not (sample or check):
             return []
-        self._sample_at = next_period(self._sample_at, now, FAST_S) if sample else self._sample_at
+        self._sample_at = next_period(self._sample_at, now, FAST_PERIOD_S) if sample else self._sample_at
         checked, fills = self._to_check(now.monotonic) if check else (), self._memory.keys()
         fast = self._fast if sample else ()
 
@@ -241,7 +241,7 @@ class Sampler:
             half_full = memory is not None and 2 * memory.used >= memory.limit
             awake = last is None or at - last.ran_at < ASLEEP_S or half_full or self._observed(one)
             self._all_sleep &= not awake
-            if awake or (last is not None and at - last.at > ASLEEP_CHECK_S - FAST_S):
+            if awake or (last is not None and at - last.at > ASLEEP_CHECK_S - FAST_PERIOD_S):
                 due.append(one)
         self._check_at = at + (ASLEEP_CHECK_S if self._all_sleep else CHECK_S)
         return due
@@ -329,7 +329,7 @@ class Bursts:
         """Begin when due."""
         if not self._lenders or not self._poller.due(now):
             return []
-        self._poller.due_at = next_period(self._poller.due_at, now, FAST_S)
+        self._poller.due_at = next_period(self._poller.due_at, now, FAST_PERIOD_S)
         return self._poller.poll(partial(self._read_cpu_times, self._lenders), self._record)
 
     def _read_cpu_times(self, lenders: tuple[Container, ...]) -> tuple[float, Mapping[tuple[str, int], int]]:
@@ -342,7 +342,7 @@ class Bursts:
         for run, cpu_time_us in times.items():
             known = self._seen.get(run)
             if known is None or 0 < cpu_time_us < known.meter.cpu_time_us:
-                known = self._seen[run] = _Burst(at, _BurstMeter(FAST_S))
+                known = self._seen[run] = _Burst(at, _BurstMeter(FAST_PERIOD_S))
             if (millicores := known.meter.measure(cpu_time_us, at)) is not None:
                 known.most = known.highest.add(millicores, at)
         return []
