@@ -210,3 +210,22 @@ def test_a_loan_of_which_no_record_is_left_does_not_become_a_baseline(queues):
     car.serve("web", 200, load=0.5)
     car.until(lambda: car.cpu("web") > 600, 5)
     assert car.plan("xz").baseline == Limits(cpu_limit=200, cpu_shares=1024)
+
+
+def test_a_starved_job_gets_no_more_than_its_own_limit(queues):
+    car = queues()
+    car.serve("job", 200, BACKGROUND, load=2, threads=2, threshold_ms=None)
+    car.serve("web", 200, load=0.02)
+    car.wait(4)
+    add_unlimited(car)
+    car.wait(15)
+    assert (car.cpu("job"), weight(car, "job")) == (200, 1024), car.history()
+
+
+def test_a_job_without_a_limit_keeps_yielding_to_a_service_that_takes_everything(queues):
+    car = queues()
+    car.serve("job", None, BACKGROUND, load=2, threads=2, threshold_ms=None)
+    car.wait(3)
+    car.serve("web", None, {"class": "service"}, load=3, threads=2, threshold_ms=None)
+    car.wait(8)
+    assert car.changes("job", "cpu_shares") == [2]

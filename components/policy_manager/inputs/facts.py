@@ -23,6 +23,8 @@ class Neighbourhood(NamedTuple):
     """The millicores that each other container uses."""
     node_cpu: int | None
     """The node's size in millicores."""
+    services: frozenset[str] = frozenset()
+    """The names of the services among the other containers."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -101,6 +103,11 @@ class Facts:
             return self.record.accounts[name]
         limit = self.limits[name]
         return Account(baseline=limit, given=limit, need=limit, by_hand=name in self.set_by_hand)
+
+    @property
+    def starved(self) -> bool:
+        """Whether it is a background job that keeps its own weight, because others starved it at the lowest."""
+        return self.policy.background and self.record.starvation is not None and self.record.starvation.lasts
 
     def is_preallocated(self, name: str) -> bool:
         """Whether a part of the present limit may be preallocated."""

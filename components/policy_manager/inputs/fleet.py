@@ -393,7 +393,8 @@ class Node:
         """The CPU usage of all running containers except `beside`."""
         others = (other for other in self.workloads.values() if other is not beside and not other.stopped)
         used = {other.name: other.used.cpu for other in others if other.used}
-        return Neighbourhood(used, self.capacity.total.cpu if self.capacity else None)
+        services = frozenset(name for name in used if self.workloads[name].is_service)
+        return Neighbourhood(used, self.capacity.total.cpu if self.capacity else None, services)
 
     def fair_share(self, service: Workload) -> int:
         """Divide the node's CPU equally between `service` and the other services that search or are short of CPU.

@@ -282,8 +282,7 @@ def _not_borrowing_texts(plan: Plan) -> Iterable[str]:
     """
     facts, reported = plan.facts, plan.workload.reported
     coming = facts.yields and reported and facts.now - reported.at < tuning.SETTLED_S
-    starved = facts.record.starvation is not None and facts.record.starvation.lasts
-    if not (coming or starved or facts.paused or facts.policy.observe) and (
+    if not (coming or facts.starved or facts.paused or facts.policy.observe) and (
         why := why_not_borrowing(plan.workload, facts)
     ):
         yield f"it is background work, but borrows no CPU: {why}"

@@ -160,6 +160,8 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
     if name in facts.possible:
         most, why = facts.possible[name]
         bounds.append(Ceiling(max(most, baseline), why, Bottleneck.HARDWARE))
+    if name == CPU_LIMIT and facts.starved and not facts.service:
+        bounds.append(Ceiling(baseline, "it is a background job on a busy node"))
     if name == CPU_LIMIT and (threads := facts.usage.cpu.threads) and not facts.boosted:
         most = threads * MILLICORES_PER_CPU
         why = f"its {'one busy thread' if threads == 1 else f'{threads} busy threads'} can use only {show(most)}"

@@ -1,8 +1,8 @@
 """Gives a background job its own weight back while others starve it. Pure.
 
 At the lowest weight, a job gets almost no CPU beside a busy container that has no limit. If the job holds a lock
-that a service needs, the service then waits for seconds. So a starved job is an ordinary job until its node has
-room again.
+that a service needs, the service then waits for seconds. So a starved job runs with its own weight and CPU limit,
+as it would without piriscale, until its node has room again.
 """
 
 import math
@@ -44,7 +44,7 @@ def lost_time(lost_s: float, sample: ContainerUse, span_s: float, baseline: int 
 
 def is_crowded(facts: Facts) -> bool:
     """Whether the node still lacks room for a starved job. Load on the host shows only in the job's waiting."""
-    others, node_cpu = facts.neighbourhood()
+    others, node_cpu, _ = facts.neighbourhood()
     baseline = facts.account(CPU_LIMIT).baseline if CPU_LIMIT in facts.limits else UNLIMITED_BASELINE
     usable = facts.possible[CPU_LIMIT][0] if CPU_LIMIT in facts.possible else node_cpu or math.inf
     use = facts.usage.cpu.last(tuning.MEAN_S)
@@ -56,12 +56,14 @@ def update(facts: Facts, lost_s: float, crowded_at: float) -> Record:
     """The record in which a starvation has begun or ended. `crowded_at` is when `is_crowded` was last true."""
     record, last = facts.record, facts.record.starvation
     if facts.yields and lost_s >= STARVED_S:
+        others, _, services = facts.neighbourhood()
+        busy = [
+            name for name in sorted(others, key=lambda name: -others[name]) if others[name] >= UNLIMITED_BASELINE
+        ]
+        if CPU_LIMIT not in facts.limits and busy and busy[0] in services:
+            return record  # with its own weight and no limit, the job would take much of that service's CPU
         relapse = last is not None and facts.now - last.ended_at < REST_S[1]
         rest_s = min(2 * last.rest_s, REST_S[1]) if last and relapse else REST_S[0]
-        others = facts.neighbourhood().cpu_by_name
-        busy = sorted(
-            (name for name in others if others[name] >= UNLIMITED_BASELINE), key=lambda name: -others[name]
-        )
         return replace(record, starvation=Starvation(at=facts.now, by=tuple(busy[:RIVALS_NAMED]), rest_s=rest_s))
     if last is not None and last.lasts and facts.now - max(last.at, crowded_at) >= last.rest_s:
         return replace(record, starvation=replace(last, ended_at=facts.now))
