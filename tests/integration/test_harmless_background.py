@@ -118,7 +118,7 @@ def test_a_weight_that_cannot_be_raised_is_tried_once(queues):
     car.serve("web", 1000, load=0.7)
     car.wait(70)
     assert sum(bool(one.target.cpu_shares) for one in car.actions("web")) == 1
-    told = (one for outcome in car.all(PerfOutcome, "web") for one in outcome.diagnoses or ())
+    told = (one for plan in car.all(WorkloadDemand, "web") for one in plan.diagnoses or ())
     assert any("alone in its pod" in one.evidence for one in told)
 
 

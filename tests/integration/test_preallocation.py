@@ -371,3 +371,22 @@ def test_overcommit_lets_more_targets_fit(make):
         car.serve(name, 200)
     car.wait(2)
     assert [car.cpu(name) for name in "abcd"] == [800] * 4
+
+
+def test_a_service_that_got_none_is_raised_to_its_target_in_one_step(full):
+    full.serve("late", 100, {"priority": "0", **ON}, load=0.02)
+    full.wait(3)
+    full.runtime.services["late"].load = 0.25
+    full.wait(3)
+    assert full.changes("late")[0] == 400, full.history()
+
+
+def test_the_search_of_one_service_does_not_make_a_busy_neighbour_late(make):
+    car = make()
+    greedy, steady = (car.serve(name, 200, ON, load=0.02, threads=2) for name in ("greedy", "steady"))
+    car.wait(4)
+    steady.load = 0.5
+    car.wait(4)
+    greedy.load = 0.85
+    car.wait(6)
+    assert min(car.changes("steady")) >= 650 and steady.late_s() == 0, car.history()

@@ -74,10 +74,12 @@ def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool) -> Claim:
     # A service that only waits for a CPU behind its neighbours keeps its limit, but a higher one would not help.
     last = None if facts.record.pending_event_id else facts.cpu_use(tuning.RELIEVED_S)
     tried = need if last is None or last.shows(facts.signs, limit).short else min(need, limit)
+    # Used preallocation counts as usage. Otherwise one service's search would make all its busy neighbours late.
+    usage = max(round(_claimed_usage(facts)), used_preallocation(facts, CPU_LIMIT))
     return replace(
         whole,
         service=True,
-        use=min(need, round(_claimed_usage(facts))),
+        use=min(need, usage),
         search=tried if facts.record.search else 0,
         need=min(need, limit, limit if present is None else present),
         peak=need,

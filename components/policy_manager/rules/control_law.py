@@ -12,6 +12,7 @@ from enum import StrEnum
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, Record, Search
 from components.policy_manager.measurement import tuning
+from components.policy_manager.rules import preallocation
 from components.policy_manager.rules.demand import ceiling
 from schemas.limits import CPU, KINDS
 from schemas.units import MILLICORES_PER_CPU
@@ -71,6 +72,8 @@ def _next_limit(facts: Facts, stepped: int) -> int:
     A service first tries `stepped`, or its remembered peak need if that is higher. If that is not enough, it jumps
     to all that its busy threads can use, within its fair share of the node: a service with one thread goes from
     200m to 400m and then to 1000m. Jobs, and policies that set `factor` or `patience`, always take plain steps.
+
+    A service for whose preallocation the node had no room goes at least to that target in its first step.
     """
     if not facts.service or facts.policy.model_fields_set & {"factor", "patience"}:
         return stepped
@@ -80,7 +83,8 @@ def _next_limit(facts: Facts, stepped: int) -> int:
     usable = (
         min((facts.usage.cpu.threads or 0) * MILLICORES_PER_CPU, facts.fair_share()) if first_step_failed else 0
     )
-    return max(stepped, facts.peak_need, usable)
+    target = preallocation.target(facts, CPU_LIMIT) if CPU_LIMIT in facts.preallocates else 0
+    return max(stepped, facts.peak_need, usable, target)
 
 
 def _need_to_keep(facts: Facts) -> int:

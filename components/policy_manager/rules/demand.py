@@ -72,8 +72,12 @@ def used_preallocation(facts: Facts, name: str) -> int:
     if not facts.is_preallocated(name) or (name == CPU_LIMIT and name in facts.episode.given_up):
         return 0
     if name == CPU_LIMIT:
-        used = round(facts.usage.cpu.use) if facts.sampled else 0
-        need = facts.limits[name] if facts.saturated else round(used * tuning.MARGIN)
+        # A mean would lag behind the beginning of a peak, so the newest samples count too.
+        newest = facts.cpu_use(tuning.SATURATED_S)
+        used = round(max(facts.usage.cpu.use, newest.used if newest else 0)) if facts.sampled else 0
+        need = (
+            facts.limits[name] if facts.cpu_short else round(used * tuning.MARGIN * 100 / facts.policy.cpu_percent)
+        )
     else:
         used = max(facts.usage.memory.since(facts.now - tuning.STALE_S) or 0, facts.usage.working_set)
         need = facts.memory_need(tuning.STALE_S) or 0
