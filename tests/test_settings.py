@@ -84,6 +84,7 @@ restore_after_s = 600
 reclaim = false
 max_memory_factor = 2
 observe = true
+preallocate = "memory"
 
 [[source]]
 workload = "nav_map"
@@ -92,6 +93,7 @@ probe = "http://127.0.0.1:8080/"
 [policy_manager]
 database = "/data/policy.sqlite3"
 observe = true
+preallocate = true
 
 [resource_manager]
 database = "/data/resources.sqlite3"

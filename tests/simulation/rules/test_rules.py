@@ -53,7 +53,7 @@ RULES = {
     "rollback-counts": Rule(
         "the rollback of an action takes no room",
         "resource_manager/room.py",
-        "share",
+        "_possible_amounts",
         "sources.append(_counted_amounts(row.rollback, record, row.rollback_unlimited))",
         "pass",
     ),
