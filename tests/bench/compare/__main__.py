@@ -11,6 +11,7 @@ from rich.console import Console
 from components.tools.cli.demo.private_podman import missing
 from tests.bench.compare import idle_services, memory_growth, memory_peaks, one_label, situations
 from tests.bench.compare.comparison import Result
+from tests.bench.compare.one_label import Program
 from tests.bench.drive.contenders import Contender
 from tests.bench.report import show
 
@@ -36,6 +37,10 @@ def run(
         int | None, typer.Option(min=1, help="of a peak in one-label, of idle-services, of the hang in situations")
     ] = None,
     peaks: Annotated[int | None, typer.Option(min=1, help="their number in one-label")] = None,
+    programs: Annotated[
+        list[Program] | None,
+        typer.Option("--programs", "-p", help="of one-label, if all are too much for the machine"),
+    ] = None,
 ) -> None:
     """Append runs to the file, each as soon as it has ended. Repeat -c and -s for several values."""
     if name not in COMPARISONS:
@@ -43,7 +48,7 @@ def run(
     comparison = COMPARISONS[name]
     if unknown := set(contender or ()) - set(comparison.full.contenders):
         raise typer.BadParameter(f"{name} has no {min(unknown)}; take {', '.join(comparison.full.contenders)}")
-    options = {"contenders": contender, "seeds": seed, "seconds": seconds, "peaks": peaks}
+    options = {"contenders": contender, "seeds": seed, "seconds": seconds, "peaks": peaks, "programs": programs}
     given = {option: value for option, value in options.items() if value}
     if unknown := [option for option in given if getattr(comparison.full, option) is None]:
         raise typer.BadParameter(f"{name} takes no --{unknown[0]}")

@@ -25,19 +25,19 @@ SETTLE_S = 2
 
 
 class Plan(NamedTuple):
-    """Which runs to make. `seconds` and `peaks` are None for a benchmark that has no such option."""
+    """Which runs to make. An option is None for a benchmark that does not have it."""
 
     contenders: Sequence[Contender]
     seeds: Sequence[int] = (1, 2, 3)
     seconds: int | None = None
     peaks: int | None = None
+    programs: Sequence[str] | None = None
 
     @property
     def setup(self) -> str:
         """Only runs with the same setup are compared with each other."""
-        return ", ".join(
-            f"{value} {unit}" for value, unit in ((self.peaks, "peaks"), (self.seconds, "s")) if value
-        )
+        lengths = (f"{value} {unit}" for value, unit in ((self.peaks, "peaks"), (self.seconds, "s")) if value)
+        return ", ".join((*lengths, *(self.programs or ())))
 
 
 class Result(BaseModel):

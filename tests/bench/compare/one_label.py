@@ -8,6 +8,7 @@ starts after the programs, so that the first peak finds no raise from their star
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from enum import StrEnum
 
 from tests.bench.compare.comparison import Comparison, Goal, Measure, Plan, Result, start_piriscale
 from tests.bench.drive.contenders import LOWEST_WEIGHT, Contender
@@ -17,6 +18,7 @@ from tests.fixtures import programs
 from tests.fixtures.vehicle_programs import Camera, Dds, Grpc, Redis
 
 PROGRAMS = {"ffmpeg": Camera, "ddsperf": Dds, "redis": Redis, "grpc": Grpc}
+Program = StrEnum("Program", list(PROGRAMS))
 CALM_SHARE = 0.75
 """The calm between two peaks lasts this share of a peak."""
 
@@ -31,7 +33,7 @@ TOO_BUSY = Measure("is no baseline, because the machine was too busy, in", "runs
 def play(plan):
     for seed in plan.seeds:
         yield (free := _play(Contender.WEIGHTS, seed, plan, limits={}))
-        limits = {name: max(0.01, round(free.values[USED.what][name] / 3, 2)) for name in PROGRAMS}
+        limits = {name: max(0.01, round(free.values[USED.what][name] / 3, 2)) for name in plan.programs}
         for contender in plan.contenders:
             if contender is not Contender.WEIGHTS:
                 yield _play(contender, seed, plan, limits)
@@ -45,7 +47,9 @@ def _play(contender, seed, plan, limits):
             return PROGRAMS[name](podman, name, cpus=limits.get(name), labels={"piriscale.class": "service"})
 
         with ThreadPoolExecutor(len(PROGRAMS)) as pool:
-            started = dict(zip(PROGRAMS, map(stack.enter_context, pool.map(start, PROGRAMS)), strict=True))
+            started = dict(
+                zip(plan.programs, map(stack.enter_context, pool.map(start, plan.programs)), strict=True)
+            )
         how = {"cpus": 0.1} if limits else {"options": [f"--cpu-shares={LOWEST_WEIGHT}"]}
         job = programs.xz(podman, "xz", threads=2, labels={"piriscale.class": "background"}, **how)
         pids = {name: one.box.pid for name, one in started.items()} | {"xz": job.pid}
@@ -93,7 +97,12 @@ COMPARISON = Comparison(
     "one-label",
     play,
     (FIRST, LATER, ALL_PEAKS, TOO_BUSY, USED, SCALINGS),
-    full=Plan((Contender.WEIGHTS, Contender.PREALLOCATE, Contender.PIRISCALE, Contender.V040), seconds=8, peaks=3),
-    short=Plan((Contender.PREALLOCATE,), seeds=(1,), seconds=2, peaks=1),
+    full=Plan(
+        (Contender.WEIGHTS, Contender.PREALLOCATE, Contender.PIRISCALE, Contender.V040),
+        seconds=8,
+        peaks=3,
+        programs=tuple(PROGRAMS),
+    ),
+    short=Plan((Contender.PREALLOCATE,), seeds=(1,), seconds=2, peaks=1, programs=tuple(PROGRAMS)),
 )
 run = COMPARISON.run
