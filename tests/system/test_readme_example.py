@@ -62,11 +62,8 @@ def example():
 
 @pytest.mark.alone
 @pytest.mark.timeout(300)
-def test_in_the_readme_a_service_keeps_headroom_a_job_borrows_and_a_new_container_is_ready(tmp_path):
-    _, one_label, probe = typed(example(), tmp_path)
-    assert re.search(r"web .*headroom \d", one_label)
-    assert re.search(r"job .*borrowed \d", one_label)
-    assert re.search(r"web .*probe.*latency_ms|web .*latency_ms.*probe", probe)
-    assert len(re.findall(r"web .*COMPLETED.*0\.1 → .*PERF", probe)) == 1, "only the first peak begins at 0.1 CPU"
-    assert "was late for" in probe or "is late" in probe
-    assert "did not help" not in probe
+def test_in_the_readme_a_service_survives_its_peak_and_a_job_borrows(tmp_path):
+    _, peak = typed(example(), tmp_path)
+    assert re.search(r"web .*of 256 MiB .*preallocated", peak)
+    assert re.search(r"job .*borrowed \d", peak)
+    assert peak.endswith("survived\n")
