@@ -84,7 +84,9 @@ class Played:
 def ours(tmp_path_factory):
     """Our components after the story, still running."""
     with running_vehicle(tmp_path_factory.mktemp("ours")) as vehicle:
-        yield Played(vehicle, keys(play(vehicle, OURS)))
+        given = keys(play(vehicle, OURS) | outputs(vehicle, OURS))
+        vehicle.relieve_clearly("sim-2")
+        yield Played(vehicle, given)
 
 
 @pytest.fixture(scope="module")

@@ -155,14 +155,14 @@ class Vehicle:
             lambda: self.publish(f"metrics/{NODE}/app/{workload}", latency_ms=latency_ms),
         )
 
-    def lower_to_its_use(self, workload):
+    def lower_to_its_use(self, workload, cpu=BUSY_CPU):
         """Returns when a sample shows it at its limit. Before that, an event would find nothing short."""
         since = len(self.messages)
-        assert self.scale(workload, cpu_limit=BUSY_CPU)["outcome"] == "COMPLETED"
+        assert self.scale(workload, cpu_limit=cpu)["outcome"] == "COMPLETED"
 
         def at_its_limit():
             return any(
-                one["limits"]["cpu_limit"] == BUSY_CPU and one["usage"].get("cpu", 0) > 0.9 * BUSY_CPU
+                one["limits"]["cpu_limit"] == cpu and one["usage"].get("cpu", 0) > 0.9 * cpu
                 for sample in self.published(f"metrics/{NODE}/containers", since)
                 for one in sample["containers"]
                 if one["workload_id"] == workload
@@ -181,6 +181,17 @@ class Vehicle:
         self.recover(workload)
         done = self.published("scaling/status", since, workload_id=workload, outcome="COMPLETED")
         assert any(one["cause"]["type"] == "PERF" and one["actual"]["cpu_limit"] > BUSY_CPU for one in done), done
+
+    def relieve_clearly(self, workload):
+        """As `relieve`, but the raise is clearly needed, and the episode lasts until its plan is published.
+
+        After `relieve` it is a matter of chance whether the episode has a demand, and the workload a peak need.
+        """
+        self.lower_to_its_use(workload, round(0.7 * BUSY_CPU))
+        since = len(self.messages)
+        self.degrade(workload, outcome="COMPLETED")
+        self.until("plan", lambda: self.published(f"scaling/demand/{NODE}/{workload}", since))
+        self.recover(workload)
 
     def ask(self, release, *words):
         """The JSON that a command prints. Several lines become a list."""
