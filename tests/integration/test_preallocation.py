@@ -390,3 +390,12 @@ def test_the_search_of_one_service_does_not_make_a_busy_neighbour_late(make):
     greedy.load = 0.85
     car.wait(6)
     assert min(car.changes("steady")) >= 650 and steady.late_s() == 0, car.history()
+
+
+def test_a_raise_that_ends_after_the_switch_is_off_is_taken_back_too(make):
+    car = make(policy=[{"mode": "plain", "preallocate": False}])
+    add(car, "web", 200, 256, **ON)
+    car.until(lambda: car.actions("web"), 1)
+    car.enter("plain")
+    car.wait(3)
+    assert car.changes("web") == [800, 200] and limits(car, "web") == (200, 256), car.history()

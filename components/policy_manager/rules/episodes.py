@@ -26,7 +26,7 @@ from components.policy_manager.rules.bottlenecks import (
     memory_ran_out,
     somebody_waits,
 )
-from components.policy_manager.rules.demand import BORROWS, baseline_in_mode, ceiling
+from components.policy_manager.rules.demand import BORROWS, baseline_in_mode, ceiling, demand
 from schemas.diagnosis import Bottleneck
 from schemas.enums import CauseType, Reason
 from schemas.limits import KINDS
@@ -221,7 +221,7 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
             cause=cause.type,
             lent_to=lent_to if lends else None,
         )
-        account = _with_preallocation(account, cause, switched_on=name in facts.preallocates)
+        account = _with_preallocation(facts, name, account, cause)
         record = record.with_accounts(**{name: account})
     shrinks = record.growth is not None and 0 < target.get(MEMORY_LIMIT, 0) < record.growth.limits[-1]
     record = replace(record, ended_at=facts.now, generation=generation, growth=None if shrinks else record.growth)
@@ -240,13 +240,15 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
     return _with_step(record, action, facts.now)
 
 
-def _with_preallocation(account: Account, cause: Cause, *, switched_on: bool) -> Account:
+def _with_preallocation(facts: Facts, name: str, account: Account, cause: Cause) -> Account:
     """The account after an action.
 
-    When preallocation is switched off, what the workload keeps is ordinary spare.
+    When preallocation has been switched off and the limit is back at the demand, the rest is ordinary spare. An
+    action that began before the switch may end after it, and leaves the limit preallocated.
     """
     preallocated = account.given > account.baseline and bool(account.preallocated or cause.preallocation)
-    if preallocated and cause.preallocation and not switched_on:
+    switched_off = preallocated and name in facts.limits and name not in facts.preallocates
+    if switched_off and account.given <= demand(facts, name).limit:
         return replace(account, preallocated=False, with_spare=account.given)
     return replace(account, preallocated=preallocated)
 
