@@ -17,12 +17,12 @@ from tests.bench.drive.contenders import Contender
 from tests.bench.drive.node import node_under
 from tests.bench.drive.play import SETTLE_S, start_containers, users_of
 from tests.bench.drive.scenarios import SCENARIOS
-from tests.bench.drive.services import page_kb_for
 from tests.bench.report import Report
 from tests.bench.scale import Progress, Scale
 from tests.fixtures import programs
 from tests.fixtures.broker import free_port
 from tests.fixtures.plain import PlainClient
+from tests.fixtures.programs import page_kb_for
 from tests.system.foreign import read
 
 SCENARIO = SCENARIOS["again"]

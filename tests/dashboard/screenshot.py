@@ -10,10 +10,10 @@ from components.policy_manager.manager import STATE_GRACE_S
 from tests.bench.drive.contenders import CPUS, THRESHOLD_MS, Contender
 from tests.bench.drive.play import node_under, users_of
 from tests.bench.drive.scenarios import CALM_CPUS
-from tests.bench.drive.services import page_kb_for
 from tests.dashboard.browser import chromium, watched
 from tests.fixtures import programs
 from tests.fixtures.broker import free_port
+from tests.fixtures.programs import page_kb_for
 from tests.system.fleet import NODE
 
 REQUEST_MS = 5

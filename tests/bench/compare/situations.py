@@ -22,10 +22,10 @@ from tests.bench.drive.load import SLOT_S, Users
 from tests.bench.drive.node import new_podman
 from tests.bench.drive.play import RequestCost
 from tests.bench.drive.scenarios import CALM_CPUS
-from tests.bench.drive.services import page_kb_for
 from tests.fixtures import programs
 from tests.fixtures.broker import free_port
 from tests.fixtures.podman import CGROUPS
+from tests.fixtures.programs import page_kb_for
 
 NODE_MIB = 1600
 STORE_HOLDS_MIB = 800

@@ -11,9 +11,9 @@ from tests.bench.drive.play import LEAK as LEAK
 from tests.bench.drive.play import play
 from tests.bench.drive.results import Run, Setup
 from tests.bench.drive.scenarios import SCENARIOS
-from tests.bench.drive.services import page_kb_for
 from tests.bench.report import Report
 from tests.bench.scale import Progress, Scale
+from tests.fixtures.programs import page_kb_for
 
 
 @dataclass(frozen=True)

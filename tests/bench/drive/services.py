@@ -1,11 +1,6 @@
 """Real servers that compress `/page` for each request. `/health` costs little, but waits behind that work."""
 
-import time
-import timeit
-import zlib
-from functools import partial
 from pathlib import Path
-from statistics import median
 from typing import Any
 
 from components.tools.cli.demo.private_podman import PrivatePodman
@@ -38,16 +33,6 @@ http {
     server { listen 127.0.0.1:PORT; location / { proxy_pass http://127.0.0.1:UPSTREAM; proxy_buffers 32 8k; } }
 }
 """
-
-
-def page_kb_for(request_ms: float) -> int:
-    """The size of a page that takes this machine so long to compress."""
-    kb = 100
-    for _ in range(4):  # the time is not quite proportional
-        compress = partial(zlib.compress, programs.text(kb), 9)
-        took_s = median(timeit.repeat(compress, timer=time.thread_time, repeat=9, number=1))
-        kb = round(kb * request_ms / 1000 / took_s)
-    return kb
 
 
 def uvicorn(podman: PrivatePodman, name: str, port: int, page_kb: int, **how: Any) -> Box:
