@@ -7,7 +7,7 @@ from components.monitoring_server.pace import NEVER
 from schemas.metrics import ContainerUse
 
 SHORTEST_SPAN_S: Final = 0.1
-"""Samples are measured at least this grew_much apart, even if the network delivers them closer together."""
+"""Samples are measured at least this far apart, even if the network delivers them closer together."""
 HEADROOM_USED: Final = 1 / 3
 STEADY_S: Final = 30.0
 """Memory that grew is steady again after this long without a new peak."""

@@ -399,3 +399,17 @@ def test_a_raise_that_ends_after_the_switch_is_off_is_taken_back_too(make):
     car.enter("plain")
     car.wait(3)
     assert car.changes("web") == [800, 200] and limits(car, "web") == (200, 256), car.history()
+
+
+def test_preallocation_makes_room_before_fast_growth_needs_its_raise(full):
+    add(full, "grows", 100, 400, **{"class": "service"})
+    full.wait(7)
+    began = full.seconds
+    for used in (160, 290):
+        use(full, "grows", used)
+        full.wait(1)
+    assert not full.actions("grows") and full.retained[f"resources/capacity/{NODE}"].available.memory >= 400
+    assert {one.cause.for_workload for one in full.actions("b", began)} == {"grows"}
+    use(full, "grows", 380)
+    full.until(lambda: full.memory("grows") == 800, 2)
+    assert not full.actions("grows")[0].keeps_room, "the raise did not have to wait"

@@ -71,12 +71,16 @@ _Levels = Iterator[tuple[tuple[int, ...], int]]
 """Limits that a workload asks for, each with its rank. A lower rank is served first."""
 
 
-def allocate(capacity: int, claims: Collection[Claim], waiting: Sequence[int] = ()) -> dict[str, int]:
+def allocate(
+    capacity: int, claims: Collection[Claim], waiting: Sequence[int] = (), keep_free: int = 0
+) -> dict[str, int]:
     """The limit of each workload. `waiting` has the amounts that manual actions wait for, in their order.
 
     The shares of lenders and of jobs are settled first, each in a trial allocation by priority alone. The services
     then divide all the rest by tiers. So if a job has to leave 500m for the headroom of one service, any other
     service can take those 500m when it really uses them.
+
+    `keep_free` is an amount that preallocation must leave free.
     """
     safe = _served(capacity, {one.name: one.floor for one in claims}, claims, _safe)
     for amount in waiting:  # an action is granted whole or not at all
@@ -89,7 +93,8 @@ def allocate(capacity: int, claims: Collection[Claim], waiting: Sequence[int] = 
         found = _served(capacity, shares, claims, levels) if settled else {}
         shares = shares | {name: found[name] for name in settled}
     shares = _served(capacity, shares, [one for one in claims if one.service], _tiers)
-    return _served(capacity, shares, claims, _unneeded)
+    shares = _served(capacity, shares, claims, _spare)
+    return _served(capacity - keep_free, shares, claims, _preallocation)
 
 
 def _safe(claim: Claim) -> _Levels:
@@ -114,9 +119,12 @@ def _tiers(claim: Claim) -> _Levels:
     yield (Tier.HEADROOM,), claim.peak
 
 
-def _unneeded(claim: Claim) -> _Levels:
-    yield (0, -claim.priority), claim.spare
-    yield (1, claim.turn), claim.preallocation
+def _spare(claim: Claim) -> _Levels:
+    yield (-claim.priority,), claim.spare
+
+
+def _preallocation(claim: Claim) -> _Levels:
+    yield (claim.turn,), claim.preallocation
 
 
 def _served(

@@ -153,7 +153,8 @@ def _share(
     claims = dict(zip(wanted, _claims(name, capacity, wanted, now), strict=True))
     for turn, (plan, level) in enumerate(levels.items()):
         claims[plan] = replace(claims[plan], preallocation=level, turn=turn)
-    shares = _attainable_shares(name, capacity, claims, [amount for _, amount in waiting])
+    coming = preallocation.raises_to_come(node, name, list(wanted), now) if levels else {}
+    shares = _attainable_shares(name, capacity, claims, [amount for _, amount in waiting], sum(coming.values()))
     needed = {one.name: min(shares[one.name], one.without_preallocation) for one in claims.values()}
     rising = _rising(name, claims, needed)
     for plan in rising:
@@ -163,7 +164,8 @@ def _share(
     for plan in wanted:
         share, plan.claims[name] = shares[plan.facts.name], claims[plan]
         if _decreases(plan, name, share, wanted[plan], shortfall):
-            gainer = shortfall.gainer if shortfall.awaited or shortfall.overdrawn or plan not in levels else None
+            short = shortfall.awaited or shortfall.overdrawn or plan not in levels
+            gainer = shortfall.gainer if short else min(coming, default=None)
             _move(plan, name, share, gainer=gainer, for_lender=shortfall.for_lender)
     preallocation.hand_out(node, name, {plan: shares[plan.facts.name] for plan in levels}, 0 if waiting else free)
     note_lacks(node, name, wanted, needed, capacity, now)
@@ -217,20 +219,20 @@ def _decreases(plan: Plan, name: str, share: int, wanted: int, shortfall: _Short
 
 
 def _attainable_shares(
-    name: str, capacity: int, claims: Mapping[Plan, Claim], waiting: list[int]
+    name: str, capacity: int, claims: Mapping[Plan, Claim], waiting: list[int], keep_free: int
 ) -> dict[str, int]:
     """The allocation without decreases that the kernel's rounding would swallow, such as 500m to 495m.
 
     An increase that counted on such a decrease would wait for it in vain.
     """
-    shares = allocate(capacity, claims.values(), waiting)
+    shares = allocate(capacity, claims.values(), waiting, keep_free)
     stay = {
         plan: replace(one, floor=limit)
         for plan, one in claims.items()
         if shares[one.name] < (limit := plan.facts.limits[name])
         and KINDS[name].same(min(shares[one.name], one.without_preallocation), limit)
     }
-    return _attainable_shares(name, capacity, {**claims, **stay}, waiting) if stay else shares
+    return _attainable_shares(name, capacity, {**claims, **stay}, waiting, keep_free) if stay else shares
 
 
 def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) -> Iterator[Claim]:

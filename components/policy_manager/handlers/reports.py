@@ -4,12 +4,14 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from components.common.label_scope import without
+from components.common.memory_forecast import reaches_limit_soon
 from components.common.pauses import after
 from components.common.pullpiri.labels import labels_of
 from components.common.signs import Signs, unseen_in
 from components.policy_manager.inputs.fleet import Workload
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, Record
 from components.policy_manager.inputs.reported import Reported
+from components.policy_manager.measurement.tuning import CFS_PERIOD_S
 from components.policy_manager.measurement.usage import Usage
 from components.policy_manager.rules import starvation
 from components.policy_manager.state import State, Work
@@ -75,6 +77,7 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
     for sample in metrics.containers:
         if workload := state.known(metrics.node, sample.workload_id):
             _note_starvation(state, workload, sample, work.at)
+            _note_fast_growth(state, workload, sample, work.at)
             workload.sample, workload.sampled_at = sample, work.at
             if (unseen := unseen_in(sample)) is not None:
                 workload.unseen = unseen
@@ -87,6 +90,18 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
                 news = usage.cpu.saturated or usage.cpu.measured or workload.uses_preallocation
                 if news and workload.involved:
                     state.mark_changed(workload)
+
+
+def _note_fast_growth(state: State, workload: Workload, sample: ContainerUse, now: float) -> None:
+    """Note memory that will soon need a raise, so that preallocation is taken back before that raise is due."""
+    before, limit = workload.sample, sample.limits.memory_limit
+    if before is None or limit is None or not workload.watched:
+        return
+    grown, span_s = sample.usage.memory - before.usage.memory, max(now - workload.sampled_at, CFS_PERIOD_S)
+    if reaches_limit_soon(sample.usage.memory, grown, span_s, limit):
+        workload.fills_memory_at = now
+        if any(plan.preallocated for plan in state.nodes[workload.node].demands.values()):
+            state.mark_changed(workload)
 
 
 def _note_starvation(state: State, job: Workload, sample: ContainerUse, now: float) -> None:

@@ -69,6 +69,8 @@ class Workload:
     """When the container was first seen running."""
     sample: ContainerUse | None = None
     sampled_at: float = LONG_AGO
+    fills_memory_at: float = LONG_AGO
+    """When its memory last grew so fast that it would have reached its limit within a second."""
     lost_s: float = 0.0
     """The time that a background job has recently lost by waiting for a CPU; see `rules/starvation.py`."""
     crowded_at: float | None = None
