@@ -10,6 +10,7 @@ from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.enums import CauseType
 from schemas.limits import Amount, Limits
+from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.node import Parent
 from schemas.performance import PerfEffect
 from schemas.resources import ResourceState, ValidateReply, ValidateRequest
@@ -413,3 +414,14 @@ def test_preallocation_makes_room_before_fast_growth_needs_its_raise(full):
     use(full, "grows", 380)
     full.until(lambda: full.memory("grows") == 800, 2)
     assert not full.actions("grows")[0].keeps_room, "the raise did not have to wait"
+
+
+def test_one_large_allocation_is_no_leak_although_several_samples_see_it_grow(car):
+    car.wait(2)
+    for used in (300, 600, 900):
+        use(car, "web", used)
+        sample = ContainerUse(workload_id="web", usage=Amount(memory=used), limits=car.runtime.limits_of("web"))
+        car.publish(ContainerMetrics(node=NODE, containers=(sample,)))
+        car.wait(0.1)
+    car.wait(3)
+    assert not any(one.attention for one in car.all(WorkloadDemand))

@@ -19,6 +19,8 @@ MEMORY_LIMIT: Final = "memory_limit"
 WEIGHT: Final = "cpu_shares"
 LEAK_AFTER: Final = 3
 """A workload that ran short of memory under this many successive limits probably has a leak."""
+SUDDEN_S: Final = 0.5
+"""Growth within preallocated memory that ends this soon is a single large allocation, and not a leak."""
 LONG_AGO: Final = -1e12
 """The time of something that has never happened. JSON cannot store minus infinity."""
 UNTIL_NEXT_RAISE: Final = -LONG_AGO
@@ -164,7 +166,8 @@ class Growth:
     @property
     def leaks(self) -> bool:
         """Whether the growth is a likely leak."""
-        return len(self.limits) >= LEAK_AFTER and self.last_mib >= self.leak_from_mib
+        sudden = self.leak_from_mib and self.last_at - self.first_at < SUDDEN_S
+        return len(self.limits) >= LEAK_AFTER and self.last_mib >= self.leak_from_mib and not sudden
 
 
 @dataclass(frozen=True, kw_only=True)
