@@ -110,7 +110,7 @@ class Policies:
             cpu = min(cpu, record.borrows_above or cpu)
             if plan is not None and plan.preallocated is not None:
                 yield from self._unfit(plan, truth.limits)
-                cpu = plan.given.cpu_limit - plan.preallocated.cpu
+                cpu -= plan.preallocated.cpu
             if cpu not in (most, least, *self._chosen(node, truth)) and not (lacks or self.forgotten):
                 yield f"22: {node}/{name} has {cpu}m, which nobody chose; its plan: {plan}"
 
