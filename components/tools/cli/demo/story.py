@@ -142,7 +142,7 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
     for problem in result["problems"]:
         screen.print(f"✗ {problem}", style="bold red")
     if not result["problems"]:
-        screen.print('What next: README, "A container of yours".')
+        screen.print('What next: README, "An example".')
     return result
 
 
