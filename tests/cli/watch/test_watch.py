@@ -11,10 +11,11 @@ import pytest
 from rich.cells import cell_len
 from textual.events import Resize
 from textual.geometry import Size
+from textual.widgets import Static
 
 from components.common.settings import load_settings
 from components.tools.cli.connection import Session, subscriptions_to
-from components.tools.cli.watch.app import Fleet, Table, WatchApp
+from components.tools.cli.watch.app import DRAW_S, Fleet, Table, WatchApp
 from components.tools.cli.watch.live import LiveOverview
 from components.tools.overview.overview import SUBSCRIBED
 from schemas.codec import encode
@@ -196,6 +197,25 @@ def test_a_picture_between_a_new_width_and_its_event_has_the_new_columns(system:
     settings = load_settings(system.path)
     with Session(settings.broker, subscriptions_to(*SUBSCRIBED)) as session:
         assert asyncio.run(widen(WatchApp(LiveOverview(session, settings)))) == [3, 6]
+
+
+def test_nothing_is_drawn_while_the_screen_is_taken_down(system: Configuration) -> None:
+    heads_left = []
+
+    class SlowToGo(Static):
+        async def on_unmount(self) -> None:
+            await asyncio.sleep(4 * DRAW_S)  # meanwhile the other widgets go, and the timer still runs
+            heads_left.append(len(self.screen.query("#head")))
+
+    async def end(app: WatchApp) -> None:
+        async with app.run_test(size=(80, 24)) as pilot:  # raises what a timer has raised
+            await pilot.pause()
+            await app.screen.mount(SlowToGo())
+
+    settings = load_settings(system.path)
+    with Session(settings.broker, subscriptions_to(*SUBSCRIBED)) as session:
+        asyncio.run(end(WatchApp(LiveOverview(session, settings))))
+    assert heads_left == [0]
 
 
 def test_those_in_need_come_first_with_the_reason_in_their_row(

@@ -340,6 +340,8 @@ class WatchApp(App[CliError]):
 
     def _poll(self) -> None:
         """Take in what came; draw now and then."""
+        if not self.is_running:  # the timer outlives the widgets when the program ends
+            return
         try:
             self._live.take(0)
         except CliError as error:
