@@ -139,17 +139,22 @@ class Order(Message):
             if field := fields.get(letters(key)):
                 if read.setdefault(field, body[key]) != body[key]:
                     raise ValueError(f"{key!r} contradicts {field}")
-                continue
-            inner = list(body[key])[:STRANGE_MAX] if isinstance(body[key], dict) else []  # as in "options": {...}
-            told = [body[key]] if isinstance(body[key], str) and letters(body[key]) == "dryrun" else []
-            for word in (key, *inner, *told):
-                near = nearest(word, (*cls.restraints, *_DRY_RUN)) or _named_in(word, cls.restraints)
-                field = "dry_run" if near in _DRY_RUN else near
-                if field in cls.model_fields and (word == key or field == "dry_run"):
-                    raise ValueError(f"{word!r} is no field here, and nothing was done; write {field}")
-                if field == "dry_run" and body[key] is not False:
-                    raise ValueError(f"{word!r} is not supported here, and nothing was done")
+            else:
+                cls._refuse_near_miss(key, body[key])
         return read
+
+    @classmethod
+    def _refuse_near_miss(cls, key: str, value: Any) -> None:
+        """Raise ValueError if an unknown field looks as if it was meant to hold the order back."""
+        inner = list(value)[:STRANGE_MAX] if isinstance(value, dict) else []  # as in "options": {...}
+        told = [value] if isinstance(value, str) and letters(value) == "dryrun" else []
+        for word in (key, *inner, *told):
+            near = nearest(word, (*cls.restraints, *_DRY_RUN)) or _named_in(word, cls.restraints)
+            field = "dry_run" if near in _DRY_RUN else near
+            if field in cls.model_fields and (word == key or field == "dry_run"):
+                raise ValueError(f"{word!r} is no field here, and nothing was done; write {field}")
+            if field == "dry_run" and value is not False:
+                raise ValueError(f"{word!r} is not supported here, and nothing was done")
 
 
 class Request(Message):

@@ -135,18 +135,22 @@ def guessed(metrics: Mapping[str, str], purpose: str) -> str | None:
 
     Labels rely on this choice. A wider pattern would break them too, by finding a second metric.
     """
-    own = {name: kind for name, kind in metrics.items() if not _OF_THE_RUNTIME.match(name)}
+    found = _suitable({name: kind for name, kind in metrics.items() if not _OF_THE_RUNTIME.match(name)}, purpose)
+    for pattern in _PREFERRED:
+        found = [name for name in found if re.search(pattern, name)] or found
+    return found[0] if len(found) == 1 and not is_no_request(found[0]) else None
+
+
+def _suitable(own: Mapping[str, str], purpose: str) -> list[str]:
+    """Those of the application's own metrics whose name and type suit `purpose`."""
     timed = [name for name in own if _DURATION.search(name)]
     distributions = [name for name in timed if own[name] in ("histogram", "summary")]
     counters = [name for name in own if name.endswith("requests_total")]
-    found = {
+    return {
         LATENCY: distributions or [name for name in timed if own[name] == "gauge" and "latency" in name],
         THROUGHPUT: counters or [f"{name}_count" for name in distributions],
         FPS: list(filter(_counts_frames, own)),
     }.get(purpose, [])
-    for pattern in _PREFERRED:
-        found = [name for name in found if re.search(pattern, name)] or found
-    return found[0] if len(found) == 1 and not is_no_request(found[0]) else None
 
 
 def is_no_request(name: str) -> bool:

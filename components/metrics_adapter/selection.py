@@ -2,7 +2,7 @@
 
 import difflib
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple, NoReturn
 from urllib.parse import urlsplit
 
@@ -79,25 +79,33 @@ def select(body: bytes, name: str, settings: SourceSettings, *, as_latency: bool
     values, counts, buckets = scrape.series(summed, labels), Series(), Series()
     if per := settings.per or (divisor if kind == "counter" else None):
         per, per_kind = scrape.find(per) or _missing(per, body, settings.address)
-        every = scrape.series(f"{per}_count" if per_kind in DISTRIBUTIONS else per, {})
-        # A label that the divisor does not have does not narrow it: errors per all requests.
-        counts = {key: count for key, count in every.items() if all(labels.get(k, v) == v for k, v in key)}
-        kind = "ratio"
+        counts, kind = _divisor_series(scrape, per, per_kind, labels), "ratio"
     elif kind in DISTRIBUTIONS:
         counts, buckets = scrape.series(f"{name}_count", labels), scrape.series(f"{name}_bucket", labels)
     if labels and not (values or buckets) and (others := scrape.series(summed, {})):
-        there = some(sorted({f"{key}={value}" for series in others for key, value in series}))
-        raise SourceError(f"no series of {name} has these labels; there are {there or 'no labels'}")
-    unwanted = _unasked([*(values or buckets), *counts], name, kind, settings)
+        _no_such_labels(name, others)
+    return _without_unwanted(Scraped(name, kind, unit_of(name, scrape), values, counts, buckets, []), settings)
+
+
+def _divisor_series(scrape: Scrape, name: str, kind: str, labels: Mapping[str, str]) -> Series:
+    """The series to divide by. A label that they lack does not narrow them, as in errors per all requests."""
+    every = scrape.series(f"{name}_count" if kind in DISTRIBUTIONS else name, {})
+    return {key: count for key, count in every.items() if all(labels.get(k, v) == v for k, v in key)}
+
+
+def _without_unwanted(found: Scraped, settings: SourceSettings) -> Scraped:
+    """Leave out the series that `exclude` names, and those that measure no request."""
+    measured = found.values or found.buckets
+    unwanted = _unasked([*measured, *found.counts], found.name, found.kind, settings)
     exclusion = Exclusion(settings.exclude)
-    unwanted |= exclusion.excluded(filter(unwanted.isdisjoint, values or buckets), others=counts)
+    unwanted |= exclusion.excluded(filter(unwanted.isdisjoint, measured), others=found.counts)
     if unwanted:
         values, counts, buckets = (
             {key: value for key, value in part.items() if unwanted.isdisjoint(key)}
-            for part in (values, counts, buckets)
+            for part in (found.values, found.counts, found.buckets)
         )
-    left_out = sorted(f"{key}={value}" for key, value in unwanted)
-    return Scraped(name, kind, unit_of(name, scrape), values, counts, buckets, left_out, exclusion.note)
+        found = found._replace(values=values, counts=counts, buckets=buckets)
+    return found._replace(left_out=sorted(f"{key}={value}" for key, value in unwanted), note=exclusion.note)
 
 
 def _unasked(series: list[Labels], name: str, kind: str, settings: SourceSettings) -> set[Label]:
@@ -118,6 +126,11 @@ def _of_no_request(every: set[Label], name: str, settings: SourceSettings) -> It
         no_request = scraped or (known and value in known.exclude.get(key, ()))
         if no_request and key not in settings.labels:
             yield key, value
+
+
+def _no_such_labels(name: str, others: Series) -> NoReturn:
+    there = some(sorted({f"{key}={value}" for series in others for key, value in series}))
+    raise SourceError(f"no series of {name} has these labels; there are {there or 'no labels'}")
 
 
 def _missing(name: str, body: bytes, url: str) -> NoReturn:

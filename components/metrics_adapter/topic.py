@@ -65,10 +65,8 @@ class Topic(Source):
         if self.error is None and now.monotonic - self._silent_from > SILENCE_S:
             self.error = f"no value for over {SILENCE_S:g} s; check the topic, the publisher and the access rules"
 
-    def _series(
-        self, records: list[PayloadRecord], topic: str
-    ) -> tuple[str, dict[Hashable, tuple[float, int | None]]]:
-        """The name of the wanted number, and its newest value and stamp in each series."""
+    def _chosen(self, records: list[PayloadRecord]) -> list[PayloadRecord]:
+        """The records that have the source's `labels`, and that its `exclude` does not leave out."""
         wanted = self.settings.labels
         chosen = [one for one in records if all(str(one.tags.get(key)) == wanted[key] for key in wanted)]
         if not chosen:
@@ -78,7 +76,13 @@ class Topic(Source):
             tags = [{(key, str(one.tags[key])) for key in exclude if key in one.tags} for one in chosen]
             unwanted = self._exclusion.excluded(tags)
             chosen = [one for one, own in zip(chosen, tags, strict=True) if unwanted.isdisjoint(own)]
-        if not chosen:
+        return chosen
+
+    def _series(
+        self, records: list[PayloadRecord], topic: str
+    ) -> tuple[str, dict[Hashable, tuple[float, int | None]]]:
+        """The name of the wanted number, and its newest value and stamp in each series."""
+        if not (chosen := self._chosen(records)):
             return "", {}
         path = self.settings.path or _only_path(chosen)
         newest: dict[Hashable, tuple[float, int | None]] = {}

@@ -148,13 +148,7 @@ class Health:
         if workload is None and key not in self._kills:
             self.kill_totals.pop(key, None)
         app_windows = workload.app_windows if workload is not None and workload.runs else ()
-        silent = _silent(workload, now) if workload and app_windows else ()
-        facts = _Facts(tuple(_state(window, now) for window in app_windows), silent, self._kills.get(key))
-        if workload is not None and workload.runs:
-            by, greedy = self._watched_by(workload), bool(workload.greedy and workload.greedy.lasts)
-            facts = facts._replace(
-                watched_by=by, starving=by is not WatchedBy.CALLER and _starving(workload), takes_all=greedy
-            )
+        facts = self._facts(key, workload, app_windows, now)
         if not any(facts):
             if last is None or (last.facts is None and now - last.at < TAKE_OVER_S):
                 return []
@@ -165,6 +159,19 @@ class Health:
             return []
         self._published[key] = _Published(facts, intervals, now)
         return [_message(key, workload, app_windows, facts, now)]
+
+    def _facts(self, key: Key, workload: Workload | None, app_windows: tuple[Window, ...], now: float) -> _Facts:
+        """What the health message of a workload says. Of one that does not run, only its OOM kills remain."""
+        silent = _silent(workload, now) if workload and app_windows else ()
+        facts = _Facts(tuple(_state(window, now) for window in app_windows), silent, self._kills.get(key))
+        if workload is None or not workload.runs:
+            return facts
+        watched_by = self._watched_by(workload)
+        return facts._replace(
+            watched_by=watched_by,
+            starving=watched_by is not WatchedBy.CALLER and _starving(workload),
+            takes_all=bool(workload.greedy and workload.greedy.lasts),
+        )
 
     def _watched_by(self, workload: Workload) -> WatchedBy | None:
         if workload.rules.service:

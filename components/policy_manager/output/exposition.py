@@ -82,6 +82,11 @@ def present(nodes: Mapping[str, Node], pauses: Iterable[Pause]) -> Iterator[Metr
     yield GaugeMetricFamily("piriscale_policy_pauses", "Pauses of automatic scaling in force", paused)
     text = "Actions of the policies that have not ended"
     yield GaugeMetricFamily("piriscale_policy_open_actions", text, sum(len(one.actions) for one in workloads))
+    yield from _parts_of_limits(nodes, running)
+
+
+def _parts_of_limits(nodes: Mapping[str, Node], running: list[Workload]) -> Iterator[Metric]:
+    """One gauge for each resource and each part of its limit, such as the baseline or the preallocation."""
     for name, gauge in ((name, kind.gauge) for name, kind in ROOMS.items() if kind.gauge):
         parts = [((one.node, one.name), _parts(nodes[one.node], one, name)) for one in running]
         for part, text in _PARTS.items():

@@ -88,16 +88,21 @@ def show_table(
     if title:
         screen.print(title, style="bold")
     for row in ([Text(head, "bold") for head in heads], *cells):
-        above = [row[n] for n in beside if row[n].cell_len > widths[n]]
-        if above:
-            screen.print(Text(" · ").join(above))
-        shown = {n: Text() if row[n] in above else row[n] for n in beside}
-        line = Text("  ").join(cell + " " * (widths[n] - cell.cell_len) for n, cell in shown.items())
-        line.rstrip()
-        screen.print(line, soft_wrap=not screen.is_terminal)
+        _print_cells(screen, row, {n: widths[n] for n in beside})
         below = [_with_head(heads[n], row[n]) for n in kept[len(beside) :] if row[n].plain]
         if below and row in cells:
             screen.print(Padding(Text(" · ").join(below), (0, 0, 0, 2)))
+
+
+def _print_cells(screen: Console, row: Sequence[Text], widths: dict[int, int]) -> None:
+    """Print the columns that `widths` names on one line. A cell that is too wide goes on a line above."""
+    above = [row[n] for n in widths if row[n].cell_len > widths[n]]
+    if above:
+        screen.print(Text(" · ").join(above))
+    shown = {n: Text() if row[n] in above else row[n] for n in widths}
+    line = Text("  ").join(cell + " " * (widths[n] - cell.cell_len) for n, cell in shown.items())
+    line.rstrip()
+    screen.print(line, soft_wrap=not screen.is_terminal)
 
 
 def _with_head(head: str, cell: Text) -> Text:

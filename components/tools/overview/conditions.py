@@ -20,7 +20,7 @@ from schemas.enums import ActionOutcome, ConnectionState, Reason, SyncState
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, Amount, mismatches
 from schemas.operations import ComponentStatus
-from schemas.performance import WorkloadHealth
+from schemas.performance import PerfState, WorkloadHealth
 from schemas.resources import ResourceState
 from schemas.topics import Role
 from schemas.wording import describe, describe_actual, for_people, override_remedy, root_reason
@@ -202,9 +202,7 @@ def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Co
     episode, relief, action = overview.degraded[key], overview.reliefs.get(key, Relief()), overview.actions.on(key)
     if relief.episode_id not in (None, episode.episode_id):
         relief = Relief()
-    common, reason = "", root_reason(episode.last_reason, episode.message)
-    if reason is Reason.COOLDOWN:  # it passes; what counts is how the last action ended
-        reason = relief.reason
+    common, reason = "", _obstacle(episode, relief)
     recovers = bool(episode.indicators) and not any(one.over for one in episode.indicators)
     demand = overview.demands.get(key)
     diagnosis = demand.diagnoses[0] if demand and demand.diagnoses else None
@@ -224,6 +222,12 @@ def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Co
     if found.trouble:
         return replace(found, trouble=line)
     return Condition(DEGRADED, Level.WARN, line, dotted(DEGRADED, common))
+
+
+def _obstacle(episode: PerfState, relief: Relief) -> Reason | None:
+    """Why nothing more is done. A cooldown passes by itself, so then the end of the last action counts."""
+    reason = root_reason(episode.last_reason, episode.message)
+    return relief.reason if reason is Reason.COOLDOWN else reason
 
 
 def _waits(action: OpenAction, now_ms: int, earlier: Reason | None = None) -> str:

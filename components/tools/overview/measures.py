@@ -100,16 +100,7 @@ class Measures:
         if node in self._nodes or len(self._nodes) < NODES_MAX:
             known = self._nodes.get(node) or _Node()
             known.aliases.learn(snapshot)
-            codes = {one.workload_id: one.exit_code for one in snapshot.containers if one.exit_code is not None}
-            names = {one.workload_id: one.stable_name for one in snapshot.containers if one.stable_name}
-            frozen = frozenset(one.workload_id for one in snapshot.containers if one.paused)
-            units = {one.workload_id: one.unit for one in snapshot.containers if one.unit}
-            killed = frozenset(
-                one.workload_id for one in snapshot.containers if one.oom_killed and not one.running
-            )
-            self._nodes[node] = _Node(
-                known.aliases, None if snapshot.truncated else runs, codes, names, frozen, units, killed
-            )
+            self._nodes[node] = _node_of(snapshot, known.aliases, None if snapshot.truncated else runs)
         for name in {*runs, *(name for on, name in self.uses if on == node and not snapshot.truncated)}:
             if not runs.get(name):  # no measure outlives its container
                 self.forget((node, name))
@@ -126,6 +117,16 @@ class Measures:
     def _use(self, node: str, containers: Iterable[ContainerUse | ContainerReport], now_ms: int) -> bool:
         kept = [self.uses.put((node, one.workload_id), one, now_ms) for one in containers]
         return all(kept)
+
+
+def _node_of(snapshot: NodeSnapshot, aliases: Aliases, runs: dict[str, bool] | None) -> _Node:
+    """What is kept of a snapshot."""
+    codes = {one.workload_id: one.exit_code for one in snapshot.containers if one.exit_code is not None}
+    names = {one.workload_id: one.stable_name for one in snapshot.containers if one.stable_name}
+    frozen = frozenset(one.workload_id for one in snapshot.containers if one.paused)
+    units = {one.workload_id: one.unit for one in snapshot.containers if one.unit}
+    killed = frozenset(one.workload_id for one in snapshot.containers if one.oom_killed and not one.running)
+    return _Node(aliases, runs, codes, names, frozen, units, killed)
 
 
 def _completed(sample: AppMetrics, earlier: AppMetrics | None) -> AppMetrics:

@@ -171,7 +171,6 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
     remarks, holds = list(remarks_on(overview, key)), _holds(overview, key, share)
     watched = overview.health[key].watched if key in overview.health else ()
     advice = overview.recommendations.get(key)
-    need = (overview.demands[key].need if key in overview.demands else None) or Limits()
     return WorkloadRow(
         *key,
         condition.word,
@@ -190,11 +189,17 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
         _measured(app, overview.thresholds_of(key)) if app else "",
         listed(*(f"{describe_threshold(one)}: {describe_pace(one)}" for one in watched)),
         listed(describe(advice.recommended), for_people(advice.message)) if advice else "",
-        {name: ROOMS[name].plain(value) for name, value in need.numbers.items() if name in ROOMS},
+        _need(overview, key),
         holds,
         _plain_state(overview, key, condition, has_remarks=bool(remarks)),
         _chart(overview, key),
     )
+
+
+def _need(overview: Overview, key: Key) -> dict[str, str]:
+    """The measured need of each resource, as text."""
+    need = (overview.demands[key].need if key in overview.demands else None) or Limits()
+    return {name: ROOMS[name].plain(value) for name, value in need.numbers.items() if name in ROOMS}
 
 
 def _holds(overview: Overview, key: Key, share: Share) -> str:

@@ -182,13 +182,7 @@ def _serve(
         )
     except PortTakenError as error:
         raise CliError(str(error)) from error
-    for role in roles:
-        _add(process, role, settings, optional=role in OPTIONAL and len(roles) > 1)
-    has_page = any(shell.role is Role.DASHBOARD for shell in process.shells)
-    # Access rules know one dashboard. Unasked, the recorder must not take its name from a page elsewhere.
-    may_record = not settings.broker.names_identities or "keep" in settings.history.model_fields_set
-    if len(roles) > 1 and not has_page and settings.history.keep and may_record:
-        _add_recorder(process, settings)
+    _add_components(process, roles, settings)
     with _signals_handled(process, context), statistics or contextlib.nullcontext():
         if announce:
             _announce(process, settings, options, managed)
@@ -205,6 +199,17 @@ def _serve(
     if why is not None:
         raise CliError(why)
     return EXIT_OK if clean else EXIT_FAILURE
+
+
+def _add_components(process: Process, roles: Sequence[Role], settings: Settings) -> None:
+    """Add the component of each role, and a recorder of the history if no page records it."""
+    for role in roles:
+        _add(process, role, settings, optional=role in OPTIONAL and len(roles) > 1)
+    has_page = any(shell.role is Role.DASHBOARD for shell in process.shells)
+    # Access rules know one dashboard. Unasked, the recorder must not take its name from a page elsewhere.
+    may_record = not settings.broker.names_identities or "keep" in settings.history.model_fields_set
+    if len(roles) > 1 and not has_page and settings.history.keep and may_record:
+        _add_recorder(process, settings)
 
 
 def _give_back(settings: Settings, *, in_log: bool) -> None:
