@@ -12,9 +12,12 @@ POD = CpuPlace(path="/pod", shares=(USUAL,))
 BUSY = 3000
 
 
-def yields(job, others):
-    """Each container is its limits and its place. All of them are at the top, or in one pod of usual weight."""
-    (limits, place), promised = job, [one for one in others if one[0] and one[0].cpu_limit]
+def yields(job, others, are_services):
+    """Each container is its limits and its place. All of them are at the top, or in one pod of usual weight.
+
+    The job must yield to each container that has a CPU limit. A service counts even without one.
+    """
+    (limits, place), promised = job, [one for one in others if one[0] and (are_services or one[0].cpu_limit)]
     first = (its.cpu_shares > LOWEST if there == place else there == POD for its, there in promised)
     return limits is not None and limits.cpu_shares == LOWEST and all(first)
 
@@ -59,12 +62,15 @@ class Background:
         node, action_id = self._any()[0].node, f"weight{self._rng.getrandbits(32)}"
         self._system.requester.ask(ScalingAction(action_id=action_id, node=node, workload_id=JOB, target=target))
 
+    def _yields(self, job, others):
+        return yields(job, others, are_services=self._system.policies.preallocates)
+
     def unbacked(self, ledger):
         """Those whose limit is not allocated whole, though what was reported does not show that they yield."""
         records = ledger.workloads.data.values()
         for job in (one for one in records if one.borrows_above is not None):
             others = (one for one in records if one.node == job.node and one.running and one is not job)
-            seen = yields((job.actual, job.cpu_place), [(one.actual, one.cpu_place) for one in others])
+            seen = self._yields((job.actual, job.cpu_place), [(one.actual, one.cpu_place) for one in others])
             if not (self.plays and job.name == JOB and seen):
                 yield f"{job.key} borrows with {job.actual} at {job.cpu_place}"
 
@@ -77,6 +83,6 @@ class Background:
                 job
                 and record
                 and record.desired_limits.cpu_shares != USUAL
-                and yields(job, running.values()) != (record.borrows_above is not None)
+                and self._yields(job, running.values()) != (record.borrows_above is not None)
             ):
                 yield f"2: {node}/{JOB} is {job}, and borrows above {record.borrows_above}: {record.not_borrowing}"
