@@ -127,9 +127,7 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
     work.out += state.sizing.identify(snapshot)
     found = _store_reports(state, snapshot.node, snapshot.containers)
     known = state.nodes[snapshot.node].workloads.values() if found else ()
-    by_container = {
-        workload.record.container: (workload, workload.record) for workload in known if workload.record.container
-    }
+    by_container = _owners(known, found)
     peaks = {
         headroom.program: headroom
         for workload in sorted(known, key=_last_action_at)
@@ -165,6 +163,19 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
             work.edit(workload, replace(record, boosted_run=run, boost_until=work.at + startup.for_s - age_s))
 
 
+def _owners(
+    known: Iterable[Workload], found: list[tuple[Workload, ContainerReport]]
+) -> dict[str, tuple[Workload, Record]]:
+    """By container id, the workload whose record has the container's baselines, and that record.
+
+    After a rename that could not be stored at once, both names may have a record of the same container. The former
+    name counts then, because the newer record has taken the raised limits for baselines.
+    """
+    named = {(workload, report.runtime_id) for workload, report in found}
+    present_first = sorted(known, key=lambda workload: (workload, workload.record.container) not in named)
+    return {one.record.container: (one, one.record) for one in present_first if one.record.container}
+
+
 def _last_action_at(workload: Workload) -> float:
     return workload.record.ended_at
 
@@ -173,12 +184,14 @@ def _with_open_actions(record: Record, previous_owner: Workload, report: Contain
     """The record of a renamed container, with the limits that its open actions have already applied.
 
     The final status of those actions will be reported under the old name, so it would not reach this record.
+    A limit at its baseline proves nothing, because a restart also resets it. It needs no note either: if it stays
+    there, the account is dropped and the baseline is the same.
     """
     for action in previous_owner.actions.values():
         for name, limit in action.target.numbers.items():
-            if name in record.accounts and report.actual is not None and report.actual.number(name) == limit:
-                given = replace(record.accounts[name], given=limit, cause=action.cause.type)
-                record = record.with_accounts(**{name: given})
+            account = record.accounts.get(name)
+            if account and report.actual is not None and report.actual.number(name) == limit != account.baseline:
+                record = record.with_accounts(**{name: replace(account, given=limit, cause=action.cause.type)})
     return record
 
 
@@ -195,12 +208,21 @@ def _store_reports(
     for workload, report in found:
         before, workload.report = workload.report, report
         if before is not None and before.runtime_id != report.runtime_id:
-            workload.usage, workload.sample, workload.refusals = None, None, {}
-            workload.lost_s = 0.0
+            _forget_container(workload)
         if (labels := labels_of(state.settings, report)) != workload.labels:
             state.resolve_policy(workload, labels)
         state.mark_changed(workload)
+    present = {report.runtime_id: workload for workload, report in found if report.runtime_id}
+    for workload in state.nodes[node].workloads.values() if present else ():
+        if workload.report and present.get(workload.report.runtime_id, workload) is not workload:
+            workload.report = None  # otherwise a late state would let this former name claim the container again
+            _forget_container(workload)
     return found
+
+
+def _forget_container(workload: Workload) -> None:
+    """Forget what was measured of a container that no longer has this workload's name."""
+    workload.usage, workload.sample, workload.refusals, workload.lost_s = None, None, {}, 0.0
 
 
 def on_demand(state: State, retained: WorkloadDemand, work: Work) -> None:
