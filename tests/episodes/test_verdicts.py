@@ -9,7 +9,7 @@ import pytest
 from components.policy_manager.measurement.tuning import RETRY_S
 from components.tools.episodes.explanation import verdict_of
 from schemas.performance import PerfEffect
-from tests.episodes.truth import CAUSES, Play, judge, main, meets_goals
+from tests.episodes.truth import CAUSES, KILLS, Play, judge, main, meets_goals
 
 
 @pytest.fixture
@@ -39,6 +39,12 @@ def test_a_seed_of_each_cause_is_judged_truly():
 @pytest.mark.timeout(3600)
 def test_500_seeds_are_judged_truly():
     assert main(500) == 0
+
+
+@pytest.mark.parametrize("seeds", [2, pytest.param(100, marks=[pytest.mark.extended, pytest.mark.timeout(900)])])
+def test_an_oom_kill_is_always_named_first(seeds):
+    judged = {seed: judge(seed, KILLS) for seed in range(seeds)}
+    assert {seed: text for seed, (counts, text) in judged.items() if not counts["named"]} == {}
 
 
 def test_a_spinner_with_a_random_latency_is_not_helped_and_keeps_nothing(play):

@@ -211,15 +211,14 @@ def oom_kill_beside_another_cause(play):
     return [(*KILL_FIRST, "cause: its own memory limit", second)]
 
 
-CAUSES = (
-    *(own_limit, neighbours, slow_dependency, hung, noise, load_ends, silent_sender),
-    *(oom_kill, oom_kill_beside_another_cause),
-)
+CAUSES = (own_limit, neighbours, slow_dependency, hung, noise, load_ends, silent_sender)
+KILLS = (oom_kill, oom_kill_beside_another_cause)
+"""These are counted apart. A kill must always be named, and among the others it would hide their misses."""
 
 
-def judge(seed):
+def judge(seed, causes=CAUSES):
     """The counts of one seed, and what `why` says of the episode with a kill, or else of the longest."""
-    plant = CAUSES[seed % len(CAUSES)]
+    plant = causes[seed % len(causes)]
     with closing(Play(seed)) as play, closing(Play(seed, raises=False)) as without:
         names, _ = plant(play), plant(without)
         episodes = play.episodes
