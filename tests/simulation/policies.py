@@ -116,8 +116,10 @@ class Policies:
 
     def _unfit(self, plan, limits):
         """Preallocated limits that exceed their target, or that the node has no room for."""
-        kept = self._system.broker.retained[f"resources/capacity/{plan.node}"][1]
-        capacity = once(kept.topic, kept.payload)
+        if not (kept := self._system.broker.retained.get(f"resources/capacity/{plan.node}")):
+            yield f"23: the capacity of {plan.node} is not retained"
+            return
+        capacity = once(kept[1].topic, kept[1].payload)
         for name, kind in ROOMS.items():
             if kind.room(plan.preallocated) <= kind.rounding(limits.number(name) or 0):
                 continue
