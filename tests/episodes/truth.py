@@ -198,17 +198,17 @@ def oom_kill_beside_another_cause(play):
     if play.rng.random() < 0.5:
         play.service(cpu=1000, load=play.rng.uniform(0.4, 0.6))
         play.crowd()
-        second = "also: busy neighbours"
+        seconds = ["also: busy neighbours", "also: the node is full: it waits for busy"]
     else:
         play.service().load = play.rng.uniform(1.2, 2.5)
-        second = "also: "
+        seconds = ["also: "]
     for _ in play.run(20):  # the play without raises may never diagnose the second cause
         if (plan := play.plan("web")) and any(one.limit for one in plan.diagnoses or ()):
             break
     play.wait(play.rng.uniform(0, 0.3))
     play.kill()
     play.wait(15)
-    return [(*KILL_FIRST, "cause: its own memory limit", second)]
+    return [(*KILL_FIRST, "cause: its own memory limit", second) for second in seconds]
 
 
 CAUSES = (own_limit, neighbours, slow_dependency, hung, noise, load_ends, silent_sender)
