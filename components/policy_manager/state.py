@@ -204,6 +204,7 @@ class State:
             program=workload.program,
             serves=workload.is_service,
             preallocates=workload.preallocates,
+            fills_memory=workload.fills_memory(at),
             default_weight=node.default_weight,
             policy=policy,
             record=workload.valid_record(at),

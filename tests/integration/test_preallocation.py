@@ -425,3 +425,17 @@ def test_one_large_allocation_is_no_leak_although_several_samples_see_it_grow(ca
         car.wait(0.1)
     car.wait(3)
     assert not any(one.attention for one in car.all(WorkloadDemand))
+
+
+def test_room_for_fast_growth_is_not_taken_from_the_workload_that_grows(make):
+    car = make()
+    for name, memory, priority in (("a", 800, "90"), ("b", 800, "90"), ("grows", 400, "10")):
+        add(car, name, 200, memory, priority=priority, **ON)
+    car.wait(7)
+    began, remainder = car.seconds, MEMORY - 6400
+    assert car.memory("grows") == remainder
+    for share in (0.3, 0.7):
+        use(car, "grows", round(share * remainder))
+        car.wait(1)
+    assert not car.actions("grows", began) and car.memory("grows") == remainder, car.history()
+    assert {one.cause.for_workload for one in car.actions("b", began)} == {"grows"}

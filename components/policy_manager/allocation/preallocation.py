@@ -89,7 +89,7 @@ def raises_to_come(node: Node, name: str, plans: Sequence[Plan], now: float) -> 
     At 60 MiB/s, about 0.2 s pass between the event at 80 % of 64 MiB and the OOM kill. That is enough for a raise,
     but not always for a decrease before it. So preallocation makes room in advance.
     """
-    growing = (one for one in node.workloads.values() if now - one.fills_memory_at < tuning.SETTLED_S)
+    growing = (one for one in node.workloads.values() if one.fills_memory(now))
     planned, found = {plan.workload: plan.facts for plan in plans}, {}
     for workload in growing if name == MEMORY_LIMIT else ():
         facts, limit = planned.get(workload), workload.holds(name, now)

@@ -77,6 +77,8 @@ class Facts:
     """Whether ResourceManager has verified the lowest weight, and allocates only the job's CPU baseline."""
     preallocates: frozenset[str] = frozenset()
     """The limits for which preallocation is switched on."""
+    fills_memory: bool = False
+    """Whether its memory is growing so fast that it will reach its limit within about a second."""
     default_weight: int = KERNEL_CPU_SHARES
     """The CPU shares of a container on this node whose weight nobody has set."""
     outweighed_by: str | None = None

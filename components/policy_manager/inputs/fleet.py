@@ -13,6 +13,7 @@ from components.common.signs import DEFAULT_SIGNS
 from components.policy_manager.inputs.facts import Neighbourhood
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT, Record
 from components.policy_manager.inputs.reported import Foreign, Refused, Reported
+from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean, Usage
 from schemas.allocation import WorkloadDemand
@@ -234,6 +235,10 @@ class Workload:
         for action in self.actions.values():
             limits |= {name: value for name, value in action.replaced.numbers.items() if name in limits}
         return limits
+
+    def fills_memory(self, now: float) -> bool:
+        """Whether its memory has just grown so fast that it will soon need a raise."""
+        return now - self.fills_memory_at < tuning.SETTLED_S
 
     def valid_record(self, now: float) -> Record:
         """The record without the accounts that others have made invalid.

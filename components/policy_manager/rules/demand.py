@@ -84,9 +84,19 @@ def used_preallocation(facts: Facts, name: str) -> int:
     return min(need, facts.limits[name]) if used > facts.account(name).baseline else 0
 
 
+def needed_preallocation(facts: Facts, name: str) -> int:
+    """The part of a preallocated limit that must not be taken back now.
+
+    Memory that grows fast needs all of it. Its usage would have passed a lower limit before that is in force.
+    """
+    if name == MEMORY_LIMIT and facts.fills_memory and facts.is_preallocated(name):
+        return facts.limits[name]
+    return used_preallocation(facts, name)
+
+
 def _in_use(facts: Facts, name: str, found: Demand) -> Demand:
     """Preallocated capacity that the workload really uses becomes demand, and ranks like any other need."""
-    used = used_preallocation(facts, name)
+    used = needed_preallocation(facts, name)
     return (
         found._replace(limit=used, why="it uses this much of its preallocation") if used > found.limit else found
     )
