@@ -173,6 +173,7 @@ def _owners(
     """
     named = {(workload, report.runtime_id) for workload, report in found}
     present_first = sorted(known, key=lambda workload: (workload, workload.record.container) not in named)
+    # Former names come last, so their entries overwrite those of the present names.
     return {one.record.container: (one, one.record) for one in present_first if one.record.container}
 
 
@@ -184,8 +185,8 @@ def _with_open_actions(record: Record, previous_owner: Workload, report: Contain
     """The record of a renamed container, with the limits that its open actions have already applied.
 
     The final status of those actions will be reported under the old name, so it would not reach this record.
-    A limit at its baseline proves nothing, because a restart also resets it. It needs no note either: if it stays
-    there, the account is dropped and the baseline is the same.
+    A limit that equals its baseline does not prove that an action was applied, because a restart also resets the
+    limit. Such an action is ignored. If it was applied after all, the limit is correctly taken as the baseline.
     """
     for action in previous_owner.actions.values():
         for name, limit in action.target.numbers.items():

@@ -78,7 +78,7 @@ class Facts:
     preallocates: frozenset[str] = frozenset()
     """The limits for which preallocation is switched on."""
     fills_memory: bool = False
-    """Whether its memory is growing so fast that it will reach its limit within about a second."""
+    """Whether a recent sample showed its memory growing fast enough to reach the limit within a second."""
     default_weight: int = KERNEL_CPU_SHARES
     """The CPU shares of a container on this node whose weight nobody has set."""
     outweighed_by: str | None = None

@@ -87,7 +87,8 @@ def used_preallocation(facts: Facts, name: str) -> int:
 def needed_preallocation(facts: Facts, name: str) -> int:
     """The part of a preallocated limit that must not be taken back now.
 
-    Memory that grows fast needs all of it. Its usage would have passed a lower limit before that is in force.
+    A workload whose memory grows fast keeps its whole memory limit. A decrease takes some time, during which the
+    usage can come so close to the lower limit that the kernel kills the workload before it can be raised again.
     """
     if name == MEMORY_LIMIT and facts.fills_memory and facts.is_preallocated(name):
         return facts.limits[name]
