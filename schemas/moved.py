@@ -18,6 +18,11 @@ MOVED: Final = {
         "components.common.http_settings",
     ),
     "components.cli.main": ("components.tools.cli.main",),
+    "components.policy_manager.fleet": (
+        "components.policy_manager.inputs.node",
+        "components.policy_manager.inputs.workload",
+        "components.policy_manager.inputs.reported",
+    ),
 }
 """Modules of a release, and the modules that have their names today. The old one keeps what has no heir."""
 

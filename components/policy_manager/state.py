@@ -15,8 +15,9 @@ from components.common.repeater import Repeater
 from components.common.settings import Settings
 from components.policy_manager.allocation.background import why_not_yielding
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.fleet import Node, Workload
+from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import Record
+from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import STALE_S
 from components.policy_manager.measurement.usage import Usage
 from components.policy_manager.output.exposition import Counts

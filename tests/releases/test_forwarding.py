@@ -51,6 +51,12 @@ def test_a_module_that_moved_into_a_subpackage_is_the_same_object_at_its_old_pat
         importlib.import_module(f"{package}.nonsense")
 
 
+def test_a_module_that_was_split_still_has_all_its_classes():
+    fleet = importlib.import_module("components.policy_manager.fleet")
+    names = ["Node", "Workload", "Reported", "Foreign", "Refused"]
+    assert [getattr(fleet, name).__name__ for name in names] == names
+
+
 def test_an_old_path_works_as_the_first_import_of_a_program():
     program = (
         "from components.policy_manager.law import Phase; from components.node_agent.podman import rest; "

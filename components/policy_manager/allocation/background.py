@@ -11,8 +11,9 @@ from dataclasses import replace
 from components.policy_manager.allocation.allocate import Claim, allocate
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.fleet import Node, Workload
+from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Record
+from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.usage import MovingMean, Usage
 from components.policy_manager.rules.demand import BORROWS, Demand, ceiling, demand

@@ -8,7 +8,7 @@ from components.policy_manager.allocation.allocate import Claim
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
 from components.policy_manager.measurement import tuning
-from components.policy_manager.rules.demand import baseline_in_mode, needed_preallocation, used_preallocation
+from components.policy_manager.rules.demand import baseline_in_mode, protected_preallocation, used_preallocation
 from schemas.limits import ROOMS, Amount, Limits
 
 LENDER_KEEPS: Final = 1.25
@@ -59,7 +59,7 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
 def _need(facts: Facts, name: str) -> int:
     """The page cache is a need and not a part of the floor, because a workload of a higher rank may take it."""
     cache_need = facts.usage.cache_need if name == MEMORY_LIMIT else 0
-    return max(facts.account(name).need, needed_preallocation(facts, name), cache_need)
+    return max(facts.account(name).need, protected_preallocation(facts, name), cache_need)
 
 
 def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool) -> Claim:

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from components.policy_manager.allocation.allocate import Claim
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.fleet import Workload
+from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.rules.demand import Demand
 from schemas.scaling import Cause
 

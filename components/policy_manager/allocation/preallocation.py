@@ -5,8 +5,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from components.policy_manager.allocation.plan import Move, Plan
-from components.policy_manager.inputs.fleet import Node, Workload
+from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
+from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import ceiling
 from components.policy_manager.rules.preallocation import target, why_denied

@@ -10,8 +10,9 @@ from components.policy_manager.allocation.claims import claim, is_idle_lender
 from components.policy_manager.allocation.plan import Move, Plan
 from components.policy_manager.allocation.unmet_demand import note_lacks
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.fleet import Node, Workload
+from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
+from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import Demand, baseline_in_mode, demand
 from schemas.enums import CauseType

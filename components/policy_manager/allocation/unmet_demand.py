@@ -6,7 +6,7 @@ from typing import Final
 
 from components.policy_manager.allocation.allocate import Claim
 from components.policy_manager.allocation.plan import Plan
-from components.policy_manager.inputs.fleet import Node
+from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT
 from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT
 from schemas.kinds import Kind

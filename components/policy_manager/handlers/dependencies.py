@@ -11,7 +11,8 @@ from itertools import chain
 from components.common.labelled import stable_name
 from components.common.settings_lookup import names_workload
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.fleet import Node, Workload
+from components.policy_manager.inputs.node import Node
+from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules import episodes
 from components.policy_manager.rules.bottlenecks import findings

@@ -5,9 +5,9 @@ from typing import Final
 
 from components.common.by_hand import RESTORE_ID
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.fleet import Workload
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Account, Record
 from components.policy_manager.inputs.reported import Foreign, Refused
+from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.output.exposition import EVENT_TO_VERIFIED
 from components.policy_manager.output.messages import action_id_of, identity_of
 from components.policy_manager.rules import episodes

@@ -13,7 +13,8 @@ from components.policy_manager.allocation.preallocation import is_contended
 from components.policy_manager.allocation.reconcile import PEAK_FRESH_S, next_moves, reconcile
 from components.policy_manager.handlers import dependencies
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.fleet import Node, Workload
+from components.policy_manager.inputs.node import Node
+from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.output.diagnosis import Survey, diagnose
 from components.policy_manager.output.messages import action_of, demand_of, describe_dry_run, effects_of, loans_of
 from components.policy_manager.rules import (

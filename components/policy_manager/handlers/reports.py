@@ -8,9 +8,9 @@ from components.common.memory_forecast import reaches_limit_soon
 from components.common.pauses import after
 from components.common.pullpiri.labels import labels_of
 from components.common.signs import Signs, unseen_in
-from components.policy_manager.inputs.fleet import Workload
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, Record
 from components.policy_manager.inputs.reported import Reported
+from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import CFS_PERIOD_S
 from components.policy_manager.measurement.usage import Usage
 from components.policy_manager.rules import starvation

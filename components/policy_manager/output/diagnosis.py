@@ -6,7 +6,7 @@ from functools import cached_property
 
 from components.common.signs import DEFAULT_SIGNS
 from components.policy_manager.allocation.plan import Plan
-from components.policy_manager.inputs.fleet import Node
+from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
 from components.policy_manager.measurement.threads import uses_whole_processors
 from components.policy_manager.measurement.tuning import DRAIN_S

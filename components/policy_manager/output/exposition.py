@@ -7,7 +7,8 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 
 from components.common.metrics import counter, durations, from_zero, gauges
 from components.common.pauses import Pause
-from components.policy_manager.inputs.fleet import Node, Workload
+from components.policy_manager.inputs.node import Node
+from components.policy_manager.inputs.workload import Workload
 from schemas.enums import Reason
 from schemas.limits import ROOMS
 from schemas.performance import PerfEffect

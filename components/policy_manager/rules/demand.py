@@ -84,7 +84,7 @@ def used_preallocation(facts: Facts, name: str) -> int:
     return min(need, facts.limits[name]) if used > facts.account(name).baseline else 0
 
 
-def needed_preallocation(facts: Facts, name: str) -> int:
+def protected_preallocation(facts: Facts, name: str) -> int:
     """The part of a preallocated limit that must not be taken back now.
 
     A workload whose memory grows fast keeps its whole memory limit. A decrease takes some time, during which the
@@ -97,7 +97,7 @@ def needed_preallocation(facts: Facts, name: str) -> int:
 
 def _in_use(facts: Facts, name: str, found: Demand) -> Demand:
     """Preallocated capacity that the workload really uses becomes demand, and ranks like any other need."""
-    used = needed_preallocation(facts, name)
+    used = protected_preallocation(facts, name)
     return (
         found._replace(limit=used, why="it uses this much of its preallocation") if used > found.limit else found
     )

@@ -4,8 +4,10 @@ import pytest
 
 from components.policy_manager.allocation.reconcile import reconcile
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.fleet import Node, Reported, Workload
+from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, Account, Record, Search
+from components.policy_manager.inputs.reported import Reported
+from components.policy_manager.inputs.workload import Workload
 from schemas.enums import CauseType, SyncState
 from schemas.limits import Amount, Limits
 from schemas.resources import NodeCapacity, ResourceState

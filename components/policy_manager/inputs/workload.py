@@ -1,45 +1,30 @@
-"""The nodes and workloads that PolicyManager knows, with what other components report about them.
+"""A workload as PolicyManager knows it, with what other components report about it.
 
-Only a workload's record and its open actions are stored. The rest is in memory, because it is reported again.
+Only its record and its open actions are stored. The rest is in memory, because it is reported again.
 """
 
-import math
-from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import Final
 
 from components.common.settings import PolicySettings
-from components.common.signs import DEFAULT_SIGNS
-from components.policy_manager.inputs.facts import Neighbourhood
-from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT, Record
+from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, Record
 from components.policy_manager.inputs.reported import Foreign, Refused, Reported
 from components.policy_manager.measurement import tuning
-from components.policy_manager.measurement.tuning import CALM_S
-from components.policy_manager.measurement.usage import MovingMean, Usage
-from schemas.allocation import WorkloadDemand
+from components.policy_manager.measurement.usage import Usage
 from schemas.diagnosis import Diagnosis
 from schemas.enums import CauseType, Reason, SyncState, WorkloadClass
 from schemas.labels import OwnPolicy
 from schemas.limits import (
-    CPU,
-    KERNEL_CPU_SHARES,
     KINDS,
-    ROOMS,
     Amount,
-    parse_cpuset,
-    rooms,
 )
 from schemas.metrics import ContainerUse
 from schemas.node import ContainerReport
 from schemas.performance import PerfEvent
-from schemas.resources import NodeCapacity
-from schemas.scaling import NodeLoans, ScalingAction
-from schemas.units import LARGEST_QUANTITY, MILLICORES_PER_CPU
+from schemas.scaling import ScalingAction
 
 BEHIND_S: Final = 5.0
 """How long a workload's state may lag behind the final status of an action. The two have different senders."""
-FOLLOWS_S: Final = 0.5
-"""After a workload's state has changed, the node's new capacity arrives within this time."""
 _DEFAULT: Final = PolicySettings()
 
 
@@ -296,145 +281,3 @@ class Workload:
         limit = max((limit, *(target for target, _ in asked)))
         granted = (target for target, cause in asked if cause is not CauseType.LEND)
         return max((self.reported.allocated(name, limit) if self.reported else limit, *granted))
-
-
-@dataclass(eq=False)
-class Node:
-    """One node and its workloads."""
-
-    name: str
-    workloads: dict[str, Workload] = field(default_factory=dict)
-    capacity: NodeCapacity | None = None
-    unexplained: dict[str, int] = field(default_factory=dict)
-    """Allocated capacity that no workload's state accounts for, such as the usage of containers without limits.
-
-    It is negative if a pod's own limit counts instead of the higher sum of its members' limits.
-    """
-    state_at: float = LONG_AGO
-    """When a state arrived that `capacity` may not reflect yet."""
-    newest: str | None = None
-    """The workload that started last."""
-    asked_at: float = LONG_AGO
-    """When the node's agent was last asked for the peak needs of lenders."""
-    use_of_others: MovingMean | None = None
-    """The mean CPU usage of all workloads that do not borrow. Background jobs can borrow only the rest."""
-    contended_at: dict[str, float] = field(default_factory=dict)
-    """For each resource, when an automatic or manual action last asked for more of it."""
-    demands: dict[str, WorkloadDemand] = field(default_factory=dict)
-    """The plans that are retained on the broker, by workload."""
-    loans: NodeLoans | None = None
-    """The message about lenders and background jobs that is retained on the broker."""
-
-    def calibrate(self, now: float) -> None:
-        """Update `unexplained`, unless the capacity and the workloads' states may describe different moments."""
-        busy = now - self.state_at < FOLLOWS_S or any(
-            workload.actions or workload.foreign for workload in self.workloads.values()
-        )
-        if self.capacity is not None and not busy:
-            held = [workload.reported.held for workload in self.workloads.values() if workload.reported]
-            allocated = rooms(self.capacity.allocated)
-            self.unexplained = {name: allocated[name] - sum(amounts[name] for amounts in held) for name in ROOMS}
-
-    def is_calm(self, name: str, now: float) -> bool:
-        """Whether nobody has taken more of a resource for some seconds, so that it can be preallocated."""
-        return now - self.contended_at.get(name, LONG_AGO) >= CALM_S
-
-    def free(self, name: str, now: float) -> int | None:
-        """The capacity that nobody holds, negative if the node is overcommitted; None: not known."""
-        if self.capacity is None or name not in ROOMS:
-            return None
-        held = sum(workload.holds(name, now) for workload in self.workloads.values())
-        return ROOMS[name].room(self.capacity.grantable) - self.unexplained.get(name, 0) - held
-
-    @property
-    def overcommitted(self) -> bool:
-        """Whether the node's CPU limits add up to more than it has for containers."""
-        capacity = self.capacity
-        return capacity is not None and capacity.allocated.cpu > capacity.total.cpu - capacity.reserved.cpu
-
-    def possible(self, workload: Workload) -> dict[str, tuple[int, str]]:
-        """The most that a workload could use of each resource on this node, and the reason in words."""
-        found = {}
-        if self.capacity is not None:
-            for name, most in rooms(self.capacity.total.less(self.capacity.reserved)).items():
-                found[name] = (most, f"{self.name} has only {KINDS[name].show(most)} for containers")
-        actual = workload.reported.state.actual if workload.reported else None
-        if actual is not None and actual.cpuset_cpus:
-            most = len(parse_cpuset(actual.cpuset_cpus)) * MILLICORES_PER_CPU
-            bound = (most, f"its cpuset has only {CPU.show(most)}")
-            found[CPU_LIMIT] = min(bound, found.get(CPU_LIMIT, bound))
-        return found
-
-    def in_full_pod(self, workload: Workload, name: str) -> bool:
-        """Whether the limits of the members of the workload's pod or slice add up to that parent's own limit.
-
-        ResourceManager then allocates the parent's limit, so raising a member takes no further capacity.
-        """
-        for parent in (workload.report and workload.report.parents) or ():
-            members = (
-                other
-                for other in self.workloads.values()
-                if other.report and parent in (other.report.parents or ())
-            )
-            if sum(member.reported.held[name] for member in members if member.reported) >= (
-                parent.limits.number(name) or math.inf
-            ):
-                return True
-        return False
-
-    def waiting(self, name: str, now: float) -> Iterator[tuple[str, int]]:
-        """The workloads whose manual action or withheld limit waits for capacity, and how much each lacks."""
-        for workload in self.workloads.values():
-            temporary = name in workload.record.accounts and workload.record.accounts[name].temporary
-            withheld = (
-                workload.reported if workload.reported and workload.reported.withheld and not temporary else None
-            )
-            if withheld and (lacks := withheld.desired.get(name, 0) - workload.holds(name, now)) > 0:
-                yield workload.name, lacks
-            for foreign in workload.foreign.values():
-                target = foreign.waits_for.number(name) if foreign.waits_for else None
-                if target is not None and target > workload.holds(name, now):
-                    yield workload.name, target - workload.holds(name, now)
-
-    def neighbourhood(self, beside: Workload) -> Neighbourhood:
-        """The CPU usage of all running containers except `beside`."""
-        others = (other for other in self.workloads.values() if other is not beside and not other.stopped)
-        used = {other.name: other.used.cpu for other in others if other.used}
-        services = frozenset(name for name in used if self.workloads[name].is_service)
-        return Neighbourhood(used, self.capacity.total.cpu if self.capacity else None, services)
-
-    def fair_share(self, service: Workload) -> int:
-        """Divide the node's CPU equally between `service` and the other services that search or are short of CPU.
-
-        All other workloads keep their baselines. With 1800m to grant, two such services and a job with a baseline
-        of 200m, the result is 800m.
-        """
-        parts, cpu = 1, self.capacity.grantable.cpu if self.capacity else LARGEST_QUANTITY
-        for other in self.workloads.values():
-            if other is service or other.reported is None or other.stopped:
-                continue
-            short = other.record.search or (other.sample and DEFAULT_SIGNS.cpu_in(other.sample).short)
-            if short and other.is_service:
-                parts += 1
-            else:
-                account = other.record.accounts.get(CPU_LIMIT)
-                cpu -= account.baseline if account else other.reported.held[CPU_LIMIT]
-        return cpu // parts
-
-    @property
-    def default_weight(self) -> int:
-        """The CPU shares of a container whose weight nobody has set. That depends on the node's OCI runtime."""
-        return next(
-            (workload.sample.default_shares for workload in self.workloads.values() if workload.sample),
-            KERNEL_CPU_SHARES,
-        )
-
-    def lowest_weighted(self) -> Workload | None:
-        """Of the running workloads whose CPU weight piriscale has raised, the one with the lowest priority."""
-        weights = ((workload, workload.record.accounts.get(WEIGHT)) for workload in self.workloads.values())
-        raised = (
-            workload
-            for workload, weight in weights
-            if weight and weight.raised and workload.reported and not workload.stopped
-        )
-        return min(raised, key=lambda workload: workload.priority, default=None)
