@@ -131,7 +131,8 @@ class Story:
         self._rest()
         give_up, earlier, rested = time.monotonic() + FAST_WITHIN_S, len(self.samples), self._last
         self._screen.print("• first peak")
-        # On a busy machine, an event can come before the peak. The peak must be measured all the same.
+        # A busy machine can make the service late even before the peak. So wait for two requests of the peak too,
+        # because the summary leaves out the first one.
         self._sample_until(lambda: any(self._timelines) and len(self.samples) > earlier + 1, give_up)
         # The first request is quicker, because the container has unused quota.
         before = _summary(self.samples[earlier + 1 :] or self.samples[earlier:], rested)
