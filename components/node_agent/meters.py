@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from components.common.peaks import Peaks
-from components.node_agent.runtime import NOT_COUNTED, Container, Counters, Enforced
-from schemas.limits import Amount
+from components.node_agent.runtime import NO_LIMITS, NOT_COUNTED, Container, Counters, Enforced
+from schemas.limits import Amount, Limits
 from schemas.metrics import Strain
 from schemas.units import BYTES_PER_MIB
 
@@ -21,6 +21,7 @@ REMEMBERED_S: Final = 60.0
 YOUNG_MS: Final = 5000
 """For a container this young, everything in its counters counts as recent."""
 _COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "memory_refaults", "oom_kills")
+_OF_CPU: Final = ("cpu_throttled_percent", "cpu_pressure_percent")
 _OF_MEMORY: Final = ("memory_pressure_percent", "memory_limit_hits", "memory_refaults")
 
 
@@ -135,8 +136,8 @@ class _Last:
     at: float
     counters: Counters
     rates: Strain
-    """The last reported strain: its rates only, without the counts."""
-    memory_limit: int | None
+    """The rates of the last reported strain that were measured entirely under `limits`."""
+    limits: Limits
 
 
 class StrainMeter:
@@ -146,36 +147,43 @@ class StrainMeter:
         self._last: dict[str, _Last] = {}
 
     def strain(
-        self, container: Container, counters: Counters, at: float, epoch_ms: int, memory_limit: int | None = None
+        self, container: Container, counters: Counters, at: float, epoch_ms: int, limits: Limits = NO_LIMITS
     ) -> Strain:
         """The signs of shortage between the last sample and `at` (seconds). OOM kills are reported apart.
 
         A run's first sample counts only limit hits, and only if the run is young or was seen to begin:
         throttling during a start says nothing about later work. A sample right after another repeats the same
-        rates, and leaves the counts to the next sample. Signs of a memory shortage are left out across a change of
-        `memory_limit`: they may be from the old limit, and would raise the new one again.
+        rates, and leaves the counts to the next sample.
+
+        Signs that may be from an earlier limit are never repeated, because they would raise the new limit again.
+        Signs of a memory shortage are left out even the first time, because a single one can cause a raise.
         """
         last = self._last.get(container.id)
-        changed = last is not None and last.memory_limit != memory_limit
+        before = last.limits if last else limits
         if last is not None and last.pid == container.pid:
             span_s, counts = at - last.at, counters.cpu_periods != last.counters.cpu_periods
             too_soon = span_s < SHORTEST_SPAN_S or (span_s < TWO_PERIODS_S and not counts)
             if too_soon:
-                return _without(last.rates, _OF_MEMORY) if changed else last.rates
+                return _without(last.rates, _outdated(before, limits))
             strain = _since(counters, last.counters, span_s * 1_000_000)
         elif last is not None or (container.started_at and epoch_ms - container.started_at <= YOUNG_MS):
-            born_with = container.starts_with.memory_limit if container.starts_with else memory_limit
-            changed = born_with != memory_limit
+            before = container.starts_with or limits
             strain = Strain(memory_limit_hits=_hits(counters, NOT_COUNTED))
         else:
             strain = Strain()
-        strain = _without(strain, _OF_MEMORY) if changed else strain
-        self._last[container.id] = _Last(container.pid, at, counters, _without(strain, _COUNTS), memory_limit)
-        return strain
+        rates = _without(strain, _COUNTS + _outdated(before, limits))
+        self._last[container.id] = _Last(container.pid, at, counters, rates, limits)
+        return strain if before.memory_limit == limits.memory_limit else _without(strain, _OF_MEMORY)
 
     def keep_only(self, container_ids: set[str]) -> None:
         """Forget containers that are gone."""
         self._last = {key: last for key, last in self._last.items() if key in container_ids}
+
+
+def _outdated(before: Limits, now: Limits) -> tuple[str, ...]:
+    """The names of the signs whose limit has changed."""
+    of_cpu = _OF_CPU if (before.cpu_limit, before.cpu_shares) != (now.cpu_limit, now.cpu_shares) else ()
+    return of_cpu + (_OF_MEMORY if before.memory_limit != now.memory_limit else ())
 
 
 def _without(strain: Strain, names: tuple[str, ...]) -> Strain:

@@ -144,7 +144,7 @@ class Reporter:
     def _use(
         self, container: Container, reading: Enforced, at: float, epoch_ms: int, cpu_peak: int | None
     ) -> ContainerUse:
-        strain = self._strain.strain(container, reading.counters, at, epoch_ms, reading.limits.memory_limit)
+        strain = self._strain.strain(container, reading.counters, at, epoch_ms, reading.limits)
         usage, needed = self._usage.usage(container, reading, at, epoch_ms), reading.memory_needed
         working_set = reading.working_set_bytes // BYTES_PER_MIB
         return ContainerUse(

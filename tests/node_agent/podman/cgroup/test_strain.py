@@ -8,6 +8,7 @@ import pytest
 from components.node_agent.meters import StrainMeter
 from components.node_agent.runtime import Container, ContainerState, Counters
 from components.tools.cli.demo.private_podman import PrivatePodman
+from schemas.limits import Limits
 from schemas.metrics import ContainerMetrics, ContainerUse, Strain
 from tests.fixtures.podman import MakeBox
 from tests.node_agent.live import LiveAgent
@@ -144,11 +145,25 @@ class TestSinceTheLastSample:
         assert (told.cpu_throttled_percent, told.memory_limit_hits) == (None, 3)
 
     def test_hits_of_the_old_memory_limit_are_not_told_under_the_new_one(self):
-        meter = StrainMeter()
-        meter.strain(container(), Counters(memory_limit_hits=0, memory_pressure_us=0), 100.0, LATER, 64)
+        meter, less, more = StrainMeter(), Limits(memory_limit=64), Limits(memory_limit=128)
+        meter.strain(container(), Counters(memory_limit_hits=0, memory_pressure_us=0), 100.0, LATER, less)
         raised = Counters(memory_limit_hits=9, memory_pressure_us=500_000)
-        assert meter.strain(container(), raised, 101.0, LATER, 128) == Strain()
-        assert meter.strain(container(), Counters(memory_limit_hits=10), 102.0, LATER, 128).memory_limit_hits == 1
+        assert meter.strain(container(), raised, 101.0, LATER, more) == Strain()
+        assert meter.strain(container(), Counters(memory_limit_hits=10), 102.0, LATER, more).memory_limit_hits == 1
+
+    @pytest.mark.parametrize("raised_before", [101.0, 101.05], ids=["during the last span", "after it"])
+    @pytest.mark.parametrize("raised", [Limits(cpu_limit=400), Limits(cpu_limit=100, cpu_shares=8192)])
+    def test_signs_from_under_the_old_cpu_limit_are_not_repeated_under_the_new_one(self, raised, raised_before):
+        meter, idle = StrainMeter(), Counters(104, 12, cpu_pressure_us=300_000)
+
+        def signs(counters, at):
+            limits = raised if at >= raised_before else Limits(cpu_limit=100)
+            told = meter.strain(container(), counters, at, LATER, limits)
+            return told.cpu_throttled_percent, told.cpu_pressure_percent
+
+        signs(Counters(100, 10, cpu_pressure_us=0), 100.0)
+        assert signs(idle, 101.0) == (50, 30)
+        assert [signs(idle, at) for at in (101.05, 101.1, 101.19)] == [(None, None)] * 3
 
     def test_containers_that_are_gone_are_forgotten(self) -> None:
         meter = StrainMeter()
