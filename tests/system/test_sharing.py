@@ -145,6 +145,7 @@ def test_nginx_that_waits_behind_busy_neighbours_gets_weight_and_is_in_time_agai
         until(lambda: len(users.answers) >= 3, lambda: users.answers)
         with reporting(ecu, "crowded", lambda: 1000 * users.lately(3)):
             until(lambda: heard(system, "perf/recovered", "crowded"), story(system, "crowded"))
+            until(lambda: heard(system, "perf/effect", "crowded"), story(system, "crowded"))
     action = heard(system, "scaling/action", "crowded")[0]
     assert action["target"]["cpu_shares"] > action["current"]["cpu_shares"]
     assert "beside neighbour-" in action["cause"]["message"]
