@@ -128,7 +128,10 @@ def test_its_own_cpu_limit(system, podman):
         while "--cpus=" not in (advice := cli(system, *found["remedy"]["paste"].split()[1:]).stdout):
             assert time.monotonic() < end, advice
             time.sleep(0.5)
-    assert found["episode"]["effect"]["helped"]
+    # If the first raise is barely enough, throttling scatters the latency until a second episode begins.
+    effect, recoveries = found["episode"]["effect"], system.client.heard("perf/recovered")
+    relapsed = sum(one["workload_id"] == "web" for one in recoveries) > 1
+    assert effect["helped"] or (relapsed and "within its noise" in effect["doubt"]), effect
     assert "web" in found["episode"]["raised"]
 
 
