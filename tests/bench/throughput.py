@@ -168,6 +168,11 @@ def _await_silence(client: ForeignClient) -> None:
 
 
 def chain(running: Plant, nodes: int, at_once: int, wrong: list[str], workloads: int = WORKLOADS) -> Driver:
+    # The driver never repeats an action, and a new broker keeps nothing for a component that has not subscribed.
+    with ForeignClient(running.broker.port, subscribe=("component/#",)) as watcher:
+        watcher.await_message(
+            "component/action_controller/main", lambda body: body["state"] == "ready", timeout_s=60
+        )
     every = [(node_name(node), f"sim-{one}") for one in range(1, workloads + 1) for node in range(nodes)]
 
     def publish(client: Client, number: int) -> None:
