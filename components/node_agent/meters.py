@@ -181,7 +181,7 @@ class StrainMeter:
 
 
 def _outdated(before: Limits, now: Limits) -> tuple[str, ...]:
-    """The names of the signs whose limit has changed."""
+    """The fields of `Strain` that a change of limits makes out of date, such as throttling after a CPU raise."""
     of_cpu = _OF_CPU if (before.cpu_limit, before.cpu_shares) != (now.cpu_limit, now.cpu_shares) else ()
     return of_cpu + (_OF_MEMORY if before.memory_limit != now.memory_limit else ())
 
