@@ -1,9 +1,14 @@
-"""`watch` in a real terminal, on a running system."""
+"""`watch` in a real terminal, on a running system.
+
+Textual paints each widget by itself: the first line can be a frame ahead of the table. So a test waits for each
+part that it expects to change, and never concludes from one part that another is up to date.
+"""
 
 import asyncio
 import os
 import signal
 from functools import partial
+from itertools import dropwhile
 from pathlib import Path
 
 import psutil
@@ -17,6 +22,7 @@ from components.common.settings import load_settings
 from components.tools.cli.connection import Session, subscriptions_to
 from components.tools.cli.watch.app import DRAW_S, Fleet, Table, WatchApp
 from components.tools.cli.watch.live import LiveOverview
+from components.tools.cli.watch.texts import SIGN_OF_LEVEL
 from components.tools.overview.overview import SUBSCRIBED
 from schemas.codec import encode
 from schemas.enums import SyncState
@@ -33,6 +39,12 @@ def row(pane: Pane, name: str) -> str:
     return next((line for line in pane.lines if line[2:].startswith(f"{name} ")), "")
 
 
+def names(pane: Pane) -> list[str]:
+    """The workloads in the table, from top to bottom."""
+    below = dropwhile(lambda line: "WORKLOAD" not in line, pane.lines)
+    return [line.split()[1] for line in below if line.startswith(tuple(SIGN_OF_LEVEL.values()))]
+
+
 def filled(pane: Pane, width: int, height: int) -> bool:
     """Whether the clock is at the right edge, and the keys are at the bottom."""
     first, *_, last = lines = pane.lines
@@ -43,15 +55,15 @@ def filled(pane: Pane, width: int, height: int) -> bool:
 def test_a_scaling_is_seen_as_it_happens(system: Configuration, width: int, height: int) -> None:
     with watching(system, width, height) as pane:
         pane.wait("sim-3")
-        assert "✓ all is well · 3 workloads" in pane.lines[0]
+        pane.until(lambda: "✓ all is well · 3 workloads" in pane.lines[0], "the state in the first line")
         cpu = f"{width + 500}m"
 
         assert system.cli("scale", "sim-2", "--cpu", cpu).exit_code == 0
 
         until(lambda: f" of {(width + 500) / 1000:.2f}" in row(pane, "sim-2"), "the limit of sim-2")
         pane.until(partial(filled, pane, width, height), "a whole picture")
-        assert "CPU free  ● hpc-1 " in pane.text
-        assert "s scale" in pane.lines[-1]
+        pane.wait("CPU free  ● hpc-1 ")
+        pane.until(lambda: "s scale" in pane.lines[-1], "the keys in the last line")
 
 
 @pytest.mark.slow
@@ -164,11 +176,11 @@ def test_a_part_of_a_name_finds_workloads(system: Configuration) -> None:
         pane.wait("esc shows all")
         pane.type("m-2")
         pane.wait("1 of 3 workloads")
-        assert row(pane, "sim-2")
-        assert not row(pane, "sim-1")
+        pane.until(lambda: names(pane) == ["sim-2"], "only the workload that matches")
 
         pane.press("Escape")
-        until(lambda: bool(row(pane, "sim-1")), "all workloads again")
+        pane.until(lambda: sorted(names(pane)) == ["sim-1", "sim-2", "sim-3"], "all workloads again")
+        pane.wait("only needs")  # the keys go to the table again
         pane.press("a")
         pane.wait("0 of 3 workloads")
 
@@ -225,9 +237,9 @@ def test_those_in_need_come_first_with_the_reason_in_their_row(
     failed = workload("nav", SyncState.FAILED).model_copy(update={"message": "runc: exit code 1\x1b[2J"})
     with retained(broker.port, *well("hpc-1"), *states, failed), watching(alone) as pane:
         pane.wait("1 needs attention · 41 workloads")
-        until(lambda: bool(row(pane, "nav")), "the one in need")
-        first = next(number for number, line in enumerate(pane.lines) if "WORKLOAD" in line) + 1
-        assert pane.lines[first].split() == ["✗", "nav", "hpc-1", "FAILED:", "runc:", "exit", "code", "1\\x1b[2J"]
+        pane.until(lambda: names(pane)[:1] == ["nav"], "the one in need in the first row")
+        reason = ["✗", "nav", "hpc-1", "FAILED:", "runc:", "exit", "code", "1\\x1b[2J"]
+        pane.until(lambda: row(pane, "nav").split() == reason, "the reason in its row")
         assert not row(pane, "cam-39")
 
         pane.press("PageDown", "PageDown", "PageDown")
