@@ -129,12 +129,16 @@ class Fleet:
         finally:
             connection.close()
 
-    def await_rest(self, client: ForeignClient, workload: str) -> Body:
-        """Wait until nothing is open anywhere and the workload is SYNCHRONIZED; its state then."""
+    def await_rest(self, client: ForeignClient, workload: str, generation: int = 0) -> Body:
+        """Wait until nothing is open anywhere and the workload is SYNCHRONIZED; its state then.
+
+        States before `generation` do not count: a killed broker comes back with the state that it saved last.
+        """
         end = time.monotonic() + REST_WITHIN_S
         while True:
             states = client.heard(f"resources/state/{NODE}/{workload}")
-            agreed = bool(states) and states[-1]["sync_state"] == "SYNCHRONIZED"
+            last = states[-1] if states else {}
+            agreed = last.get("sync_state") == "SYNCHRONIZED" and last.get("generation", 0) >= generation
             rows, actions = self.open_rows(), self.open_actions()
             if agreed and not rows and not actions:
                 return states[-1]

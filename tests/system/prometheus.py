@@ -41,22 +41,26 @@ class Prometheus:
         found: list[Any] = self.ask("query", query=expression)["result"]
         return found
 
-    def value(self, expression: str) -> float | None:
-        """The one sample's value; None when there is none."""
-        samples = self.query(expression)
-        assert len(samples) <= 1, samples
-        return float(samples[0]["value"][1]) if samples else None
+    def value(self, expression: str) -> float:
+        """The value of an expression's only sample."""
+        (sample,) = self.await_data(expression)
+        return float(sample["value"][1])
 
-    def await_data(self, expression: str) -> None:
-        """Until an expression has samples."""
-        eventually(lambda: self.query(expression), f"no data: {expression}")
+    def await_data(self, expression: str) -> list[Any]:
+        """The samples of an expression, as soon as it has some.
+
+        A scrape that takes longer than `SCRAPE_S` times out, and hides all series until the next one.
+        """
+        return eventually(lambda: self.query(expression), f"no data: {expression}")
 
 
-def eventually(holds: Callable[[], object], what: str) -> None:
+def eventually(holds: Callable[[], Any], what: str) -> Any:
+    """The first result of `holds` that is true."""
     end = time.monotonic() + WITHIN_S
-    while not holds():
+    while not (result := holds()):
         assert time.monotonic() < end, what
         time.sleep(0.1)
+    return result
 
 
 @contextlib.contextmanager

@@ -41,6 +41,7 @@ def test_two_requests_at_once_for_the_last_room_exactly_one_is_granted(
 def test_a_shortage_is_told_with_its_numbers(bench: Bench, box: MakeBox) -> None:
     container = box(cpus=0.2, memory_mib=32)
     bench.client.state(NODE, container.name, lambda b: "actual" in b)
+    bench.free_cpu()  # waits until nothing is held for the containers of earlier tests
     since = bench.client.mark()
     holder = box(cpus=0.3, memory_mib=32)
     bench.client.await_message(f"resources/capacity/{NODE}", lambda b: b["allocated"]["cpu"] >= 500, since=since)

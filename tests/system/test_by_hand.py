@@ -132,14 +132,18 @@ def test_what_takes_no_room_is_scaled_compared_and_defended_too(bench: Bench, bo
     wanted = {"cpu.shares": "512\n", "cpuset.cpus": "0\n", "pids.max": "77\n", "cpu.cfs_burst_us": "10000\n"}
     assert container.everything.items() >= wanted.items()
     assert container.quota_and_period[0] == 20_000, "what was not asked for stays"
-    for lose in (
-        lambda: (container.directory("cpu") / "cpu.shares").write_text("2048", encoding="utf-8"),
-        lambda: (container.directory("cpu") / "cpu.cfs_burst_us").write_text("0", encoding="utf-8"),
-        lambda: container.podman.command("restart", "--time", "0", container.name),
+    drift = {"DRIFT_DETECTED"}
+    for lose, noticed in (
+        (lambda: (container.directory("cpu") / "cpu.shares").write_text("2048", encoding="utf-8"), drift),
+        (lambda: (container.directory("cpu") / "cpu.cfs_burst_us").write_text("0", encoding="utf-8"), drift),
+        # FAILED, with QUERY_FAILED, when the agent looked in the midst of the restart.
+        (lambda: container.podman.command("restart", "--time", "0", container.name), drift | {"FAILED"}),
     ):
         since = bench.client.mark()
         lose()
-        bench.client.state(NODE, container.name, lambda b: b["sync_state"] == "DRIFT_DETECTED", since=since)
+        bench.client.state(
+            NODE, container.name, lambda b, noticed=noticed: b["sync_state"] in noticed, since=since
+        )
         bench.client.state(NODE, container.name, lambda b: b["sync_state"] == "SYNCHRONIZED", since=since)
         assert container.everything.items() >= wanted.items()
 

@@ -5,7 +5,7 @@ import pytest
 
 from schemas.resources import CREDIBLE_MAX
 from tests.fixtures.podman import MakeBox
-from tests.system.bench import NODE, Bench
+from tests.system.bench import NODE, Bench, eventually
 from tests.system.test_drift import managed
 
 
@@ -27,11 +27,10 @@ def test_a_forged_state_is_said_over_and_scaling_goes_on(
     since = bench.client.mark()
     bench.client.publish(topic, msgpack.packb(forged), 1, retain=True)
     bench.client.await_message(topic, lambda b: b["desired"] == forged["desired"], since=since)
-    since = bench.client.mark()
 
-    said = bench.client.state(NODE, container.name, lambda b: b["desired"] == true["desired"], since=since)
+    eventually(lambda: bench.client.heard(topic)[-1]["desired"] == true["desired"], "the true state is the last")
 
-    assert said["generation"] == true["generation"]
+    assert bench.client.heard(topic)[-1]["generation"] == true["generation"]
     assert container.quota_and_period == (30_000, 100_000)
     assert sum(bench.samples("piriscale_states_overwritten_total", node=NODE)) == before + 1
     assert "somebody else overwrote it" in bench.log

@@ -141,7 +141,7 @@ def kill_and_check(place: Place, phase: str, victim: str) -> None:
     time.sleep(DOWN_FOR_S)
     place.revive(victim)
     final = place.final(action)
-    state = place.fleet.await_rest(place.client, "victim")
+    state = place.fleet.await_rest(place.client, "victim", final.get("generation", 0))
 
     ends = {
         (end["outcome"], end.get("reason"), end.get("generation")) for end in place.finals(action["action_id"])

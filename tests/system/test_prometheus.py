@@ -114,7 +114,7 @@ def test_every_family_says_what_it_is_with_its_unit(system: Bench) -> None:
 
 
 def test_prometheus_takes_in_every_family(system: Bench, prometheus: Prometheus) -> None:
-    assert prometheus.value("up") == 1
+    prometheus.await_data("up == 1")
     taken_in = set(prometheus.ask("label/__name__/values"))
     samples = set(re.findall(r"^(piriscale_[a-z_]+)[{ ]", shown(system), flags=re.MULTILINE))
     assert len(samples) > 38
@@ -123,9 +123,9 @@ def test_prometheus_takes_in_every_family(system: Bench, prometheus: Prometheus)
 
 def test_prometheus_sees_one_state_of_each_workload(prometheus: Prometheus) -> None:
     assert prometheus.value("count(count by (workload) (piriscale_sync_state))") == 4
-    sums = prometheus.query("sum by (workload) (piriscale_sync_state)")
+    sums = prometheus.await_data("sum by (workload) (piriscale_sync_state)")
     assert {sample["value"][1] for sample in sums} == {"1"}
-    states = prometheus.query("count by (state) (piriscale_sync_state)")
+    states = prometheus.await_data("count by (state) (piriscale_sync_state)")
     assert {sample["metric"]["state"] for sample in states} == set(SyncState)
     assert prometheus.value(f'piriscale_sync_state{{workload="{DRIFTING}",state="DRIFT_DETECTED"}}') == 1
     assert prometheus.value(f'piriscale_desired_cpu_cores{{workload="{DRIFTING}"}}') == 0.6
@@ -151,14 +151,16 @@ def _rules(prometheus: Prometheus) -> list[Any]:
 
 
 def test_what_is_wrong_is_noticed(system: Bench, prometheus: Prometheus) -> None:
+    alerts = []
+
     def noticed() -> dict[str, str]:
         degrade(system)
-        alerts = prometheus.ask("alerts")["alerts"]
+        alerts[:] = prometheus.ask("alerts")["alerts"]
         return {alert["labels"]["alertname"]: alert["labels"].get("workload", "") for alert in alerts}
 
     expected = {"PiriscaleDriftLasting": DRIFTING, "PiriscaleWorkloadAtMaximum": CAPPED}
     eventually(lambda: noticed().items() >= expected.items(), f"noticed: {noticed()}")
-    texts = {alert["labels"]["alertname"]: alert["annotations"] for alert in prometheus.ask("alerts")["alerts"]}
+    texts = {alert["labels"]["alertname"]: alert["annotations"] for alert in alerts}
     assert "desired 0.6 cores, in force 0.7 cores" in texts["PiriscaleDriftLasting"]["description"]
     assert "it uses 0.25 of 0.5 cores" in texts["PiriscaleWorkloadAtMaximum"]["description"]
     assert "error" not in str(texts)
@@ -179,5 +181,5 @@ def test_the_dashboards_choices_can_be_made(prometheus: Prometheus) -> None:
     asked = [variable["query"]["query"] for variable in variables if variable["type"] == "query"]
     for query in asked:
         series, label = re.fullmatch(r"label_values\((.*), ([a-z]+)\)", query).groups()  # type: ignore[union-attr] # or fails
-        found = prometheus.query(f"count by ({label}) ({as_grafana_asks(series)})")
+        found = prometheus.await_data(f"count by ({label}) ({as_grafana_asks(series)})")
         assert {sample["metric"][label] for sample in found} >= ({NODE} if label == "node" else {CAPPED})
