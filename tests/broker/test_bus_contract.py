@@ -124,6 +124,7 @@ class TestBirthAndWill:
         earlier = world.connect(who("earlier", "in"))
         earlier.wait_connected()
         earlier.bus.publish(Frame(BIRTH.topic, b"another", retain=True))
+        earlier.round_trip()
         unit = world.connect(replace(who("unit", BIRTH.topic, will=True), subscribes_first=True))
         unit.wait_messages(b"another", b"born")
         assert [each.retained for each in unit.deliveries] == [True, False]

@@ -22,6 +22,7 @@ class TestSessions:
         for number in (1, 2, 3):
             sender.bus.publish(frame("t", number))
         sender.wait(lambda: sender.bus.counts.published >= 3)
+        sender.round_trip()  # the count includes the frame of QoS 0, so the last one may still be under way
         second = world.connect(who("worker", "t", persistent=persistent))
         assert second.wait_connected().session_present == persistent
         sender.bus.publish(frame("t", "end"))

@@ -104,8 +104,8 @@ class TestWindow:
             for number in range(50):
                 unit.bus.publish(Frame("u", b"%d" % number))
             unit.wait(lambda: proxy.most_in_flight == 10)
-            proxy.cut()
             connections = len(unit.connections)
+            proxy.cut()
             unit.wait(lambda connections=connections: proxy.connects > connections)  # type: ignore[misc] # at once
             proxy.release_acks()
             unit.wait(lambda connections=connections: len(unit.connections) > connections)  # type: ignore[misc]

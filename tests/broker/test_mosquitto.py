@@ -215,6 +215,7 @@ class TestLiving:
     def test_a_log_that_grew_is_moved_aside_while_it_is_written(
         self, managed: WatchedBroker, monkeypatch: pytest.MonkeyPatch
     ) -> None:
+        wait(lambda: managed.log_file.read_text().count("piriscale-start-") >= 2)  # the probe has come and gone
         monkeypatch.setattr(mosquitto, "LOG_BYTES_MAX", 1)
         managed._trim_log()
         assert managed.log_file.stat().st_size == 0

@@ -183,10 +183,13 @@ def test_a_moment_that_is_none_is_told(site: Site, after: str) -> None:
 
 def test_who_holds_all_event_streams_keeps_nobody_from_watching(site: Site) -> None:
     with contextlib.ExitStack() as open_streams:
-        streams = [open_streams.enter_context(site.stream()) for _ in range(STREAMS_MAX + 1)]
+        oldest = open_streams.enter_context(site.stream())
+        assert next_event(oldest)[0] == "picture"
+        streams = [open_streams.enter_context(site.stream()) for _ in range(STREAMS_MAX)]
         assert {one.status for one in streams} == {200}
         assert next_event(streams[-1])[0] == "picture"
-        assert streams[0].read().startswith(b"event: picture"), "the oldest has ended"
+        oldest.read()
+        assert oldest.isclosed(), "the oldest has ended"
 
 
 def test_the_switch_of_the_form_is_kept_by_the_server_itself() -> None:

@@ -76,6 +76,7 @@ def test_a_component_that_may_not_publish_says_so_everywhere_and_heals_when_it_m
         assert agent.problems() == [
             "node_agent/a: the broker does not let it publish on node/a/info: Not authorized"
         ]
+        until(lambda: "not ready:" in caplog.text, "it logs why")
         until(lambda: state_of(observer, "component/node_agent/a") == "init", "it does not call itself ready")
         assert sum("not ready:" in text for text in caplog.messages) == 1, "said once"
         assert (

@@ -112,7 +112,8 @@ def test_a_release_that_nobody_answers_names_who_is_missing(alone: Configuration
     assert "connection" not in result.stderr
 
 
-def test_a_release_waits_until_a_correction_has_ended(alone: Configuration, broker: RunningBroker) -> None:
+def test_a_release_waits_until_a_correction_has_ended(alone, broker, monkeypatch):
+    monkeypatch.setattr("components.tools.cli.commands.control.ANSWER_WITHIN_S", 10.0)  # time for a second try
     free = STATE.model_copy(update={"desired": None, "sync_state": SyncState.UNKNOWN})
     with retained(broker.port, INFO, STATE), saying_anew(broker, STATE, free):
         result = alone.cli("release", "cam", "--node", "gone")

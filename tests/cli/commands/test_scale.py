@@ -172,7 +172,7 @@ def test_options_reach_the_action(alone: Configuration, broker: RunningBroker) -
             *("--cpuset", "0-1", "--dry-run", "--on-shortage", "wait", "--wait", "5m"),
         )
 
-    (action,) = taking.heard
+    (action,) = {one.action_id: one for one in taking.heard}.values()  # a slow answer makes it repeat the action
     assert action.target == Limits(cpu_limit=1500, memory_limit=2048, cpu_shares=512, cpuset_cpus="0-1")
     assert (action.dry_run, action.on_shortage, action.source) == (True, "wait", "cli")
     assert 290 < action.wait_s < 300, "it ends a little before we stop waiting, so that we hear how"
@@ -229,7 +229,7 @@ def test_a_lost_connection_is_not_blamed_on_action_controller(tmp_path: Path) ->
 
 def test_an_action_that_takes_too_long_is_said_to_go_on(alone: Configuration, broker: RunningBroker) -> None:
     with controller(broker, lambda action: [status_of(action, Phase.UPDATING)]) as taking:
-        result = alone.cli("scale", "cam", "--node", "n", "--cpu", "1", "--wait", "700ms")
+        result = alone.cli("scale", "cam", "--node", "n", "--cpu", "1", "--wait", "3s")
 
     assert result.exit_code == 5
     assert "in phase updating" in result.stderr

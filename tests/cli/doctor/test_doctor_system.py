@@ -1,5 +1,6 @@
 """`doctor` on the running system: clocks, silence, who forges states, a full broker."""
 
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -78,7 +79,9 @@ def test_a_clock_that_is_far_off(tmp_path: Path, broker: RunningBroker) -> None:
     with agent(tmp_path, broker, ahead_s=-HOUR_S):
         found = next(one for one in look(broker) if "clock" in one.text)
 
-    assert found.text.startswith(f"the clock of node {NODE} is 3600 s behind") or "3599 s" in found.text
+    behind = re.match(rf"the clock of node {NODE} is (\d+) s behind", found.text)
+    assert behind, found.text
+    assert HOUR_S - 1 <= int(behind[1]) <= HOUR_S + 3, "a message that is under way makes it seem more"
     assert "set-ntp" in found.remedy
 
 

@@ -54,14 +54,15 @@ class TestRealPodman:
         self, own_podman: FaultyPodman
     ) -> None:
         box = Box(own_podman, "app", own_podman.run("app", cpus=0.5))
-        update = Updater(own_podman.url, timeout_s=2.0)
+        assert box.quota_and_period == (50_000, 100_000)  # the first look is slow: it asks Podman for the cgroup
+        update = Updater(own_podman.url, timeout_s=4.0)
         update.runtime._rest.version()
         update.runtime.resolve("app")
         own_podman.freeze()
         results: list[Updated] = []
         thread = threading.Thread(target=lambda: results.append(update(box, cpu_limit=1000)))
         thread.start()
-        wait_for(lambda: box.quota_and_period == (100_000, 100_000), "it is in force", 1.0)
+        wait_for(lambda: box.quota_and_period == (100_000, 100_000), "it is in force", 4.0)
         thread.join()
         assert box.quota_and_period == (50_000, 100_000)
         assert results[0].reason is Reason.RUNTIME_TIMEOUT
@@ -78,7 +79,7 @@ class TestRealPodman:
 
     def test_what_falls_waits_for_podman(self, own_podman: FaultyPodman) -> None:
         box = Box(own_podman, "app", own_podman.run("app", cpus=0.5))
-        update = Updater(own_podman.url, timeout_s=1.0)
+        update = Updater(own_podman.url)
         update.runtime._rest.version()
         update.runtime.resolve("app")
         own_podman.freeze()

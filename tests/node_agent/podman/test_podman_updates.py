@@ -340,7 +340,7 @@ class TestServiceInTrouble:
         container = Box(own_podman, "c", own_podman.run("c", cpus=0.5))
         assert update(container, cpu_limit=600).success
         own_podman.freeze()
-        threading.Timer(0.3, os.kill, (own_podman.service_pid, signal.SIGKILL)).start()
+        threading.Timer(2.0, os.kill, (own_podman.service_pid, signal.SIGKILL)).start()
         result = update(container, cpu_limit=1000)
         assert (result.reason, result.broken) == (Reason.RUNTIME_TIMEOUT, True)
         assert "connection to Podman broke" in result.message

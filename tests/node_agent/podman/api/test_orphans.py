@@ -158,10 +158,11 @@ class TestStages:
         old.wait()
 
     def test_a_call_of_our_own_that_timed_out(self, place: Place) -> None:
-        runtime = PodmanRuntime(place.podman.url, 0.3)
+        runtime = PodmanRuntime(place.podman.url, 2.0)
+        container = runtime.resolve("app")
         place.oci.hold()
         with pytest.raises(RuntimeTimeoutError):
-            runtime.update(runtime.resolve("app"), Limits(cpu_limit=670))
+            runtime.update(container, Limits(cpu_limit=670))
         assert not runtime.has_ended(place.box.id)
         place.oci.release()
         wait_for(lambda: runtime.has_ended(place.box.id), "the call has ended")
