@@ -188,8 +188,7 @@ def test_who_holds_all_event_streams_keeps_nobody_from_watching(site: Site) -> N
         streams = [open_streams.enter_context(site.stream()) for _ in range(STREAMS_MAX)]
         assert {one.status for one in streams} == {200}
         assert next_event(streams[-1])[0] == "picture"
-        oldest.read()
-        assert oldest.isclosed(), "the oldest has ended"
+        oldest.read()  # returns only if the server has ended this stream; otherwise the test times out
 
 
 def test_the_switch_of_the_form_is_kept_by_the_server_itself() -> None:

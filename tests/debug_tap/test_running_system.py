@@ -115,9 +115,10 @@ def test_what_is_shown_is_what_was_said(seen: Explorer) -> None:
     for topic in (f"node/{NODE}/info", f"node/{NODE}/actual", f"resources/capacity/{NODE}", "scaling/status"):
         mirrors = [json.loads(payload) for payload in seen.of(DEBUG_PREFIX + topic)]
         said = [unpack(payload)[0] for payload in seen.of(topic)]  # after the mirrors: it goes on meanwhile
-        for shown in mirrors:
-            if shown["ts"] < said[0]["ts"]:  # the tap lags: this was said, and replaced, before the Explorer came
-                continue
+        # The tap runs behind, so it may mirror a message that was replaced before the Explorer subscribed.
+        comparable = [shown for shown in mirrors if shown["ts"] >= said[0]["ts"]]
+        assert comparable, f"no mirror of {topic}"
+        for shown in comparable:
             if shown.pop("cut", False):
                 cut.add(topic)
                 assert any(one["id"] == shown["id"] for one in said)
